@@ -8,69 +8,77 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from anvil_cli import COMMANDS
-from anvil_cli.patterns import Rule
+from anvil_cli.patterns import FilterRule
 
-_PLACE: Final = "s3://BUCKET/KEY or ALIAS:BUCKET/KEY"
+_LOCATION_HELP: Final = "s3://BUCKET/KEY or ALIAS:BUCKET/KEY"
 _UNITS: Final = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
 _SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
-_MOST_SHARED_SECONDS: Final = 604800
+_MAX_SHARED_SECONDS: Final = 604800
 
 
 def parser() -> argparse.ArgumentParser:
-    made = argparse.ArgumentParser("anvil", description="Commands for any S3 store.", allow_abbrev=False)
-    commands = made.add_subparsers(dest="command", required=True, metavar="COMMAND")
-    own = {
+    root = argparse.ArgumentParser("anvil", description="Commands for any S3 store.", allow_abbrev=False)
+    commands = root.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    subparsers = {
         name: commands.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.", allow_abbrev=False)
         for name, text in COMMANDS.items()
     }
     for name in COMMANDS.keys() - {"alias", "completion", "cat", "personaldb"}:
-        own[name].add_argument("--json", action="store_true", help="one JSON object on each line")
-    own["ls"].add_argument(
+        subparsers[name].add_argument("--json", action="store_true", help="one JSON object on each line")
+    subparsers["ls"].add_argument(
         "place", nargs="?", default="s3://", help="s3://BUCKET/PREFIX or ALIAS:BUCKET; default: buckets"
     )
-    own["ls"].add_argument("-r", "--recursive", action="store_true", help="everything below, not folders")
+    subparsers["ls"].add_argument("-r", "--recursive", action="store_true", help="everything below, not folders")
     for name in ("cp", "mv"):
-        own[name].add_argument("sources", nargs="+", metavar="source", help=f"files, {_PLACE}, or - (standard input)")
-        own[name].add_argument("target", help="the same, or a folder if it ends in /")
-        own[name].add_argument("-r", "--recursive", action="store_true", help="what is in the source, a folder")
-    own["sync"].add_argument("source", help=f"a folder, {_PLACE}")
-    own["sync"].add_argument("target", help="the same")
-    own["sync"].add_argument("--delete", action="store_true", help="then remove what only the target has")
-    own["sync"].add_argument("--checksum", action="store_true", help="compare contents instead of size and time")
-    own["diff"].add_argument("--checksum", action="store_true", help="compare contents, not only names and sizes")
-    own["rm"].add_argument("places", nargs="+", metavar="place", help=_PLACE)
-    own["rm"].add_argument("-r", "--recursive", action="store_true", help="everything below")
-    own["rm"].add_argument("--force", action="store_true", help="with -r: allow a whole bucket without --include")
-    own["cat"].add_argument("places", nargs="+", metavar="place", help=_PLACE)
-    own["du"].add_argument("places", nargs="+", metavar="place", help="s3://BUCKET/PREFIX")
-    own["find"].add_argument("place", help="s3://BUCKET/PREFIX")
-    for option, text in (("larger", "than this size, as 10M"), ("smaller", "than this size")):
-        own["find"].add_argument(f"--{option}", type=size, metavar="SIZE", help=text)
-    for option, text in (("newer", "than this age, as 12h or 7d"), ("older", "than this age")):
-        own["find"].add_argument(f"--{option}", type=duration, metavar="AGE", help=text)
-    own["diff"].add_argument("source", help=f"a folder, {_PLACE}")
-    own["diff"].add_argument("target", help="the same")
-    own["share"].add_argument("place", help=_PLACE)
-    own["share"].add_argument(
-        "--expires", type=_shared_time, default=3600, metavar="TIME", help="default: 1h; at most 7d"
+        subparsers[name].add_argument(
+            "sources", nargs="+", metavar="source", help=f"files, {_LOCATION_HELP}, or - (standard input)"
+        )
+        subparsers[name].add_argument("target", help="the same, or a folder if it ends in /")
+        subparsers[name].add_argument("-r", "--recursive", action="store_true", help="what is in the source, a folder")
+    subparsers["sync"].add_argument("source", help=f"a folder, {_LOCATION_HELP}")
+    subparsers["sync"].add_argument("target", help="the same")
+    subparsers["sync"].add_argument("--delete", action="store_true", help="then remove what only the target has")
+    subparsers["sync"].add_argument("--checksum", action="store_true", help="compare contents instead of size and time")
+    subparsers["diff"].add_argument(
+        "--checksum", action="store_true", help="compare contents, not only names and sizes"
     )
-    own["share"].add_argument("--upload", action="store_true", help="for a PUT of this object instead of a GET")
+    subparsers["rm"].add_argument("places", nargs="+", metavar="place", help=_LOCATION_HELP)
+    subparsers["rm"].add_argument("-r", "--recursive", action="store_true", help="everything below")
+    subparsers["rm"].add_argument(
+        "--force", action="store_true", help="with -r: allow a whole bucket without --include"
+    )
+    subparsers["cat"].add_argument("places", nargs="+", metavar="place", help=_LOCATION_HELP)
+    subparsers["du"].add_argument("places", nargs="+", metavar="place", help="s3://BUCKET/PREFIX")
+    subparsers["find"].add_argument("place", help="s3://BUCKET/PREFIX")
+    for option, text in (("larger", "than this size, as 10M"), ("smaller", "than this size")):
+        subparsers["find"].add_argument(f"--{option}", type=size, metavar="SIZE", help=text)
+    for option, text in (("newer", "than this age, as 12h or 7d"), ("older", "than this age")):
+        subparsers["find"].add_argument(f"--{option}", type=duration, metavar="AGE", help=text)
+    subparsers["diff"].add_argument("source", help=f"a folder, {_LOCATION_HELP}")
+    subparsers["diff"].add_argument("target", help="the same")
+    subparsers["share"].add_argument("place", help=_LOCATION_HELP)
+    subparsers["share"].add_argument(
+        "--expires", type=_share_expiry, default=3600, metavar="TIME", help="default: 1h; at most 7d"
+    )
+    subparsers["share"].add_argument("--upload", action="store_true", help="for a PUT of this object instead of a GET")
     for name in ("mb", "rb"):
-        own[name].add_argument("places", nargs="+", metavar="bucket", help="s3://BUCKET or ALIAS:BUCKET")
-    _add_shared(own)
-    _add_personaldb(own["personaldb"])
-    _add_alias(own["alias"])
-    own["completion"].add_argument("shell", choices=("bash", "zsh", "fish", "places"))
-    own["completion"].add_argument("word", nargs="?", default="s3://", help="with `places`: what they begin with")
-    return made
+        subparsers[name].add_argument("places", nargs="+", metavar="bucket", help="s3://BUCKET or ALIAS:BUCKET")
+    _add_common_options(subparsers)
+    _add_personaldb(subparsers["personaldb"])
+    _add_alias(subparsers["alias"])
+    subparsers["completion"].add_argument("shell", choices=("bash", "zsh", "fish", "places"))
+    subparsers["completion"].add_argument(
+        "word", nargs="?", default="s3://", help="with `places`: what they begin with"
+    )
+    return root
 
 
-def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
+def _add_common_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
     for name in COMMANDS.keys() - {"alias", "completion", "personaldb"}:
-        own[name].add_argument("--profile", default="", metavar="NAME", help="of ~/.aws/config, for s3://")
+        subparsers[name].add_argument("--profile", default="", metavar="NAME", help="of ~/.aws/config, for s3://")
     for name in ("cp", "mv", "sync", "rm", "find", "diff"):
         for option in ("include", "exclude"):
-            own[name].add_argument(
+            subparsers[name].add_argument(
                 f"--{option}",
                 dest="rules",
                 action=_AddRule,
@@ -78,12 +86,16 @@ def _add_shared(own: dict[str, argparse.ArgumentParser]) -> None:
                 help="files or folders below the source, such as '*.jpg' or 'site/uploads'; the last match decides",
             )
     for name in ("cp", "mv", "sync", "rm"):
-        own[name].add_argument("--dry-run", action="store_true", help="print what would be done")
-        own[name].add_argument("-q", "--quiet", action="store_true", help="print only errors")
-        own[name].add_argument("--jobs", type=_jobs, default=8, metavar="N", help="transfers at a time; default: 8")
+        subparsers[name].add_argument("--dry-run", action="store_true", help="print what would be done")
+        subparsers[name].add_argument("-q", "--quiet", action="store_true", help="print only errors")
+        subparsers[name].add_argument(
+            "--jobs", type=_jobs, default=8, metavar="N", help="transfers at a time; default: 8"
+        )
     for name in ("cp", "mv", "sync"):
-        own[name].add_argument("--content-type", type=_media_type, metavar="TYPE", help="default: by the file's name")
-        own[name].add_argument("--no-tags", action="store_true", help="copy objects without their tags")
+        subparsers[name].add_argument(
+            "--content-type", type=_media_type, metavar="TYPE", help="default: by the file's name"
+        )
+        subparsers[name].add_argument("--no-tags", action="store_true", help="copy objects without their tags")
 
 
 def _add_declarations(verbs: Mapping[str, argparse.ArgumentParser]) -> None:
@@ -113,7 +125,7 @@ def _add_declarations(verbs: Mapping[str, argparse.ArgumentParser]) -> None:
 def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
     names = "create|sync|watch|conflicts|references|log|verify|repair|restore|project"
     verbs = personaldb.add_subparsers(dest="verb", required=True, metavar=names)
-    own = {}
+    subparsers = {}
     for name, text in (
         ("create", "make a group that shares this file"),
         ("sync", "exchange changes with the group; makes the file where there is none"),
@@ -126,27 +138,33 @@ def _add_personaldb(personaldb: argparse.ArgumentParser) -> None:
         ("restore", "bring rows back as they were, in a new file or for everybody"),
         ("project", "keep read-only files with some tables, columns and rows in the group's bucket"),
     ):
-        own[name] = verbs.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.", allow_abbrev=False)
-        own[name].add_argument("file", help="a SQLite file; FILE-anvil beside it is what was last agreed")
-        own[name].add_argument("--json", action="store_true", help="one JSON object on each line")
+        subparsers[name] = verbs.add_parser(
+            name, help=text, description=f"{text[0].upper()}{text[1:]}.", allow_abbrev=False
+        )
+        subparsers[name].add_argument("file", help="a SQLite file; FILE-anvil beside it is what was last agreed")
+        subparsers[name].add_argument("--json", action="store_true", help="one JSON object on each line")
     for name in ("create", "sync", "watch", "repair", "restore", "project"):
-        own[name].add_argument(
+        subparsers[name].add_argument(
             "--group", required=name == "create", metavar="BUCKET/GROUP", help="or ALIAS:BUCKET/GROUP"
         )
     for name in ("sync", "watch"):
-        own[name].add_argument(
+        subparsers[name].add_argument(
             "--keep", choices=("mine", "theirs"), default="mine", help="if others changed the same value; default: mine"
         )
-    _add_declarations(own)
-    own["conflicts"].add_argument(
+    _add_declarations(subparsers)
+    subparsers["conflicts"].add_argument(
         "--clear", nargs="+", default=[], metavar="ID", help="remove these conflicts with their values, or `all`"
     )
-    own["log"].add_argument("--limit", type=int, default=100, metavar="N", help="the last N entries; default: 100")
+    subparsers["log"].add_argument(
+        "--limit", type=int, default=100, metavar="N", help="the last N entries; default: 100"
+    )
     wanted = """a file with {"KEY": {"TABLE": {"columns": ["id"], "where": {"owner": "ann"}}}}; default: print them"""
-    own["project"].add_argument("definition", nargs="?", help=wanted)
+    subparsers["project"].add_argument("definition", nargs="?", help=wanted)
     when = "the number of an entry, or a time as 2026-12-31T18:00 (UTC)"
-    own["restore"].add_argument("--at", required=True, metavar="WHEN", help=when)
-    own["restore"].add_argument("--to", metavar="NEW", help="write this file, and leave the present rows as they are")
+    subparsers["restore"].add_argument("--at", required=True, metavar="WHEN", help=when)
+    subparsers["restore"].add_argument(
+        "--to", metavar="NEW", help="write this file, and leave the present rows as they are"
+    )
 
 
 def _add_alias(alias: argparse.ArgumentParser) -> None:
@@ -174,7 +192,7 @@ class _AddRule(argparse.Action):
         option_string: str | None = None,
     ) -> None:
         rules = getattr(namespace, self.dest) or []
-        setattr(namespace, self.dest, [*rules, Rule(option_string == "--include", str(values))])
+        setattr(namespace, self.dest, [*rules, FilterRule(option_string == "--include", str(values))])
 
 
 def size(text: str) -> int:
@@ -189,8 +207,8 @@ def duration(text: str) -> int:
     return int(found[1]) * _SECONDS[found[2] or "s"]
 
 
-def _shared_time(text: str) -> int:
-    if not 0 < (seconds := duration(text)) <= _MOST_SHARED_SECONDS:
+def _share_expiry(text: str) -> int:
+    if not 0 < (seconds := duration(text)) <= _MAX_SHARED_SECONDS:
         raise argparse.ArgumentTypeError(f"{text!r} must be more than 0 and at most 7d")
     return seconds
 

@@ -13,14 +13,14 @@ from argparse import ArgumentParser, Namespace, _SubParsersAction
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, TypeVar
 
-from anvil.s3.errors import FAILED, CommandFailed
+from anvil.s3.errors import EXIT_FAILURE, CommandFailed
 from anvil_cli.arguments import parser
-from anvil_cli.names import shown
-from anvil_cli.patterns import Chosen
+from anvil_cli.names import escape_unprintable
+from anvil_cli.patterns import NameFilter
 
 if TYPE_CHECKING:
-    from anvil_cli.commands.completion import Words
-    from anvil_cli.session import Session
+    from anvil_cli.commands.completion import Completions
+    from anvil_cli.session import CommandSession
 
 INTERRUPTED = 128 + signal.SIGINT
 _JOBS = 4
@@ -28,7 +28,7 @@ _Command = TypeVar("_Command")
 PIPE_CLOSED = 128 + signal.SIGPIPE
 
 
-def main(argv: Sequence[str], others: Words | None = None) -> int:
+def main(argv: Sequence[str], others: Completions | None = None) -> int:
     """Run a command and return its exit status. `others` lists the remaining `anvil` commands for completion."""
     arguments = parse(argv)
     for stream in (sys.stdout, sys.stderr):
@@ -37,17 +37,17 @@ def main(argv: Sequence[str], others: Words | None = None) -> int:
         status = _run(arguments, others or {})
         sys.stdout.flush()
     except CommandFailed as error:
-        lines = map(shown, str(error).split("\n"))  # A store's message may contain a key.
+        lines = map(escape_unprintable, str(error).split("\n"))  # A store's message may contain a key.
         sys.stderr.write("anvil: " + "\n".join(lines) + "\n")
         return error.status
     except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
         os._exit(PIPE_CLOSED)
     except OSError as error:  # Writing the output or accessing the alias file failed.
         sys.stderr.write(f"anvil: {error}\n")
-        return FAILED
+        return EXIT_FAILURE
     except KeyboardInterrupt:  # Exit without waiting for threads. Completed parts are kept for resuming.
-        goes_on = arguments.command in ("cp", "mv", "sync")
-        hint = "; the same command goes on with the parts that are there" if goes_on else ""
+        is_resumable = arguments.command in ("cp", "mv", "sync")
+        hint = "; the same command goes on with the parts that are there" if is_resumable else ""
         sys.stderr.write(f"\nanvil: interrupted{hint}\n")
         sys.stdout.flush()
         os._exit(INTERRUPTED)
@@ -61,52 +61,52 @@ def parse(argv: Sequence[str]) -> Namespace:
     cannot combine both features.
     """
     whole = parser()
-    own = _commands_below(whole).get(argv[0]) if argv else None
+    own = _subcommands(whole).get(argv[0]) if argv else None
     # In commands such as `alias set`, the subcommand parses the arguments.
-    if own is None or "--" in argv or _commands_below(own):
+    if own is None or "--" in argv or _subcommands(own):
         return whole.parse_args(argv)
     return own.parse_intermixed_args(argv[1:], Namespace(command=argv[0]))
 
 
-def _commands_below(one: ArgumentParser) -> Mapping[str, ArgumentParser]:
+def _subcommands(one: ArgumentParser) -> Mapping[str, ArgumentParser]:
     return next((action.choices for action in one._actions if isinstance(action, _SubParsersAction)), {})
 
 
-def _run(arguments: Namespace, others: Words) -> int:
+def _run(arguments: Namespace, others: Completions) -> int:
     if arguments.command == "completion":
-        from anvil_cli.commands.completion import places, script  # noqa: PLC0415 - each command loads what it needs
+        from anvil_cli.commands.completion import completion_script, places  # noqa: PLC0415 - each command loads what it needs
 
         if arguments.shell == "places":
             sys.stdout.writelines(f"{one}\n" for one in places(arguments.word, os.environ))
         else:
-            sys.stdout.write(script(arguments.shell, others))
+            sys.stdout.write(completion_script(arguments.shell, others))
         return 0
     if arguments.command == "alias":
-        from anvil_cli.commands.alias import change_aliases  # noqa: PLC0415
+        from anvil_cli.commands.alias import run_alias  # noqa: PLC0415
 
-        change_aliases(os.environ, arguments)
+        run_alias(os.environ, arguments)
         return 0
 
-    from anvil_cli.output import Output  # noqa: PLC0415
-    from anvil_cli.session import Session  # noqa: PLC0415
+    from anvil_cli.output import CommandOutput  # noqa: PLC0415
+    from anvil_cli.session import CommandSession  # noqa: PLC0415
 
-    output = Output(as_json=getattr(arguments, "json", False), quiet=getattr(arguments, "quiet", False))
-    session = Session(os.environ, output, getattr(arguments, "jobs", _JOBS), getattr(arguments, "profile", ""))
+    output = CommandOutput(as_json=getattr(arguments, "json", False), quiet=getattr(arguments, "quiet", False))
+    session = CommandSession(os.environ, output, getattr(arguments, "jobs", _JOBS), getattr(arguments, "profile", ""))
     try:
         if arguments.command == "personaldb":
-            return _loaded(_personaldb())(session, arguments) or 0
-        chosen = Chosen(getattr(arguments, "rules", None) or ())
-        status = _loaded(_command(arguments.command))(session, arguments, chosen)
+            return _with_gc_enabled(_personaldb())(session, arguments) or 0
+        name_filter = NameFilter(getattr(arguments, "rules", None) or ())
+        status = _with_gc_enabled(_command(arguments.command))(session, arguments, name_filter)
     except CommandFailed:  # An interrupt skips this, because it must not wait for the network.
         session.close()
         raise
     finally:
         output.close()
     session.close()
-    return status or (FAILED if output.has_failed else 0)
+    return status or (EXIT_FAILURE if output.has_failed else 0)
 
 
-def _loaded(command: _Command) -> _Command:
+def _with_gc_enabled(command: _Command) -> _Command:
     """Enable garbage collection now that `command` is imported, and return it.
 
     Imports leave no garbage, so the objects created so far are excluded from collection.
@@ -116,7 +116,7 @@ def _loaded(command: _Command) -> _Command:
     return command
 
 
-def _personaldb() -> Callable[[Session, Namespace], int | None]:
+def _personaldb() -> Callable[[CommandSession, Namespace], int | None]:
     try:
         from anvil_cli.personaldb.commands import run  # noqa: PLC0415
     except ModuleNotFoundError as error:
@@ -126,7 +126,7 @@ def _personaldb() -> Callable[[Session, Namespace], int | None]:
     return run
 
 
-def _command(name: str) -> Callable[[Session, Namespace, Chosen], int | None]:
+def _command(name: str) -> Callable[[CommandSession, Namespace, NameFilter], int | None]:
     if name in ("ls", "cat", "du", "find", "diff", "share"):
         from anvil_cli.commands import read  # noqa: PLC0415
 

@@ -12,26 +12,28 @@ from typing import Final
 
 from anvil.s3.errors import CommandFailed
 
-MOST_KEY_BYTES: Final = 1024
-_MOST_NAME_BYTES: Final = 255
+MAX_KEY_BYTES: Final = 1024
+_MAX_NAME_BYTES: Final = 255
 _JOINERS: Final = "\u200c\u200d"
 """The zero-width joiner and non-joiner. They are invisible, but occur in emoji and in words of several scripts."""
 
 
-def file_steps(name: str) -> tuple[str, ...]:
+def path_components(name: str) -> tuple[str, ...]:
     """Split a key or key suffix into path components. Raises `CommandFailed` if it is not a valid relative path."""
-    steps = tuple(name.split("/"))
-    for step in steps:
-        if step in ("", ".", ".."):
-            reason = f"{step!r} between slashes is no name of a file" if step else "it has a slash too many"
-        elif "\0" in step:
+    components = tuple(name.split("/"))
+    for component in components:
+        if component in ("", ".", ".."):
+            reason = f"{component!r} between slashes is no name of a file" if component else "it has a slash too many"
+        elif "\0" in component:
             reason = "it has a zero byte"
-        elif len(step.encode(errors="surrogatepass")) > _MOST_NAME_BYTES:
-            reason = f"a name of a file has at most {_MOST_NAME_BYTES} bytes"
+        elif len(component.encode(errors="surrogatepass")) > _MAX_NAME_BYTES:
+            reason = f"a name of a file has at most {_MAX_NAME_BYTES} bytes"
         else:
             continue
-        raise CommandFailed(f"{shown(name)} cannot be a file here ({reason}): copy it alone, with a name for the file")
-    return steps
+        raise CommandFailed(
+            f"{escape_unprintable(name)} cannot be a file here ({reason}): copy it alone, with a name for the file"
+        )
+    return components
 
 
 def parents(name: str) -> list[str]:
@@ -39,14 +41,18 @@ def parents(name: str) -> list[str]:
     return [name[:index] for index, character in enumerate(name) if character == "/"]
 
 
-def key_of(name: str) -> str:
+def validate_key(name: str) -> str:
     """Return `name` if it is a valid object key. Raises `CommandFailed` if it is too long or not UTF-8."""
     try:
         size = len(name.encode())
     except UnicodeEncodeError as error:
-        raise CommandFailed(f"{shown(name)} is not named in UTF-8, as keys must be: rename the file") from error
-    if size > MOST_KEY_BYTES:
-        raise CommandFailed(f"{shown(name)} would be a key of {size} bytes; at most {MOST_KEY_BYTES} are allowed")
+        raise CommandFailed(
+            f"{escape_unprintable(name)} is not named in UTF-8, as keys must be: rename the file"
+        ) from error
+    if size > MAX_KEY_BYTES:
+        raise CommandFailed(
+            f"{escape_unprintable(name)} would be a key of {size} bytes; at most {MAX_KEY_BYTES} are allowed"
+        )
     return name
 
 
@@ -59,7 +65,7 @@ def as_path(key: str) -> str:
     return f"{path}/" if path and slashed.endswith("/") else path
 
 
-def other_spellings(key: str) -> list[str]:
+def unicode_variants(key: str) -> list[str]:
     """Return the other Unicode normalization forms of a key.
 
     They look identical: macOS writes ü as u plus a combining mark, while other systems use one character.
@@ -67,12 +73,12 @@ def other_spellings(key: str) -> list[str]:
     return [other for form in ("NFC", "NFD") if (other := unicodedata.normalize(form, key)) != key]
 
 
-def folded(name: str) -> str:
+def fold_name(name: str) -> str:
     """Fold case and normalize Unicode, so that names that collide on macOS and Windows file systems are equal."""
     return unicodedata.normalize("NFC", unicodedata.normalize("NFC", name).casefold())
 
 
-def shown(text: str) -> str:
+def escape_unprintable(text: str) -> str:
     """Escape unprintable characters, so that the text stays on one line and cannot control the terminal."""
     if text.isprintable():
         return text

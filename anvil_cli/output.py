@@ -11,11 +11,11 @@ import threading
 import time
 from typing import Final
 
-from anvil_cli.names import shown
+from anvil_cli.names import escape_unprintable
 from dataplane.runtime.sizes import format_size
 
-_LINE_SECONDS: Final = 0.1
-_BAR: Final = 24
+_REDRAW_SECONDS: Final = 0.1
+_BAR_WIDTH: Final = 24
 
 
 def readable_size(count: float) -> str:
@@ -23,15 +23,15 @@ def readable_size(count: float) -> str:
     return format_size(count, threshold=999.5)
 
 
-def bar(done: int, total: int | None, seconds: float) -> str:
+def progress_bar(done: int, total: int | None, seconds: float) -> str:
     """Format the progress line. `total` is None while more work is still being discovered."""
     rate = done / seconds if seconds else 0.0
     if total is None:
         return f"{readable_size(done)}, {readable_size(rate)}/s"
     share = min(1.0, done / total) if total else 1.0
-    filled = "#" * int(share * _BAR)
+    filled = "#" * int(share * _BAR_WIDTH)
     left = f", {(total - done) / rate:.0f} s left" if rate and total > done else ""
-    return f"[{filled:-<{_BAR}}] {share:4.0%} of {readable_size(total)}, {readable_size(rate)}/s{left}"
+    return f"[{filled:-<{_BAR_WIDTH}}] {share:4.0%} of {readable_size(total)}, {readable_size(rate)}/s{left}"
 
 
 def _json_line(fields: object) -> str:
@@ -40,20 +40,20 @@ def _json_line(fields: object) -> str:
     return line if line.isprintable() else json.dumps(fields)
 
 
-class Output:
+class CommandOutput:
     """A thread-safe writer for a command's results, notices and progress bar."""
 
     def __init__(self, *, as_json: bool, quiet: bool = False) -> None:
         self._as_json, self._quiet = as_json, quiet
         self._has_bar = sys.stderr.isatty() and not as_json and not quiet
         self._lock = threading.Lock()
-        self._done, self._total, self._is_total = 0, 0, False
-        self._began = time.monotonic()
-        self._drawn = 0.0
+        self._done, self._total, self._is_total_final = 0, 0, False
+        self._started_at = time.monotonic()
+        self._drawn_at = 0.0
         self.has_failed = False
 
     def result(self, line: str, **fields: object) -> None:
-        """Print `line`, or `fields` in JSON mode. Names in `line` must already be escaped with `shown`."""
+        """Print `line`, or `fields` in JSON mode. Names in `line` must already be escaped with `escape_unprintable`."""
         with self._lock:
             self._clear()
             sys.stdout.write((_json_line(fields) if self._as_json else line) + "\n")
@@ -66,7 +66,7 @@ class Output:
     def notice(self, text: str) -> None:
         with self._lock:
             self._clear()
-            sys.stderr.write(f"anvil: {shown(text)}\n")
+            sys.stderr.write(f"anvil: {escape_unprintable(text)}\n")
 
     def left_out(self, text: str, is_fault: bool) -> None:
         self.has_failed |= is_fault
@@ -76,23 +76,23 @@ class Output:
         self.has_failed = True
         if self._as_json:
             self.result("", name=name, status="failed", error=str(reason))
-        self.notice(f"{shown(name)}: {reason}")
+        self.notice(f"{escape_unprintable(name)}: {reason}")
 
     def expect(self, count: int) -> None:
         with self._lock:
             self._total += count
 
-    def expect_no_more(self) -> None:
-        self._is_total = True
+    def finalize_total(self) -> None:
+        self._is_total_final = True
 
     def advance(self, count: int) -> None:
         with self._lock:
             self._done += count
             now = time.monotonic()
-            if self._has_bar and now - self._drawn >= _LINE_SECONDS:
-                self._drawn = now
-                total = self._total if self._is_total else None
-                sys.stderr.write("\r\x1b[K" + bar(self._done, total, now - self._began))
+            if self._has_bar and now - self._drawn_at >= _REDRAW_SECONDS:
+                self._drawn_at = now
+                total = self._total if self._is_total_final else None
+                sys.stderr.write("\r\x1b[K" + progress_bar(self._done, total, now - self._started_at))
                 sys.stderr.flush()
 
     def close(self) -> None:
@@ -101,6 +101,6 @@ class Output:
         sys.stdout.flush()
 
     def _clear(self) -> None:
-        if self._has_bar and self._drawn:
+        if self._has_bar and self._drawn_at:
             sys.stderr.write("\r\x1b[K")
-            self._drawn = 0.0
+            self._drawn_at = 0.0

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from anvil.s3.connection import Reply
-from anvil.s3.errors import CommandFailed, Hopeless, NotThere, Refused, UsageMistaken
-from anvil_cli.names import as_path, shown
+from anvil.s3.connection import BufferedResponse
+from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError, UsageError
+from anvil_cli.names import as_path, escape_unprintable
 from anvil_cli.s3.client import LINK_HEADER
-from anvil_cli.s3.locations import Remote
-from anvil_cli.session import Session
+from anvil_cli.s3.locations import RemoteLocation
+from anvil_cli.session import CommandSession
 
 
-def version_of(description: Reply) -> tuple[str, ...]:
+def version_headers(description: BufferedResponse) -> tuple[str, ...]:
     """Return the headers of a HEAD reply that change when the object is written."""
     names = ("etag", "content-length", "last-modified", "x-amz-version-id", LINK_HEADER)
     return tuple(map(description.header, names))
 
 
-def refuse_same_object(session: Session, source: Remote, target: Remote, *, moves: bool) -> None:
+def refuse_same_object(session: CommandSession, source: RemoteLocation, target: RemoteLocation, *, moves: bool) -> None:
     """Raise `CommandFailed` if both are one object. A move needs proof that they are not."""
     if source.place.bucket != target.place.bucket or as_path(source.place.key) != as_path(target.place.key):
         return
@@ -24,46 +24,51 @@ def refuse_same_object(session: Session, source: Remote, target: Remote, *, move
         raise CommandFailed("this is both source and target")
     if moves and _look_identical(session, source, target, if_unreadable=True):
         raise CommandFailed(
-            f"{shown(str(target))} cannot be told apart from the source, so both names may lead to one object: "
+            f"{escape_unprintable(str(target))} cannot be told apart from the source, "
+            "so both names may lead to one object: "
             "if they do not, use `anvil cp` and then `anvil rm`"
         )
 
 
-def refuse_overlap(session: Session, source: Remote, target: Remote, *, deletes: bool) -> None:
-    """Raise `UsageMistaken` if one folder contains the other, because a copy could then replace a source."""
+def refuse_overlap(session: CommandSession, source: RemoteLocation, target: RemoteLocation, *, deletes: bool) -> None:
+    """Raise `UsageError` if one folder contains the other, because a copy could then replace a source."""
     one, other = source.folder().place, target.folder().place
     if one.bucket != other.bucket:
         return
-    names = f"{shown(str(source))} and {shown(str(target))}"
+    names = f"{escape_unprintable(str(source))} and {escape_unprintable(str(target))}"
     if _are_nested(one.key, other.key) and _have_same_url(session, source, target):
-        raise UsageMistaken(f"{names} overlap")
+        raise UsageError(f"{names} overlap")
     if one.key == other.key or not _are_nested(as_path(one.key), as_path(other.key)):
         return  # Equal or disjoint prefixes cannot make one object overwrite another.
     sample = next((found.key for found in session.store(source).objects(one) if found.size), None)
     if sample is None:
         return
-    twin = target.at(as_path(one.key) + sample.removeprefix(one.key))
-    if _look_identical(session, source.at(sample), twin, if_unreadable=deletes):
-        first = shown(str(source.at(sample)))
-        raise UsageMistaken(f"{names} may overlap: {first} cannot be told apart from {shown(str(twin))}")
+    counterpart = target.at(as_path(one.key) + sample.removeprefix(one.key))
+    if _look_identical(session, source.at(sample), counterpart, if_unreadable=deletes):
+        first = escape_unprintable(str(source.at(sample)))
+        raise UsageError(
+            f"{names} may overlap: {first} cannot be told apart from {escape_unprintable(str(counterpart))}"
+        )
 
 
 def _are_nested(one: str, other: str) -> bool:
     return one.startswith(other) or other.startswith(one)
 
 
-def _have_same_url(session: Session, one: Remote, other: Remote) -> bool:
+def _have_same_url(session: CommandSession, one: RemoteLocation, other: RemoteLocation) -> bool:
     return session.store(one).connection.endpoint.url == session.store(other).connection.endpoint.url
 
 
-def _look_identical(session: Session, one: Remote, other: Remote, *, if_unreadable: bool) -> bool:
+def _look_identical(
+    session: CommandSession, one: RemoteLocation, other: RemoteLocation, *, if_unreadable: bool
+) -> bool:
     try:
         first, second = (session.store(each).head(each.place)[1] for each in (one, other))
-    except Hopeless:
+    except FatalError:
         raise
-    except NotThere:
+    except NotFoundError:
         return False
-    except Refused:
+    except S3ResponseError:
         return if_unreadable
     # A proxy in front of one URL may drop a header, so only headers that both replies have can prove a difference.
-    return all(a == b for a, b in zip(version_of(first), version_of(second), strict=True) if a and b)
+    return all(a == b for a, b in zip(version_headers(first), version_headers(second), strict=True) if a and b)

@@ -8,14 +8,14 @@ from fnmatch import translate
 from typing import Final, NamedTuple
 from unicodedata import normalize
 
-from anvil.s3.errors import UsageMistaken
+from anvil.s3.errors import UsageError
 
 _ANCHOR: Final = re.compile(r"(?:\.?/)+")
 _ARBITRARY_NAME: Final = "\0/\0"
 """A placeholder name that only catch-all patterns match."""
 
 
-class Rule(NamedTuple):
+class FilterRule(NamedTuple):
     includes: bool
     pattern: str
 
@@ -23,30 +23,30 @@ class Rule(NamedTuple):
         return f"--{'include' if self.includes else 'exclude'} {self.pattern!r}"
 
 
-class Chosen:
+class NameFilter:
     """Decides whether a name below the source is selected. The last matching rule decides, as in aws-cli.
 
     If no rule matches, the result is the opposite of the first rule: `--include '*.jpg'` alone excludes everything
     else. A pattern that matches a folder matches everything in it.
     """
 
-    def __init__(self, rules: Sequence[Rule]) -> None:
+    def __init__(self, rules: Sequence[FilterRule]) -> None:
         self.rules = tuple(rules)
         self._patterns = [(rule.includes, _Pattern(rule)) for rule in reversed(rules)]
-        self._otherwise = not rules or not rules[0].includes
+        self._default = not rules or not rules[0].includes
 
     def __call__(self, name: str) -> bool:
         for includes, pattern in self._patterns:
             if pattern.matches(name):
                 return includes
-        return self._otherwise
+        return self._default
 
-    def reaches_into(self, folder: str) -> bool:
+    def may_match_below(self, folder: str) -> bool:
         """Return whether any name below `folder` can be selected."""
         for includes, pattern in self._patterns:
             if includes or pattern.matches(f"{folder}/{_ARBITRARY_NAME}"):
                 return includes
-        return self._otherwise
+        return self._default
 
     @property
     def selects_by_default(self) -> bool:
@@ -61,12 +61,12 @@ class _Pattern:
     matches at any depth.
     """
 
-    def __init__(self, rule: Rule) -> None:
+    def __init__(self, rule: FilterRule) -> None:
         written = normalize("NFC", rule.pattern)
         anchor = _ANCHOR.match(written)
         text = written[anchor.end() if anchor else 0 :].rstrip("/")
         if text in ("", ".") or written.startswith(("s3://", "../")):
-            raise UsageMistaken(f"{rule} matches nothing: write a name or path below the source, such as 'logs/*.gz'")
+            raise UsageError(f"{rule} matches nothing: write a name or path below the source, such as 'logs/*.gz'")
         self._folders_only = written.endswith("/")
         self._at_any_depth = anchor is None and "/" not in text
         # `**/` also matches zero folders, and a name with brackets matches itself.
@@ -74,8 +74,8 @@ class _Pattern:
         self._match = re.compile("|".join([*map(translate, sorted(globs)), re.escape(text) + r"\Z"])).match
 
     def matches(self, name: str) -> bool:
-        steps = normalize("NFC", name).split("/")
-        count = len(steps) - self._folders_only
-        if self._at_any_depth and any(map(self._match, steps[:count])):
+        components = normalize("NFC", name).split("/")
+        count = len(components) - self._folders_only
+        if self._at_any_depth and any(map(self._match, components[:count])):
             return True
-        return any(self._match("/".join(steps[:end])) for end in range(1, count + 1))
+        return any(self._match("/".join(components[:end])) for end in range(1, count + 1))

@@ -7,37 +7,44 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from anvil.s3.connection import Connection
-from anvil.s3.endpoints import Endpoint, endpoint_of_environment, read_aliases
-from anvil.s3.errors import CommandFailed, UsageMistaken
-from anvil_cli.names import other_spellings, shown
-from anvil_cli.output import Output
-from anvil_cli.patterns import Chosen
-from anvil_cli.s3.client import Store, StoredObject
-from anvil_cli.s3.locations import ENVIRONMENT, Local, Location, Remote, location, remote
-from anvil_cli.transfers.local_files import Gap, ReportGap, files_below
-from anvil_cli.tree_diff import Entry
+from anvil.s3.connection import S3Connection
+from anvil.s3.endpoints import Endpoint, endpoint_from_environment, read_aliases
+from anvil.s3.errors import CommandFailed, UsageError
+from anvil_cli.names import escape_unprintable, unicode_variants
+from anvil_cli.output import CommandOutput
+from anvil_cli.patterns import NameFilter
+from anvil_cli.s3.client import S3Client, StoredObject
+from anvil_cli.s3.locations import (
+    ENVIRONMENT_ALIAS,
+    LocalLocation,
+    Location,
+    RemoteLocation,
+    parse_location,
+    parse_remote,
+)
+from anvil_cli.transfers.local_files import SkipReason, SkipReporter, walk_files
+from anvil_cli.tree_diff import TreeEntry
 
 if TYPE_CHECKING:
     from anvil_cli.transfers.download import Downloader
     from anvil_cli.transfers.upload import Uploader
-    from anvil_cli.transfers.workers import Workers
+    from anvil_cli.transfers.workers import TransferPool
 
 
-class Session:
-    def __init__(self, environment: Mapping[str, str], output: Output, jobs: int, profile: str = "") -> None:
+class CommandSession:
+    def __init__(self, environment: Mapping[str, str], output: CommandOutput, jobs: int, profile: str = "") -> None:
         """Create a session. `profile` is the AWS profile for `s3://` locations."""
         self.output = output
         self._environment = environment
         self._jobs = jobs
         self._profile = profile
-        self._stores: dict[str, Store] = {}
+        self._stores: dict[str, S3Client] = {}
 
     @cached_property
-    def workers(self) -> Workers:
-        from anvil_cli.transfers.workers import Workers  # noqa: PLC0415 - each command loads what it needs
+    def workers(self) -> TransferPool:
+        from anvil_cli.transfers.workers import TransferPool  # noqa: PLC0415 - each command loads what it needs
 
-        return Workers(self._jobs)
+        return TransferPool(self._jobs)
 
     @cached_property
     def _aliases(self) -> dict[str, Endpoint]:
@@ -48,67 +55,72 @@ class Session:
         return Path(self._environment.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "anvil" / "uploads"
 
     def location(self, text: str) -> Location:
-        return location(text, self._aliases)
+        return parse_location(text, self._aliases)
 
-    def remote(self, text: str) -> Remote:
-        return remote(text, self._aliases)
+    def remote(self, text: str) -> RemoteLocation:
+        return parse_remote(text, self._aliases)
 
-    def object_named(self, text: str) -> Remote:
+    def parse_object(self, text: str) -> RemoteLocation:
         found = self.remote(text)
         if not found.place.bucket or not found.place.key:
-            raise UsageMistaken(f"{text!r} names no object: write s3://BUCKET/KEY")
+            raise UsageError(f"{text!r} names no object: write s3://BUCKET/KEY")
         return found
 
-    def store(self, found: Remote) -> Store:
+    def store(self, found: RemoteLocation) -> S3Client:
         if found.alias not in self._stores:
-            if found.alias == ENVIRONMENT:
-                endpoint = endpoint_of_environment(self._environment, self._profile, instance_role=True)
+            if found.alias == ENVIRONMENT_ALIAS:
+                endpoint = endpoint_from_environment(self._environment, self._profile, instance_role=True)
             else:
                 endpoint = self._aliases[found.alias]
-            self._stores[found.alias] = Store(Connection(endpoint))
+            self._stores[found.alias] = S3Client(S3Connection(endpoint))
         return self._stores[found.alias]
 
-    def uploader(self, found: Remote, *, sends_md5: bool = False) -> Uploader:
+    def uploader(self, found: RemoteLocation, *, sends_md5: bool = False) -> Uploader:
         from anvil_cli.transfers.upload import Uploader  # noqa: PLC0415
 
         return Uploader(self.store(found), self.workers, self._upload_state, sends_md5)
 
-    def downloader(self, found: Remote) -> Downloader:
+    def downloader(self, found: RemoteLocation) -> Downloader:
         from anvil_cli.transfers.download import Downloader  # noqa: PLC0415
 
         return Downloader(self.store(found), self.workers)
 
-    def find(self, asked: Remote) -> tuple[Remote, StoredObject]:
+    def find(self, requested: RemoteLocation) -> tuple[RemoteLocation, StoredObject]:
         """Look up an object, also trying other Unicode normalizations of its key. Raises `CommandFailed` if missing."""
-        for key in (asked.place.key, *other_spellings(asked.place.key)):
-            named = asked.at(key)
-            if (found := self.store(asked).find(named.place)) is not None:
+        for key in (requested.place.key, *unicode_variants(requested.place.key)):
+            named = requested.at(key)
+            if (found := self.store(requested).find(named.place)) is not None:
                 return named, found
-        hint = "patterns go with -r --include" if "*" in asked.place.key else "what is below a folder needs -r"
-        raise CommandFailed(f"there is no object {shown(str(asked))}; {hint}")
+        hint = "patterns go with -r --include" if "*" in requested.place.key else "what is below a folder needs -r"
+        raise CommandFailed(f"there is no object {escape_unprintable(str(requested))}; {hint}")
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
         """Run the tasks concurrently and wait for them to finish."""
 
         def counted() -> Iterator[Callable[[], None]]:
             yield from tasks
-            self.output.expect_no_more()
+            self.output.finalize_total()
 
         self.workers.run(counted())
 
-    def entries(self, source: Location, chosen: Chosen, report: ReportGap | None = None) -> Iterator[Entry]:
-        """Yield what is below a folder, in no particular order. The caller must still apply `chosen` to each name."""
-        if isinstance(source, Local):
-            yield from files_below(source.path, chosen, report or self.report_gap)
+    def entries(
+        self, source: Location, name_filter: NameFilter, report: SkipReporter | None = None
+    ) -> Iterator[TreeEntry]:
+        """Yield what is below a folder, in no particular order.
+
+        The caller must still apply `name_filter` to each name.
+        """
+        if isinstance(source, LocalLocation):
+            yield from walk_files(source.path, name_filter, report or self.report_skipped)
             return
         folder = source.folder()
         start = len(folder.place.key)
         for one in self.store(source).objects(folder.place):
             if name := one.key[start:]:
-                yield Entry(name, one.size, one.modified, one.etag, not one.size and not name.endswith("/"))
+                yield TreeEntry(name, one.size, one.modified, one.etag, not one.size and not name.endswith("/"))
 
-    def report_gap(self, text: str, gap: Gap) -> None:
-        self.output.left_out(text, gap is not Gap.SPECIAL)
+    def report_skipped(self, text: str, gap: SkipReason) -> None:
+        self.output.left_out(text, gap is not SkipReason.SPECIAL)
 
     def close(self) -> None:
         if "workers" in vars(self):

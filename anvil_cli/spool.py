@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator
 from typing import Self
 
 from anvil.s3.errors import CommandFailed
-from anvil_cli.tree_diff import Entry
+from anvil_cli.tree_diff import TreeEntry
 
 
-class Spool:
+class ListingSpool:
     """A sorted, disk-backed collection of entries. Use it as a context manager and from a single thread."""
 
     def __init__(self) -> None:
@@ -31,7 +31,7 @@ class Spool:
     def __exit__(self, *_: object) -> None:
         self._database.close()
 
-    def extend(self, entries: Iterable[Entry], origin: int = 0) -> None:
+    def extend(self, entries: Iterable[TreeEntry], origin: int = 0) -> None:
         """Add entries. `origin` distinguishes entries with the same name from different sources."""
         rows = ((_encoded(one.name), origin, one.size, one.modified, one.etag, one.may_be_link) for one in entries)
         try:
@@ -40,14 +40,14 @@ class Spool:
             raise CommandFailed(f"a listing cannot be stored ({error}): set TMPDIR to a folder with room") from error
         self.is_empty = self.is_empty and added.rowcount < 1
 
-    def __iter__(self) -> Iterator[Entry]:
+    def __iter__(self) -> Iterator[TreeEntry]:
         return (entry for _, entry in self.with_origins())
 
-    def with_origins(self) -> Iterator[tuple[int, Entry]]:
+    def with_origins(self) -> Iterator[tuple[int, TreeEntry]]:
         for name, origin, size, modified, etag, may_be_link in self._database.execute(
             "SELECT * FROM entries ORDER BY name, origin"
         ):
-            yield origin, Entry(name.decode(errors="surrogatepass"), size, modified, etag, bool(may_be_link))
+            yield origin, TreeEntry(name.decode(errors="surrogatepass"), size, modified, etag, bool(may_be_link))
 
     def __contains__(self, name: str) -> bool:
         return self._has(_encoded(name), _encoded(name) + b"\0")

@@ -1,6 +1,6 @@
 """Compares two listings of files or objects for `sync` and `diff`.
 
-Both must be sorted by the code points of their names, as a `Spool` is.
+Both must be sorted by the code points of their names, as a `ListingSpool` is.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class TreeEntry:
     name: str
     """The name relative to the folder or prefix."""
     size: int
@@ -26,11 +26,11 @@ class Entry:
 
 
 @dataclass(frozen=True, slots=True)
-class Pair:
+class EntryPair:
     """The source and target entries with the same name. A side that lacks the name is None."""
 
-    source: Entry | None
-    target: Entry | None
+    source: TreeEntry | None
+    target: TreeEntry | None
 
     @property
     def name(self) -> str:
@@ -39,22 +39,22 @@ class Pair:
         return found.name
 
 
-def pairs(sources: Iterable[Entry], targets: Iterable[Entry]) -> Iterator[Pair]:
+def pair_entries(sources: Iterable[TreeEntry], targets: Iterable[TreeEntry]) -> Iterator[EntryPair]:
     left, right = iter(sources), iter(targets)
     source, target = next(left, None), next(right, None)
     while source is not None or target is not None:
         if target is None or (source is not None and source.name < target.name):
-            yield Pair(source, None)
+            yield EntryPair(source, None)
             source = next(left, None)
         elif source is None or target.name < source.name:
-            yield Pair(None, target)
+            yield EntryPair(None, target)
             target = next(right, None)
         else:
-            yield Pair(source, target)
+            yield EntryPair(source, target)
             source, target = next(left, None), next(right, None)
 
 
-def is_newer(source: Entry, target: Entry) -> bool:
+def is_newer(source: TreeEntry, target: TreeEntry) -> bool:
     """Return whether the source is newer than the target or differs in size.
 
     Times are compared in whole seconds, because stores and file systems truncate them differently.
@@ -62,5 +62,5 @@ def is_newer(source: Entry, target: Entry) -> bool:
     return source.size != target.size or int(source.modified) > int(target.modified)
 
 
-def is_same_second(source: Entry, target: Entry) -> bool:
+def is_same_second(source: TreeEntry, target: TreeEntry) -> bool:
     return int(source.modified) == int(target.modified)

@@ -7,7 +7,7 @@ import contextlib
 import socket
 import struct
 
-_AT_ONCE = struct.pack("ii", 1, 0)
+_ZERO_LINGER = struct.pack("ii", 1, 0)
 
 
 def was_reset(transport: asyncio.Transport) -> bool:
@@ -16,7 +16,7 @@ def was_reset(transport: asyncio.Transport) -> bool:
     return connection is not None and connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) != 0
 
 
-def cut(transport: asyncio.Transport) -> None:
+def abort_connection(transport: asyncio.Transport) -> None:
     """Abort the connection with a TCP reset.
 
     After a normal close, the kernel could hold megabytes of unsent data for minutes, and the peer could mistake a
@@ -25,5 +25,5 @@ def cut(transport: asyncio.Transport) -> None:
     connection = transport.get_extra_info("socket")
     if connection is not None:
         with contextlib.suppress(OSError):
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _AT_ONCE)
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _ZERO_LINGER)
     transport.abort()

@@ -15,7 +15,7 @@ _REFUSALS = {
 _CONNECTIONS = {protocol: LISTENER_CONNECTIONS.labels(protocol) for protocol in ("http1", "http2")}
 
 
-class Census:
+class ConnectionStats:
     """The connection and stream counters of one listener, for use from a single event loop."""
 
     def __init__(self) -> None:

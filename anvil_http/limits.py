@@ -9,7 +9,7 @@ MIB = 1024 * KIB
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class ListenerLimits:
     """The limits of one listener. The defaults suit a data-center network, with or without a proxy."""
 
     # Every connection
@@ -51,7 +51,7 @@ class Limits:
     """The timeout from a request's first byte to the end of its headers, which defends against Slowloris."""
     request_buffer_bytes: int = 1 * MIB
     """The maximum amount of body data read ahead of the application before reading from the socket pauses."""
-    unasked_bytes: int = 68 * KIB
+    initial_buffer_bytes: int = 68 * KIB
     """The read-ahead limit, for both protocols, until the application starts to read the body.
 
     It bounds the memory of a queued request, apart from one socket read on HTTP/1.1, and fits a 64 KiB body with its
@@ -96,7 +96,7 @@ class Limits:
     """The time after which a silent HTTP/2 peer with requests in progress is sent a PING."""
     drain_ping_seconds: float = 2.0
     """The time for which a graceful shutdown waits for its PING to be acknowledged before the final GOAWAY."""
-    crossing_seconds: float = 0.2
+    goaway_delay_seconds: float = 0.2
     """The delay between the acknowledgement of the shutdown PING and the final GOAWAY.
 
     A client may assign a request to the connection before reading the first GOAWAY, and send it after the
@@ -146,12 +146,12 @@ class Limits:
         Checks are aligned so that an idle process with thousands of connections rarely wakes up.
         """
         tick = self.tick_seconds()
-        due, together = now_seconds + tick, tick / _TICKS_APART
-        return due - due % together
+        due, slot_seconds = now_seconds + tick, tick / _TICK_SLOTS
+        return due - due % slot_seconds
 
 
-_TICKS_APART = 10
-_DEFAULTS = Limits()
+_TICK_SLOTS = 10
+_DEFAULTS = ListenerLimits()
 RESERVED_DESCRIPTORS = 1024
 """The number of file descriptors per process that are reserved for shards, databases and logs."""
 
@@ -165,11 +165,11 @@ def limits_for(
     idle_seconds: float = _DEFAULTS.idle_seconds,
     watches: int = _DEFAULTS.grpc_watches,
     descriptors: int | None = None,
-) -> Limits:
+) -> ListenerLimits:
     """Return the limits for a port shared by `workers` processes, each limited to `descriptors` open files."""
     if descriptors is not None:
         connections = max(16, min(connections, descriptors - RESERVED_DESCRIPTORS, descriptors // 2))
-    return Limits(
+    return ListenerLimits(
         settled_streams=16 if workers > 1 else _DEFAULTS.settled_streams,
         max_connections=connections,
         header_seconds=header_seconds,

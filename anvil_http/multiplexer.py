@@ -13,12 +13,12 @@ from starlette.types import ASGIApp
 from uvicorn.config import Config
 from uvicorn.server import ServerState
 
-from anvil_http.connection_stats import Census
+from anvil_http.connection_stats import ConnectionStats
 from anvil_http.http1.protocol import Http1Protocol
-from anvil_http.http1.upgrades import Upgrade
+from anvil_http.http1.upgrades import UpgradeHandler
 from anvil_http.http2.connection import PREFACE
 from anvil_http.http2.protocol import Http2Protocol, StreamHandler
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 
 
 def is_http2(start: bytes) -> bool | None:
@@ -31,11 +31,11 @@ def is_http2(start: bytes) -> bool | None:
 class MuxProtocol(asyncio.Protocol):
     """Buffers input until the HTTP version is known, then replaces itself with that protocol and replays the input."""
 
-    limits: ClassVar[Limits] = Limits()
+    limits: ClassVar[ListenerLimits] = ListenerLimits()
     grpc: ClassVar[StreamHandler | None] = None
     refusal: ClassVar[ASGIApp | None] = None
-    upgrade: ClassVar[Upgrade | None] = None
-    census: ClassVar[Census] = Census()
+    upgrade: ClassVar[UpgradeHandler | None] = None
+    census: ClassVar[ConnectionStats] = ConnectionStats()
 
     def __init__(
         self,
@@ -57,34 +57,34 @@ class MuxProtocol(asyncio.Protocol):
         # uvloop's transports do not derive from asyncio's.
         self._transport = transport = cast("asyncio.Transport", transport)
         limits, count = self.limits, len(self._connections)
-        patience_seconds = limits.first_bytes_seconds
+        timeout_seconds = limits.first_bytes_seconds
         if count >= limits.max_connections:
             self.census.refused("connections")
             if count >= limits.max_connections + limits.max_refused or type(self).refusal is None:
                 transport.abort()
                 return
             self._refused = True
-            patience_seconds = limits.refused_seconds
+            timeout_seconds = limits.refused_seconds
         self._connections.add(self)
-        self._timer = self._loop.call_later(patience_seconds, self._expire)
+        self._timer = self._loop.call_later(timeout_seconds, self._expire)
 
     def data_received(self, data: bytes) -> None:
         self._start += data
         http2 = is_http2(self._start)
         if http2 is None:
             return
-        self._leave()
+        self._unregister()
         transport, start = self._transport, self._start
         assert transport is not None
         protocol: Http1Protocol | Http2Protocol
-        kept: dict[str, Any] = {"limits": self.limits, "census": self.census}
+        kwargs: dict[str, Any] = {"limits": self.limits, "census": self.census}
         if self._refused:
-            kept["refusal"] = type(self).refusal
+            kwargs["refusal"] = type(self).refusal
         if http2:
-            protocol = Http2Protocol(*self._arguments, **kept, handler=self.grpc)
+            protocol = Http2Protocol(*self._arguments, **kwargs, handler=self.grpc)
             start = start[len(PREFACE) :]
         else:
-            protocol = Http1Protocol(*self._arguments, **kept, upgrade=type(self).upgrade)
+            protocol = Http1Protocol(*self._arguments, **kwargs, upgrade=type(self).upgrade)
         transport.set_protocol(protocol)
         protocol.connection_made(transport)
         if self._draining:
@@ -100,9 +100,9 @@ class MuxProtocol(asyncio.Protocol):
         self._transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._leave()
+        self._unregister()
 
-    def _leave(self) -> None:
+    def _unregister(self) -> None:
         self._connections.discard(self)
         if self._timer is not None:
             self._timer.cancel()
@@ -117,10 +117,10 @@ class MuxProtocol(asyncio.Protocol):
 
 
 def mux_protocol(
-    limits: Limits | None = None,
+    limits: ListenerLimits | None = None,
     grpc: StreamHandler | None = None,
     refusal: ASGIApp | None = None,
-    upgrade: Upgrade | None = None,
+    upgrade: UpgradeHandler | None = None,
 ) -> type[MuxProtocol]:
     """Return a `MuxProtocol` subclass with the given limits and handler for gRPC calls.
 
@@ -131,9 +131,9 @@ def mux_protocol(
     class BoundMuxProtocol(MuxProtocol):
         pass
 
-    BoundMuxProtocol.limits = limits or Limits()
+    BoundMuxProtocol.limits = limits or ListenerLimits()
     BoundMuxProtocol.grpc = grpc
     BoundMuxProtocol.refusal = None if refusal is None else staticmethod(refusal)
     BoundMuxProtocol.upgrade = None if upgrade is None else staticmethod(upgrade)
-    BoundMuxProtocol.census = Census()
+    BoundMuxProtocol.census = ConnectionStats()
     return BoundMuxProtocol

@@ -22,8 +22,8 @@ from dataplane.telemetry import tracing
 
 EVALUATION_PATH = "/access/v1/evaluation"
 """The path of the evaluation endpoint, as specified by AuthZEN."""
-_HARMLESS_ID = re.compile(rb"[A-Za-z0-9._:-]{1,64}")
-_CLIENTS_PARAMETERS = (b"X-Amz-", b"AWSAccessKeyId=", b"x-id=", b"Action=")
+_VALID_REQUEST_ID = re.compile(rb"[A-Za-z0-9._:-]{1,64}")
+_S3_QUERY_PARAMETERS = (b"X-Amz-", b"AWSAccessKeyId=", b"x-id=", b"Action=")
 """Query parameters that identify a request for `/` as an S3 or STS request."""
 _GRPC_ADVICE = "gRPC needs HTTP/2 up to the node, and this call came by HTTP/1.1. In nginx use grpc_pass for it."
 
@@ -47,8 +47,8 @@ def api_application(
 
     async def application(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
-            await _no_lifespan(receive, send)
-        elif scope["path"] in HEALTH_PATHS and _is_for_the_node(scope, suffixes):
+            await _acknowledge_lifespan(receive, send)
+        elif scope["path"] in HEALTH_PATHS and _is_health_request(scope, suffixes):
             if scope["path"] == "/" and (url := console_url(scope)):
                 await _redirect(url)(scope, receive, send)
             else:
@@ -72,7 +72,7 @@ def _traced(gateway: ASGIApp) -> ASGIApp:
     return application
 
 
-def _is_for_the_node(scope: Scope, bucket_suffixes: tuple[bytes, ...]) -> bool:
+def _is_health_request(scope: Scope, bucket_suffixes: tuple[bytes, ...]) -> bool:
     if scope["method"] not in ("GET", "HEAD"):
         return False
     is_root = scope["path"] == "/"
@@ -81,7 +81,7 @@ def _is_for_the_node(scope: Scope, bucket_suffixes: tuple[bytes, ...]) -> bool:
             return False
         if name == b"host" and bucket_suffixes and value.lower().partition(b":")[0].endswith(bucket_suffixes):
             return False
-    return not is_root or not any(parameter in scope["query_string"] for parameter in _CLIENTS_PARAMETERS)
+    return not is_root or not any(parameter in scope["query_string"] for parameter in _S3_QUERY_PARAMETERS)
 
 
 def _redirect(url: str) -> Response:
@@ -102,7 +102,7 @@ def _grpc_refusal() -> Response:
     return response
 
 
-async def _no_lifespan(receive: Receive, send: Send) -> None:
+async def _acknowledge_lifespan(receive: Receive, send: Send) -> None:
     """Acknowledge ASGI lifespan events without acting on them. The worker handles startup and shutdown."""
     while True:
         message = await receive()
@@ -123,13 +123,13 @@ class ConsoleApplication:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
-            await _no_lifespan(receive, send)
+            await _acknowledge_lifespan(receive, send)
             return
         static_files, django = self._parts or await self._load()
         if static_files.serves(scope["path"]):
             await static_files(scope, receive, send)
             return
-        token = logs.request_id.set(_with_request_id(scope))
+        token = logs.request_id.set(_ensure_request_id(scope))
         try:
             await django(scope, receive, send)
         finally:
@@ -142,22 +142,22 @@ class ConsoleApplication:
             return self._parts
 
 
-def _with_request_id(scope: Scope) -> str:
+def _ensure_request_id(scope: Scope) -> str:
     """Return the client's X-Request-Id if it is valid. Otherwise, generate one and set it on the request."""
     for name, value in scope["headers"]:
-        if name == b"x-request-id" and _HARMLESS_ID.fullmatch(value):
+        if name == b"x-request-id" and _VALID_REQUEST_ID.fullmatch(value):
             return str(value, "ascii")
-    made = secrets.token_hex(8).upper()
+    generated = secrets.token_hex(8).upper()
     others = [(name, value) for name, value in scope["headers"] if name != b"x-request-id"]
-    scope["headers"] = [*others, (b"x-request-id", made.encode())]
-    return made
+    scope["headers"] = [*others, (b"x-request-id", generated.encode())]
+    return generated
 
 
 def _load_console() -> tuple[Any, ASGIApp]:
     from django.conf import settings  # noqa: PLC0415
     from django.core.asgi import get_asgi_application  # noqa: PLC0415
 
-    from anvil_site.web.console_tls import TlsConsole  # noqa: PLC0415
+    from anvil_site.web.console_tls import ConsoleTlsMiddleware  # noqa: PLC0415
     from anvil_site.web.static_files import StaticFiles  # noqa: PLC0415
 
-    return StaticFiles(), TlsConsole(cast("ASGIApp", get_asgi_application()), settings.CSRF_TRUSTED_ORIGINS)
+    return StaticFiles(), ConsoleTlsMiddleware(cast("ASGIApp", get_asgi_application()), settings.CSRF_TRUSTED_ORIGINS)

@@ -20,16 +20,16 @@ from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db.models import ForeignKey, ManyToManyField, Model
 
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import ALIAS_BY_APP_LABEL, alias_of
-from anvil_site.drive_calls import TIMEOUT_SECONDS, on_drives
+from anvil_site.drive_calls import TIMEOUT_SECONDS, call_on_drives
 from anvil_site.storage_layout import StorageError
 
 TAG = "anvil"
 _POSTGRESQL = "django.db.backends.postgresql"
-_FEWEST_DISTINCT_CHARACTERS = 8
+_MIN_DISTINCT_CHARACTERS = 8
 _KNOWN_SECRETS = ("changeme", "change-me", "change_me", "password", "secret-key", "your-secret", "insecure", "example")
 
 
@@ -43,7 +43,7 @@ def check_options(**_: Any) -> list[checks.CheckMessage]:
     """Report E006 for each invalid option and E001 for each weak secret."""
     try:
         options = load_options(os.environ)
-    except BadOptions as error:
+    except InvalidOptions as error:
         return [checks.Error(problem, id="anvil.E006") for problem in error.problems]
     return [
         checks.Error(
@@ -68,7 +68,7 @@ def weak_secrets(options: Options) -> list[str]:
 
 
 def _is_weak(secret: str | bytes) -> bool:
-    if len(set(secret)) < _FEWEST_DISTINCT_CHARACTERS:
+    if len(set(secret)) < _MIN_DISTINCT_CHARACTERS:
         return True
     return isinstance(secret, str) and any(sample in secret.lower() for sample in _KNOWN_SECRETS)
 
@@ -81,14 +81,18 @@ def check_storage_paths(**_: Any) -> list[checks.CheckMessage]:
     """
     try:
         paths = load_options(os.environ).storage_paths
-    except BadOptions:
+    except InvalidOptions:
         return []
-    reasons = {path: found for path, found in on_drives(paths, unusable).items() if found and isinstance(found, str)}
+    reasons = {
+        path: found
+        for path, found in call_on_drives(paths, storage_path_problem).items()
+        if found and isinstance(found, str)
+    }
     if reasons and len(reasons) < len(paths):
-        from anvil_site.node.state.survey import take_survey  # noqa: PLC0415 - needed in this case only
+        from anvil_site.node.state.survey import survey_storage  # noqa: PLC0415 - needed in this case only
 
         with contextlib.suppress(StorageError):
-            record = take_survey(paths, TIMEOUT_SECONDS).record
+            record = survey_storage(paths, TIMEOUT_SECONDS).record
             known = record.stores.values() if record is not None else ()
             reasons = {path: reason for path, reason in reasons.items() if str(path) not in known}
     return [
@@ -101,7 +105,7 @@ def check_storage_paths(**_: Any) -> list[checks.CheckMessage]:
     ]
 
 
-def unusable(path: Path) -> str:
+def storage_path_problem(path: Path) -> str:
     """Return the reason why a storage path is unusable, or "" if it is usable or does not exist yet."""
     try:
         if not path.exists():
@@ -141,11 +145,11 @@ def check_relations(app_configs: Sequence[AppConfig] | None = None, **_: Any) ->
             obj=model,
             id="anvil.E004",
         )
-        for model, name, target in crossing_relations(models)
+        for model, name, target in cross_database_relations(models)
     ]
 
 
-def crossing_relations(models: Iterable[type[Model]]) -> list[tuple[type[Model], str, str]]:
+def cross_database_relations(models: Iterable[type[Model]]) -> list[tuple[type[Model], str, str]]:
     crossing = []
     for model in models:
         for field in (*model._meta.local_fields, *model._meta.local_many_to_many):
@@ -184,11 +188,11 @@ def check_model(**_: Any) -> list[checks.CheckMessage]:
     """Report E008 if the model in EMBEDDINGS_FOLDER lacks a file or the extra that runs it is not installed."""
     try:
         folder = load_options(os.environ).embeddings_folder
-    except BadOptions:
+    except InvalidOptions:
         return []
     if folder is None:
         return []
-    from dataplane.search.local_embeddings import what_is_missing  # noqa: PLC0415  most commands do without it
+    from dataplane.search.local_embeddings import missing_requirement  # noqa: PLC0415  most commands do without it
 
-    missing = what_is_missing(folder)
+    missing = missing_requirement(folder)
     return [] if missing is None else [checks.Error(f"EMBEDDINGS_FOLDER: {missing}.", id="anvil.E008")]

@@ -35,7 +35,7 @@ class _CapabilityData(ctypes.Structure):
 
 
 @dataclass(frozen=True, slots=True)
-class Account:
+class UnixAccount:
     """The unprivileged account a child runs under when its parent is root."""
 
     name: str
@@ -43,7 +43,7 @@ class Account:
     gid: int
 
 
-def unprivileged_account() -> Account | None:
+def unprivileged_account() -> UnixAccount | None:
     """Return the account to run the database under, or None if this process is not root.
 
     The account is `anvil` if it exists, and otherwise `nobody`. Raise LookupError if neither exists.
@@ -56,17 +56,19 @@ def unprivileged_account() -> Account | None:
         except KeyError:
             continue
         if entry.pw_uid != 0:
-            return Account(entry.pw_name, entry.pw_uid, entry.pw_gid)
+            return UnixAccount(entry.pw_name, entry.pw_uid, entry.pw_gid)
     raise LookupError("this machine has neither an account 'anvil' nor 'nobody'")
 
 
-def account_of(path: Path) -> Account | None:
+def account_of(path: Path) -> UnixAccount | None:
     """Return the owner of `path` if this process is root and the owner is not: files there must stay the owner's."""
     status = path.stat()
-    return Account(str(status.st_uid), status.st_uid, status.st_gid) if os.geteuid() == 0 and status.st_uid else None
+    return (
+        UnixAccount(str(status.st_uid), status.st_uid, status.st_gid) if os.geteuid() == 0 and status.st_uid else None
+    )
 
 
-def can_traverse(path: Path, account: Account) -> bool:
+def can_traverse(path: Path, account: UnixAccount) -> bool:
     """Return whether the mode bits allow `account` to traverse every parent directory of `path`."""
     for parent in path.resolve().parents:
         status = parent.stat()
@@ -81,8 +83,8 @@ def can_traverse(path: Path, account: Account) -> bool:
     return True
 
 
-def before_exec(
-    death_signal: signal.Signals, account: Account | None = None, *, search_all_paths: bool = False
+def make_preexec_fn(
+    death_signal: signal.Signals, account: UnixAccount | None = None, *, search_all_paths: bool = False
 ) -> Callable[[], None]:
     """Return a `preexec_fn` that switches to `account`, if given, and sets the parent-death signal.
 
@@ -94,7 +96,7 @@ def before_exec(
 
     def prepare() -> None:
         if account is not None:
-            _give_up_root(account, keep_search=search_all_paths)
+            _drop_privileges(account, keep_search=search_all_paths)
         # Set the death signal after setuid, which clears it.
         _check(_libc.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0))
         if os.getppid() != parent_pid:  # The parent died before the signal was set.
@@ -103,7 +105,7 @@ def before_exec(
     return prepare
 
 
-def _give_up_root(account: Account, *, keep_search: bool) -> None:
+def _drop_privileges(account: UnixAccount, *, keep_search: bool) -> None:
     if keep_search:
         _check(_libc.prctl(_PR_SET_KEEPCAPS, 1, 0, 0, 0))
         # Without this, access(2) ignores the capability and initdb cannot find `postgres` in a checkout under /root.

@@ -23,11 +23,11 @@ from typing import TYPE_CHECKING, NoReturn
 from anvil_cli import COMMANDS
 from anvil_site import __version__
 from control.management import commands
-from control.management.command_names import spelled, with_name
+from control.management.command_names import cli_name, expand_positional_name
 from control.management.command_table import COMMAND_TABLE
 
 if TYPE_CHECKING:
-    from anvil_site.storage_layout import Layout
+    from anvil_site.storage_layout import StorageLayout
 
 USAGE = 2
 FAILED = 1
@@ -75,13 +75,13 @@ def main(argv: Sequence[str] | None = None) -> None:
     given = sys.argv[1:] if argv is None else argv
     match given:
         case ["help", name, *_] if name in COMMANDS:
-            _run_for_user([name, "--help"])
+            _run_client_command([name, "--help"])
         case [name, *_] if name in COMMANDS:
-            _run_for_user(given)
-    arguments = with_name(translate(given))
+            _run_client_command(given)
+    arguments = expand_positional_name(translate(given))
     match arguments:
         case ["help", group, *words] if group in _GROUPS:
-            _explain(group, words)
+            _show_group_help(group, words)
         case [] | ["help" | "--help" | "-h"]:
             own = "".join(f"  {name:<19}{text}\n" for name, text in COMMANDS.items())
             sys.stdout.write(_OVERVIEW.format(users=own) + _verbs("admin") + _HINTS)
@@ -91,7 +91,7 @@ def main(argv: Sequence[str] | None = None) -> None:
             return
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
-    _read_arguments(arguments)
+    _validate_arguments(arguments)
     if needs_database(arguments):
         _connect(arguments[0])
 
@@ -109,14 +109,14 @@ def main(argv: Sequence[str] | None = None) -> None:
         sys.exit(PIPE_CLOSED)
 
 
-def _run_for_user(arguments: Sequence[str]) -> NoReturn:
+def _run_client_command(arguments: Sequence[str]) -> NoReturn:
     gc.disable()  # Collection resumes once the command is loaded.
     from anvil_cli.main import main as run  # noqa: PLC0415 - a node does without
 
-    sys.exit(run(arguments, _following_words() if arguments[0] == "completion" else None))
+    sys.exit(run(arguments, _completions() if arguments[0] == "completion" else None))
 
 
-def _following_words() -> Mapping[str, Sequence[str]]:
+def _completions() -> Mapping[str, Sequence[str]]:
     """Return the shell completions for each command prefix, such as `create` and `delete` for `admin apps`."""
     found: dict[str, list[str]] = {}
     for words in _OWN_WORDS.values():
@@ -156,14 +156,14 @@ def _name(noun: str, verb: str) -> str:
     return _ALIASES.get(name, name)
 
 
-def _read_arguments(arguments: Sequence[str]) -> None:
+def _validate_arguments(arguments: Sequence[str]) -> None:
     """Exit on invalid arguments or a request for help, before any database or large module is loaded."""
     name, *rest = arguments
     known = COMMAND_TABLE.keys() | COMMANDS.keys()
     if name not in known:
         near = difflib.get_close_matches(name, known, n=1)
-        meant = f" Did you mean `{spelled(near[0])}`?" if near else ""
-        _exit(USAGE, f"There is no command {name!r}.{meant} `anvil help` lists them.")
+        suggestion = f" Did you mean `{cli_name(near[0])}`?" if near else ""
+        _exit(USAGE, f"There is no command {name!r}.{suggestion} `anvil help` lists them.")
     if name in _OWN_WORDS and COMMAND_TABLE[name].parse_early:
         folder = "control" if Path(commands.__path__[0], f"{name}.py").exists() else "anvil_site"
         command = importlib.import_module(f"{folder}.management.commands.{name}").Command()
@@ -181,17 +181,17 @@ def _verbs(group: str, noun: str = "") -> str:
     return "".join(lines)
 
 
-def _explain(group: str, words: Sequence[str]) -> NoReturn:
+def _show_group_help(group: str, words: Sequence[str]) -> NoReturn:
     """Print the subcommands of a command group and exit. Unknown words are reported as a usage error."""
     noun = next(iter(words), "") if group == "admin" else ""
     noun = _ADMIN_NOUNS.get(noun, noun)
     known = _verbs(group, f" {noun}" if noun else "")
-    is_mistaken = len(words) > (1 if group == "admin" else 0) or not known
-    if is_mistaken:
+    is_invalid = len(words) > (1 if group == "admin" else 0) or not known
+    if is_invalid:
         sys.stderr.write(f"anvil: There is no command {' '.join(['anvil', group, *words])!r}.\n")
-    stream = sys.stderr if is_mistaken else sys.stdout
+    stream = sys.stderr if is_invalid else sys.stdout
     stream.write(f"usage: anvil {group} ...\n\n{known or _verbs(group)}")
-    sys.exit(USAGE if is_mistaken else 0)
+    sys.exit(USAGE if is_invalid else 0)
 
 
 def needs_database(arguments: Sequence[str]) -> bool:
@@ -204,12 +204,12 @@ def needs_database(arguments: Sequence[str]) -> bool:
 
 
 def _connect(command: str) -> None:
-    from anvil_site.configuration.option_definition import BadOptions  # noqa: PLC0415
+    from anvil_site.configuration.option_definition import InvalidOptions  # noqa: PLC0415
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
-    from anvil_site.databases.database_urls import READS_ONLY_VARIABLE  # noqa: PLC0415
-    from anvil_site.databases.postgres import EmbeddedPostgresError, is_made  # noqa: PLC0415
+    from anvil_site.databases.database_urls import READ_ONLY_VARIABLE  # noqa: PLC0415
+    from anvil_site.databases.postgres import EmbeddedPostgresError, is_initialized  # noqa: PLC0415
     from anvil_site.node.database_access import (  # noqa: PLC0415
-        NothingThere,
+        StorageNotInitialized,
         install_deployment,
         open_databases,
         urls_by_alias,
@@ -220,17 +220,17 @@ def _connect(command: str) -> None:
     try:
         given = load_options(os.environ)
         layout = find_layout(given.storage_paths)
-        is_served, is_new = _is_served(layout), not is_made(layout.postgres)
-        options = open_databases(given, may_make=command == MIGRATE)
-    except BadOptions as error:
+        is_served, is_new = _is_node_running(layout), not is_initialized(layout.postgres)
+        options = open_databases(given, may_create=command == MIGRATE)
+    except InvalidOptions as error:
         _exit(USAGE, error)
-    except (EmbeddedPostgresError, NothingThere, StorageError) as error:
+    except (EmbeddedPostgresError, StorageNotInitialized, StorageError) as error:
         _exit(FAILED, error)
     except PermissionError as error:
         _exit(FAILED, f"{error}: run the command as the account that runs the node.")
 
     if COMMAND_TABLE[command].read_only:
-        os.environ[READS_ONLY_VARIABLE] = "1"
+        os.environ[READ_ONLY_VARIABLE] = "1"
 
     import django  # noqa: PLC0415
 
@@ -243,7 +243,7 @@ def _connect(command: str) -> None:
         migrate(urls_by_alias(options))
 
 
-def _is_served(layout: Layout) -> bool:
+def _is_node_running(layout: StorageLayout) -> bool:
     """Return whether a node is running on this layout, in which case its databases are already migrated."""
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
 

@@ -61,7 +61,7 @@ class DriveCall(Generic[T]):
             return error
 
 
-def on_drives(
+def call_on_drives(
     paths: Iterable[Path], function: Callable[[Path], T], timeout_seconds: float = TIMEOUT_SECONDS
 ) -> dict[Path, T | OSError]:
     """Call `function` for all paths in parallel, and return each result or OSError by path."""
@@ -70,7 +70,7 @@ def on_drives(
     return {path: call.outcome(deadline - time.monotonic()) for path, call in calls.items()}
 
 
-def on_drive(path: Path, function: Callable[[Path], T], timeout_seconds: float = TIMEOUT_SECONDS) -> T:
+def call_on_drive(path: Path, function: Callable[[Path], T], timeout_seconds: float = TIMEOUT_SECONDS) -> T:
     """Return `function(path)`. Raises its OSError, or `DriveTimeout`."""
     outcome = DriveCall(path, function).outcome(timeout_seconds)
     if isinstance(outcome, OSError):
@@ -99,7 +99,7 @@ def free_bytes(path: Path) -> int:
     return space.f_bavail * space.f_frsize
 
 
-def describe(error: OSError) -> str:
+def describe_os_error(error: OSError) -> str:
     """Return the reason of a failed call, for use inside a sentence."""
     reason = error.strerror or str(error)
     return reason[0].lower() + reason[1:] if error.strerror else reason

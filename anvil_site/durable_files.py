@@ -15,7 +15,7 @@ def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) ->
 
     With `inherit_owner`, root assigns the file to the owner of its directory, who must be able to read it later.
     """
-    temporary = _written(path, content)
+    temporary = _write_temporary(path, content)
     if inherit_owner and os.geteuid() == 0:
         owner = path.parent.stat()
         os.chown(temporary, owner.st_uid, owner.st_gid, follow_symlinks=False)
@@ -27,7 +27,7 @@ def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) ->
 def create_private(path: Path, content: bytes) -> bytes:
     """Create `path` with mode 0600 unless it exists, and return its content, even if another process wrote it."""
     if not path.exists():
-        temporary = _written(path, content)
+        temporary = _write_temporary(path, content)
         try:
             os.link(temporary, path)  # Unlike a rename, a link never replaces an existing file.
         except FileExistsError:
@@ -45,7 +45,7 @@ def make_private_directory(path: Path) -> None:
     make_durable_directory(path, 0o700)
 
 
-def _written(path: Path, content: bytes) -> Path:
+def _write_temporary(path: Path, content: bytes) -> Path:
     remove_leftovers(path.parent, f".{path.name}.*")
     temporary = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW, 0o600)

@@ -22,8 +22,8 @@ from pathlib import Path
 from types import FrameType
 
 from anvil_site import __version__
-from anvil_site.child_process import before_exec
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.child_process import make_preexec_fn
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.databases.postgres import (
@@ -35,24 +35,24 @@ from anvil_site.databases.postgres import (
 )
 from anvil_site.durable_files import create_private, make_private_directory, write_private
 from anvil_site.node.database_access import install_deployment, urls_by_alias, use_embedded
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 
 HOST = "127.0.0.1"
-MOST_NODES = 12
+MAX_NODES = 12
 """The maximum number of nodes, which is enough for the widest erasure coding profile."""
-PORTS_APART = 10
-_CONNECTIONS_OF_A_NODE = 100
+PORT_STRIDE = 10
+_CONNECTIONS_PER_NODE = 100
 """The number of database connections allowed for a node with one worker."""
-_LOOK_SECONDS = 0.1
+_POLL_SECONDS = 0.1
 _LOG_LINES = 5
 
 
-class CannotRun(Exception):
+class ClusterStartFailed(Exception):
     """The cluster cannot start. The message gives the reason and the log to check."""
 
 
 @dataclass(slots=True)
-class Node:
+class LocalClusterNode:
     """A node of the local cluster. `process` is None before it starts and after it exits."""
 
     name: str
@@ -88,7 +88,7 @@ class Node:
                 stdout=log,
                 stderr=log,
                 start_new_session=True,  # Ctrl-C must reach only this process, which passes it on.
-                preexec_fn=before_exec(signal.SIGTERM),  # noqa: PLW1509
+                preexec_fn=make_preexec_fn(signal.SIGTERM),  # noqa: PLW1509
             )
 
     def is_ready(self) -> bool:
@@ -101,7 +101,7 @@ class Node:
         finally:
             connection.close()
 
-    def last_words(self) -> str:
+    def log_tail(self) -> str:
         return "\n".join(self.log.read_text(errors="replace").splitlines()[-_LOG_LINES:])
 
 
@@ -109,25 +109,28 @@ class LocalCluster:
     """A cluster of nodes on this machine. SIGINT or SIGTERM drains the nodes, and a second signal kills them."""
 
     def __init__(self, directory: Path, nodes: int, first_port: int) -> None:
-        self._layout = Layout(directory)
+        self._layout = StorageLayout(directory)
         self._postgres = EmbeddedPostgres(
-            self._layout.postgres, settings={"max_connections": str(nodes * _CONNECTIONS_OF_A_NODE)}
+            self._layout.postgres, settings={"max_connections": str(nodes * _CONNECTIONS_PER_NODE)}
         )
         self._nodes = [
-            Node(f"anvil{number + 1}", directory, (port, port + 1, port + 2))
+            LocalClusterNode(f"anvil{number + 1}", directory, (port, port + 1, port + 2))
             for number in range(nodes)
-            for port in [first_port + number * PORTS_APART]
+            for port in [first_port + number * PORT_STRIDE]
         ]
         self._signals = 0
 
     def run(self) -> None:
-        """Run the cluster until a signal arrives. May raise `CannotRun`, `EmbeddedPostgresError` or `BadOptions`."""
-        for sign in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(sign, self._on_signal)
+        """Run the cluster until a signal arrives.
+
+        May raise `ClusterStartFailed`, `EmbeddedPostgresError` or `InvalidOptions`.
+        """
+        for signum in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(signum, self._on_signal)
         try:
             make_private_directory(self._layout.root)
             self._postgres.start()
-            self._make_ready()
+            self._prepare()
             for node in self._nodes:
                 node.start()
             if self._wait_until_ready():
@@ -140,7 +143,7 @@ class LocalCluster:
     def _on_signal(self, _: int, __: FrameType | None) -> None:
         self._signals += 1
 
-    def _make_ready(self) -> None:
+    def _prepare(self) -> None:
         """Create the databases, tables, secrets and first app, and write each node's env file."""
         create_databases(self._postgres.url("postgres"))
         for variable in _variables():  # The shell may have set options for another node.
@@ -178,9 +181,9 @@ class LocalCluster:
         while waiting and not self._signals:
             for node in self._nodes:
                 if node.process is not None and node.process.poll() is not None:
-                    raise CannotRun(f"{node.name} did not start; {node.log} ends with:\n{node.last_words()}")
+                    raise ClusterStartFailed(f"{node.name} did not start; {node.log} ends with:\n{node.log_tail()}")
             waiting = [node for node in waiting if not node.is_ready()]
-            time.sleep(_LOOK_SECONDS)
+            time.sleep(_POLL_SECONDS)
         return not waiting and not self._signals
 
     def _watch(self) -> None:
@@ -194,7 +197,7 @@ class LocalCluster:
                         f"  anvil serve --env-file {node.env_file}\n"
                     )
                     sys.stdout.flush()
-            time.sleep(_LOOK_SECONDS)
+            time.sleep(_POLL_SECONDS)
 
     def _banner(self) -> str:
         lines = {
@@ -220,7 +223,7 @@ class LocalCluster:
             if self._signals > signals_before:
                 for process in running:
                     process.kill()
-            time.sleep(_LOOK_SECONDS)
+            time.sleep(_POLL_SECONDS)
         self._postgres.stop()
 
 
@@ -230,22 +233,22 @@ def _variables() -> set[str]:
     return names | {f"{name}_FILE" for name in names}
 
 
-def _provision(layout: Layout, first: Node) -> None:
+def _provision(layout: StorageLayout, first: LocalClusterNode) -> None:
     """Create the tables, a tenant, an app with full permissions and a console user, as a single node does."""
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     import django  # noqa: PLC0415 - its settings read the environment
 
     django.setup()
     from anvil_site.node.start import provisioning  # noqa: PLC0415 - needs Django
-    from control.services.origin import Origin  # noqa: PLC0415
+    from control.services.origin import AuditOrigin  # noqa: PLC0415
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
 
     options = load_options(os.environ)
     install_deployment(options)
     provisioning.migrate(urls_by_alias(options))
-    endpoints = provisioning.Endpoints(first.url, f"http://{HOST}:{first.ports[1]}/admin/", options.region)
+    endpoints = provisioning.NodeEndpoints(first.url, f"http://{HOST}:{first.ports[1]}/admin/", options.region)
     provisioning.provision(
-        layout, endpoints=endpoints, key_ring=KeyRing(*options.secret_keys), origin=Origin("command:cluster")
+        layout, endpoints=endpoints, key_ring=KeyRing(*options.secret_keys), origin=AuditOrigin("command:cluster")
     )
 
 
@@ -253,7 +256,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(
         prog="make cluster", description="Run a test cluster of several nodes on this machine."
     )
-    parser.add_argument("--nodes", type=int, default=3, choices=range(1, MOST_NODES + 1), help="number of nodes (3)")
+    parser.add_argument("--nodes", type=int, default=3, choices=range(1, MAX_NODES + 1), help="number of nodes (3)")
     parser.add_argument("--directory", type=Path, default=Path("data/cluster"), help="directory for all data")
     parser.add_argument(
         "--first-port",
@@ -264,7 +267,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     arguments = parser.parse_args(argv)
     try:
         LocalCluster(arguments.directory.absolute(), arguments.nodes, arguments.first_port).run()
-    except (CannotRun, EmbeddedPostgresError, BadOptions) as error:
+    except (ClusterStartFailed, EmbeddedPostgresError, InvalidOptions) as error:
         sys.stderr.write(f"anvil: {error}\n")
         return 1
     return 0

@@ -19,7 +19,7 @@ def is_optimized() -> bool:
     return "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "") or sys.base_prefix == "/usr"
 
 
-def builds_environments() -> bool:
+def can_build_venv() -> bool:
     """Return whether the interpreter has venv, pip and the C headers.
 
     The headers are needed for the native read extension, which saves more time than an optimized build does.
@@ -29,4 +29,4 @@ def builds_environments() -> bool:
 
 
 if __name__ == "__main__":
-    sys.exit(not (is_optimized() and builds_environments()))
+    sys.exit(not (is_optimized() and can_build_venv()))

@@ -9,21 +9,21 @@ from typing import Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil.s3.connection import Connection
-from anvil.s3.endpoints import Endpoint, endpoint_of_environment
-from anvil.s3.errors import USAGE, CommandFailed
+from anvil.s3.connection import S3Connection
+from anvil.s3.endpoints import Endpoint, endpoint_from_environment
+from anvil.s3.errors import EXIT_USAGE, CommandFailed
 
 Caller = Endpoint
 _SCHEME: Final = "s3://"
 
 
-def caller_of_environment() -> Endpoint:
+def require_endpoint() -> Endpoint:
     """Return the endpoint from the AWS environment variables, defaulting to the local node.
 
     Raise `CommandError` if a setting is missing.
     """
     try:
-        return endpoint_of_environment(os.environ)
+        return endpoint_from_environment(os.environ)
     except CommandFailed as error:
         raise CommandError(str(error), returncode=error.status) from error
 
@@ -32,14 +32,16 @@ def bucket_and_prefix(target: str) -> tuple[str, str]:
     """Split `s3://BUCKET/PREFIX` into its bucket and prefix. Raise `CommandError` if it is malformed."""
     bucket, _, prefix = target.removeprefix(_SCHEME).partition("/")
     if not target.startswith(_SCHEME) or not bucket:
-        raise CommandError(f"{target!r} is not s3://BUCKET or s3://BUCKET/PREFIX", returncode=USAGE)
+        raise CommandError(f"{target!r} is not s3://BUCKET or s3://BUCKET/PREFIX", returncode=EXIT_USAGE)
     return bucket, prefix
 
 
-def ask(caller: Endpoint, method: str, bucket: str, query: Mapping[str, str], document: object = None) -> Any:
+def send_json_request(
+    caller: Endpoint, method: str, bucket: str, query: Mapping[str, str], document: object = None
+) -> Any:
     """Send a request and return its parsed JSON response, or None if it is empty. Raise `CommandError` on failure."""
     body = b"" if document is None else json.dumps(document).encode()
-    connection = Connection(caller)
+    connection = S3Connection(caller)
     try:
         return json.loads(connection.ask(method, f"/{bucket}", query, body=body).body or b"null")
     except CommandFailed as error:

@@ -11,7 +11,7 @@ class StorageError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Layout:
+class StorageLayout:
     """The paths of the node's files under `root`, the primary store.
 
     The primary store is initially the first entry of STORAGE_PATH, and also holds shards.

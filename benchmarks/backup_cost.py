@@ -29,10 +29,10 @@ from benchmarks.bench.target import Target
 from tests.support.node_process import NodeFailed, RunningNode, running_node
 
 FACTOR = 10
-MOST_CPU_FACTOR = 15.0
-LEAST_CPU_SECONDS = 1.0
+MAX_CPU_FACTOR = 15.0
+MIN_CPU_SECONDS = 1.0
 """Less than this is not told apart from the start of a command."""
-MOST_MORE_MIB = 12.0
+MAX_MORE_MIB = 12.0
 """Buffers of a fixed size, which little data does not fill: those that unpack a table take up to 9 MiB."""
 OPTIONS = {"ANVIL_SECRET_ENCRYPTION_KEY": "5be86d92a1f4c730" * 4, "INLINE_OBJECT_BYTES": "1024", "LOG_LEVEL": "warning"}
 CLIENTS = 4
@@ -136,13 +136,13 @@ def compare(empty: Mapping[str, Step], small: Mapping[str, Step], large: Mapping
     for name, start in empty.items():
         few, many = small[name], large[name]
         work, more_work = few.cpu_seconds - start.cpu_seconds, many.cpu_seconds - start.cpu_seconds
-        factor = more_work / max(work, LEAST_CPU_SECONDS)
-        faults = ["TOO SLOW"] * (factor > MOST_CPU_FACTOR)
-        faults += ["MEMORY GROWS"] * (many.peak_mib > few.peak_mib + MOST_MORE_MIB)
+        factor = more_work / max(work, MIN_CPU_SECONDS)
+        faults = ["TOO SLOW"] * (factor > MAX_CPU_FACTOR)
+        faults += ["MEMORY GROWS"] * (many.peak_mib > few.peak_mib + MAX_MORE_MIB)
         is_well &= not faults
         print(
             f"{name:18}{few.seconds:8.1f}{many.seconds:8.1f}{few.cpu_seconds:8.1f}{many.cpu_seconds:8.1f}"
-            f"{f'{factor:.1f}' if work >= LEAST_CPU_SECONDS else '-':>7}{few.peak_mib:7.0f}{many.peak_mib:7.0f}",
+            f"{f'{factor:.1f}' if work >= MIN_CPU_SECONDS else '-':>7}{few.peak_mib:7.0f}{many.peak_mib:7.0f}",
             *faults,
             flush=True,
         )

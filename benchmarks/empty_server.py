@@ -16,11 +16,11 @@ from typing import Any, NamedTuple
 from dataplane.native.interceptors.call_wrapper import NativeInterceptor
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.native.v1 import objects_pb2_grpc
-from dataplane.native.zero_copy import LONG_BYTES, long_message
+from dataplane.native.zero_copy import ZERO_COPY_MIN_BYTES, zero_copy_message
 from tests.support.listener import listening
 
 _DATA = messages.GetObjectResponse.DATA_FIELD_NUMBER
-_MOST_BYTES = 1 << 20
+_MAX_BYTES = 1 << 20
 """Of a message."""
 
 
@@ -48,12 +48,12 @@ class _Objects(objects_pb2_grpc.ObjectServiceServicer):
 
     async def GetObject(self, _request: messages.GetObjectRequest, context: Any) -> None:
         body = memoryview(self._body)
-        if len(body) < LONG_BYTES:
+        if len(body) < ZERO_COPY_MIN_BYTES:
             await context.write_last(messages.GetObjectResponse(data=self._body))
             return
-        for start in range(0, len(body), _MOST_BYTES):
-            write = context.write if start + _MOST_BYTES < len(body) else context.write_last
-            await write(long_message(b"", _DATA, body[start : start + _MOST_BYTES]))
+        for start in range(0, len(body), _MAX_BYTES):
+            write = context.write if start + _MAX_BYTES < len(body) else context.write_last
+            await write(zero_copy_message(b"", _DATA, body[start : start + _MAX_BYTES]))
 
 
 def _app(body: bytes) -> Callable[[Any, Any, Any], Awaitable[None]]:

@@ -32,7 +32,7 @@ OPTIONS = {
 IDLE_SECONDS = 15.0
 STILL_SECONDS = 20.0
 """Nothing has been written for so long: it is done."""
-MOST_SECONDS = 180.0
+MAX_SECONDS = 180.0
 """Until it begins: stores must have been the same, or away, for a while."""
 LOOK_SECONDS = 0.5
 
@@ -78,7 +78,7 @@ def heal(what: str, members: Sequence[Member], idle: float) -> None:
     before, cpu, began = held(members), cpu_now(), time.monotonic()
     last, first_seen, last_seen, spent = before, 0.0, 0.0, cpu
     while last == before or time.monotonic() - last_seen < STILL_SECONDS:
-        assert last != before or time.monotonic() - began < MOST_SECONDS, f"nothing was {what}"
+        assert last != before or time.monotonic() - began < MAX_SECONDS, f"nothing was {what}"
         time.sleep(LOOK_SECONDS)
         now = held(members)
         if now != last:

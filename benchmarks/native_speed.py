@@ -32,7 +32,7 @@ from typing import NamedTuple, Protocol
 
 import boto3
 
-from anvil_http.http2.grpc_wire import frame_message, message_head
+from anvil_http.http2.grpc_wire import frame_message, message_prefix
 from benchmarks.bench.__main__ import parse_size
 from benchmarks.bench.process_cost import settle
 from benchmarks.bench.report import show_number, show_size
@@ -42,7 +42,7 @@ from benchmarks.bench.target import Target
 from benchmarks.empty_server import EmptyNode, empty_server
 from benchmarks.native_calls import Connections, Http1Connection, Http2Connection, Method, Request, calls_of
 from dataplane.native.v1.objects_pb2 import GetObjectRequest, PutObjectHeader, PutObjectRequest
-from dataplane.native.zero_copy import long_message
+from dataplane.native.zero_copy import zero_copy_message
 from tests.support.node_process import ROOT, RunningNode, running_node
 
 MIB = 1 << 20
@@ -89,8 +89,8 @@ class Native:
         rest = memoryview(body[:MIB] + last + later)
         for key in keys:
             header = PutObjectHeader(bucket=self._bucket, key=key, size=size)
-            begin, data = long_message(PutObjectRequest(header=header).SerializeToString(), DATA, body[:MIB])
-            yield message_head(len(begin) + len(data) + len(last)) + begin, rest
+            begin, data = zero_copy_message(PutObjectRequest(header=header).SerializeToString(), DATA, body[:MIB])
+            yield message_prefix(len(begin) + len(data) + len(last)) + begin, rest
 
     @contextmanager
     def rounds(self, method: str, keys: Sequence[str], size: int) -> Iterator[Rounds]:

@@ -66,7 +66,7 @@ async def ask(port: int, used: Callable[[], float]) -> None:
             assert not await group.append({0: [data]}, {0: b"h" * 64})
 
         async def read(name: UUID, size: int = size) -> None:
-            found = await PeerReadGroup(link, name, {0: STORE}, doubted=False).read([0], [(64, size)])
+            found = await PeerReadGroup(link, name, {0: STORE}, suspect=False).read([0], [(64, size)])
             assert not isinstance(found[0], ShardFailure) and len(found[0][0]) == size
 
         for what, action in (("write", write), ("read", read)):

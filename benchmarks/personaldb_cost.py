@@ -22,8 +22,8 @@ from typing import NamedTuple
 import apsw
 
 from anvil.personaldb.engine.http_group import HttpGroup
-from anvil.personaldb.format.entries import Kind, sha256
-from anvil.s3.connection import Connection
+from anvil.personaldb.format.entries import EntryKind, sha256
+from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
 from benchmarks.relation_cost import cpu_seconds
@@ -82,7 +82,7 @@ def main() -> None:
         folder = Path(name)
         folder.chmod(0o755)
         with running_node(folder / "d1", workers=1) as node:
-            connection = Connection(Endpoint(node.url, node.region, Credential(node.access_key, node.secret_key, "")))
+            connection = S3Connection(Endpoint(node.url, node.region, Credential(node.access_key, node.secret_key, "")))
             connection.ask("PUT", "/team")
             print("| | wall | CPU of the client | CPU of the node | memory of the client |\n|---|--:|--:|--:|--:|")
             measure_commits(node, folder, HttpGroup(connection, "team/notes"), arguments.commits)
@@ -108,7 +108,7 @@ def measure_commits(node: RunningNode, folder: Path, group: HttpGroup, commits: 
         database.execute("INSERT INTO notes (body) VALUES (randomblob(4096))")
         changes = session.changeset()
         session.close()
-        entry = group.submit(index + 1, previous, Kind.CHANGESET, changes)
+        entry = group.submit(index + 1, previous, EntryKind.CHANGESET, changes)
         assert entry is not None
         index, previous = index + 1, sha256(entry.statement)
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, slots=True)
-class BackupPlace:
+class BackupDestination:
     """A backup destination: a directory on a node, or a folder in a bucket with its endpoint and credential."""
 
     text: str

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Store:
+class SnippetSettings:
     endpoint: str
     region: str
     access_key: str = ""
@@ -16,7 +16,7 @@ class Store:
 
 
 @dataclass(frozen=True, slots=True)
-class Block:
+class SetupSnippet:
     client: str
     name: str
     """The identifier for the HTML element that shows the snippet."""
@@ -25,25 +25,25 @@ class Block:
     text: str
 
 
-def setup_blocks(store: Store) -> tuple[Block, ...]:
+def setup_snippets(store: SnippetSettings) -> tuple[SetupSnippet, ...]:
     """Return a snippet for each client. All except Terraform's end by listing the buckets, to verify the setup."""
     return (
-        Block("AWS CLI", "aws", "a shell", _aws(store)),
-        Block("Python (boto3)", "boto3", "Python", _boto3(store)),
-        Block("rclone", "rclone", "a shell", _rclone(store)),
-        Block("MinIO client (mc)", "mc", "a shell", _mc(store)),
-        Block("Terraform", "terraform", "main.tf", _terraform(store)),
+        SetupSnippet("AWS CLI", "aws", "a shell", _aws(store)),
+        SetupSnippet("Python (boto3)", "boto3", "Python", _boto3(store)),
+        SetupSnippet("rclone", "rclone", "a shell", _rclone(store)),
+        SetupSnippet("MinIO client (mc)", "mc", "a shell", _mc(store)),
+        SetupSnippet("Terraform", "terraform", "main.tf", _terraform(store)),
     )
 
 
-def _aws(store: Store) -> str:
+def _aws(store: SnippetSettings) -> str:
     values = {"AWS_ENDPOINT_URL": store.endpoint, "AWS_REGION": store.region, "AWS_DEFAULT_REGION": store.region}
     if store.access_key:
         values = {"AWS_ACCESS_KEY_ID": store.access_key, "AWS_SECRET_ACCESS_KEY": store.secret_key, **values}
     return "\n".join([*(f"export {name}={shlex.quote(value)}" for name, value in values.items()), "aws s3 ls"])
 
 
-def _boto3(store: Store) -> str:
+def _boto3(store: SnippetSettings) -> str:
     values = {"endpoint_url": store.endpoint, "region_name": store.region}
     if store.access_key:
         values |= {"aws_access_key_id": store.access_key, "aws_secret_access_key": store.secret_key}
@@ -52,7 +52,7 @@ def _boto3(store: Store) -> str:
     return f'{call}\nprint([bucket["Name"] for bucket in s3.list_buckets()["Buckets"]])'
 
 
-def _rclone(store: Store) -> str:
+def _rclone(store: SnippetSettings) -> str:
     values = {"provider": "Other", "endpoint": store.endpoint, "region": store.region}
     if store.access_key:
         values |= {"access_key_id": store.access_key, "secret_access_key": store.secret_key}
@@ -62,14 +62,14 @@ def _rclone(store: Store) -> str:
     return f"rclone config create anvil s3 {given}\nrclone lsd anvil:"
 
 
-def _mc(store: Store) -> str:
+def _mc(store: SnippetSettings) -> str:
     keys = '"$AWS_ACCESS_KEY_ID" "$AWS_SECRET_ACCESS_KEY"'
     if store.access_key:
         keys = shlex.join([store.access_key, store.secret_key])
     return f"mc alias set anvil {shlex.quote(store.endpoint)} {keys}\nmc ls anvil"
 
 
-def _terraform(store: Store) -> str:
+def _terraform(store: SnippetSettings) -> str:
     values = {"region": store.region}
     if store.access_key:
         values |= {"access_key": store.access_key, "secret_key": store.secret_key}

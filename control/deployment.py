@@ -1,7 +1,7 @@
 """Provides the process's dependencies beyond the global database, such as the server keys and the regional services.
 
-The composition root calls `install` or `install_later` once after `django.setup()`. Views and commands call
-`installed`, because Django constructs them and dependencies cannot be passed in.
+The composition root calls `install` or `install_factory` once after `django.setup()`. Views and commands call
+`get_deployment`, because Django constructs them and dependencies cannot be passed in.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from control.object_access.port import StoreAccess
     from dataplane.crypto.keys import KeyRing
     from dataplane.ports import RegionalBuckets
-    from gossip.view import View
+    from gossip.view import MembershipView
 
 
-def _alone() -> View | None:
+def _no_members() -> MembershipView | None:
     return None
 
 
@@ -33,7 +33,7 @@ def _no_database() -> EmbeddedDatabase | None:
 
 
 @dataclass(frozen=True, slots=True)
-class RegionalSide:
+class RegionalServices:
     """The region whose database this process can access, with its services."""
 
     region: str
@@ -51,13 +51,13 @@ class RegionalSide:
 @dataclass(frozen=True, slots=True)
 class Deployment:
     key_ring: KeyRing
-    regional: RegionalSide
-    tell_nodes: Callable[[str], None] | None = None
+    regional: RegionalServices
+    notify_nodes: Callable[[str], None] | None = None
     """A function that notifies nodes of a committed change, or None if there are no listeners.
 
     The message format is that of `control.services.invalidations`.
     """
-    members: Callable[[], View | None] = _alone
+    members: Callable[[], MembershipView | None] = _no_members
     """A function that returns the local node's view of the cluster, or None if the node is standalone or stopped."""
     store: StoreAccess | None = None
     """The access to objects through the S3 gateway, or None in a process that does not serve objects."""
@@ -76,19 +76,19 @@ def install(deployment: Deployment | None) -> None:
     _config().deployment = deployment
 
 
-def install_later(make: Callable[[], Deployment]) -> None:
+def install_factory(factory: Callable[[], Deployment]) -> None:
     """Install a factory that creates the deployment on first use. Commands that only list rows never need it."""
-    _config().deployment = make
+    _config().deployment = factory
 
 
-def installed() -> Deployment:
-    deployment = installed_if_any()
+def get_deployment() -> Deployment:
+    deployment = get_deployment_or_none()
     if deployment is None:
         raise RuntimeError("no deployment is installed: call control.deployment.install after django.setup()")
     return deployment
 
 
-def installed_if_any() -> Deployment | None:
+def get_deployment_or_none() -> Deployment | None:
     config = _config()
     if config.deployment is not None and not isinstance(config.deployment, Deployment):
         config.deployment = config.deployment()

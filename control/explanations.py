@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class AccessQuestion:
+class AccessQuery:
     """A hypothetical request by `owner` whose authorization is to be explained."""
 
     owner: App | IamRole
@@ -36,7 +36,7 @@ class AccessQuestion:
         return self.resource.removeprefix(ARN_PREFIX).partition("/")[0]
 
 
-class Voice(NamedTuple):
+class MatchedRule(NamedTuple):
     """A grant, a statement of a policy or a relationship that applies to the request."""
 
     source: str
@@ -47,17 +47,17 @@ class Voice(NamedTuple):
 @dataclass(frozen=True, slots=True)
 class Explanation:
     decision: Decision
-    voices: tuple[Voice, ...]
+    voices: tuple[MatchedRule, ...]
     note: str = ""
     """An optional sentence with further information for the user."""
 
     @property
-    def deciding(self) -> list[Voice]:
+    def deciding(self) -> list[MatchedRule]:
         """The rules whose effect matches the decision. For a denial, an empty list means that nothing allows it."""
-        return [voice for voice in self.voices if (voice.effect == "Allow") == self.decision.allowed]
+        return [rule for rule in self.voices if (rule.effect == "Allow") == self.decision.allowed]
 
 
-Explainer = Callable[[AccessQuestion], Explanation]
+Explainer = Callable[[AccessQuery], Explanation]
 """A function that explains an access decision.
 
 It raises `MalformedPolicy` for an invalid policy, and `InvalidArgument` for an action that no request uses.

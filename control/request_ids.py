@@ -13,7 +13,7 @@ from asgiref.sync import iscoroutinefunction, markcoroutinefunction
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 
-_HARMLESS = re.compile(r"[A-Za-z0-9._:-]{1,64}\Z")
+_VALID_ID = re.compile(r"[A-Za-z0-9._:-]{1,64}\Z")
 
 
 def request_id_of(request: HttpRequest) -> str:
@@ -34,15 +34,15 @@ class RequestIdMiddleware:
 
     def __call__(self, request: HttpRequest) -> HttpResponseBase | Awaitable[HttpResponseBase]:
         given = request.headers.get("X-Request-Id", "")
-        request.anvil_request_id = given if _HARMLESS.match(given) else secrets.token_hex(8).upper()  # type: ignore[attr-defined]
+        request.anvil_request_id = given if _VALID_ID.match(given) else secrets.token_hex(8).upper()  # type: ignore[attr-defined]
         if self._is_async:
-            return self._answer_later(request)
-        return _marked(request, self._get_response(request))  # type: ignore[arg-type]
+            return self._call_async(request)
+        return _with_request_id(request, self._get_response(request))  # type: ignore[arg-type]
 
-    async def _answer_later(self, request: HttpRequest) -> HttpResponse:
-        return _marked(request, await self._get_response(request))  # type: ignore[misc]
+    async def _call_async(self, request: HttpRequest) -> HttpResponse:
+        return _with_request_id(request, await self._get_response(request))  # type: ignore[misc]
 
 
-def _marked(request: HttpRequest, response: HttpResponse) -> HttpResponse:
+def _with_request_id(request: HttpRequest, response: HttpResponse) -> HttpResponse:
     response["X-Request-Id"] = request_id_of(request)
     return response

@@ -29,7 +29,7 @@ def parse_size(text: str) -> int:
     return int(match[1]) * _FACTORS[(match[2] or "B").lower()]
 
 
-def spell_size(size: int) -> str:
+def format_exact_size(size: int) -> str:
     """Format a size for `parse_size`, using the largest binary unit that divides it exactly."""
     for unit in ("TiB", "GiB", "MiB", "KiB"):
         factor = _FACTORS[unit.lower()]

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.seals import NamedKey
 from dataplane.contracts.values import (
-    NOTHING_SAID,
+    EMPTY_DOCUMENTS,
     BucketRecord,
     Checksum,
     Credential,
@@ -25,7 +25,7 @@ from dataplane.contracts.values import (
 
 Slice = tuple[int, int | None]
 """A byte range of an object of unknown size, with Python's slice semantics: (-5, None) is the last five bytes."""
-FAR = 1 << 62
+MAX_OFFSET = 1 << 62
 """An offset beyond the end of any object that still fits in a `bigint`."""
 Portion = Slice | int
 """The requested portion of an object: a byte range, or the 1-based position of one of its parts."""
@@ -142,7 +142,7 @@ class Directory(Protocol):
         tenant_id: int,
         region: str,
         object_lock: bool,
-        documents: Mapping[DocumentKind, str] = NOTHING_SAID,
+        documents: Mapping[DocumentKind, str] = EMPTY_DOCUMENTS,
         actor: str,
     ) -> BucketRecord:
         """Claim the bucket's global name and create its regional state. This can be retried after a crash.
@@ -219,7 +219,7 @@ class Directory(Protocol):
         ...
 
 
-class WebhookDesk(Protocol):
+class WebhookRegistry(Protocol):
     """The webhook and remote operations needed to configure a bucket's notifications and replication."""
 
     async def ids(self, bucket: BucketRecord) -> Mapping[str, int]:

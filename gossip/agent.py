@@ -20,16 +20,16 @@ from typing import Any
 from gossip.addresses import ClusterAddress
 from gossip.cluster_secret import ClusterSecret
 from gossip.core.events import MemberChanged
-from gossip.core.messages import NodeId, Status
-from gossip.core.metadata import Malformed, Metadata
+from gossip.core.messages import MemberStatus, NodeId
+from gossip.core.metadata import MalformedGossipError, MemberMetadata
 from gossip.core.swim import Swim
-from gossip.dialer import Dialler
-from gossip.identity import NodeKey, id_text
-from gossip.join_loop import Joining, Source
-from gossip.transport.connection import Closed, Connection
-from gossip.transport.quic import QuicPort, Unreachable
+from gossip.dialer import Dialer
+from gossip.identity import NodeKey, format_node_id
+from gossip.join_loop import DiscoverySource, JoinLoop
+from gossip.transport.connection import GossipConnection, GossipConnectionClosed
+from gossip.transport.quic import MemberUnreachable, QuicEndpoint
 from gossip.transport.resolver import resolve
-from gossip.view import View, seen
+from gossip.view import MembershipView, to_member_view
 
 logger = logging.getLogger(__name__)
 
@@ -39,7 +39,7 @@ MAX_EXCHANGES = 4
 
 Excess exchanges are skipped, since the protocol core requests new ones periodically.
 """
-GOODBYE_SECONDS = 1.0
+LEAVE_TIMEOUT_SECONDS = 1.0
 VIEW_SECONDS = 0.02
 """The window in which membership changes are batched into one view."""
 FIRST_VIEW_SECONDS = 5.0
@@ -48,37 +48,37 @@ MAX_OWN_ADDRESSES = 64
 
 
 _CHANGES = {
-    Status.SUSPECT: ("suspected", logging.WARNING, "Node suspected: it does not answer"),
-    Status.DEAD: ("died", logging.WARNING, "Node declared dead"),
-    Status.LEFT: ("left", logging.INFO, "Node left"),
+    MemberStatus.SUSPECT: ("suspected", logging.WARNING, "Node suspected: it does not answer"),
+    MemberStatus.DEAD: ("died", logging.WARNING, "Node declared dead"),
+    MemberStatus.LEFT: ("left", logging.INFO, "Node left"),
 }
 
 
-class _Left(Exception):
+class _AgentStopped(Exception):
     """Raised after leaving the cluster to cancel the remaining tasks."""
 
 
 @dataclass(frozen=True, slots=True)
-class Terms:
+class JoinSettings:
     """The credentials and discovery settings with which a node joins the cluster."""
 
     key: NodeKey
     secrets: Sequence[ClusterSecret]
     """The current secret, followed by the others that are still accepted."""
-    sources: Sequence[Source] = ()
+    sources: Sequence[DiscoverySource] = ()
     must_join: bool = False
     """Whether the node was given addresses to join, and so must not serve until it has reached another node."""
 
 
-class Agent:
+class GossipAgent:
     """The gossip agent of a node. Each instance can be run once."""
 
     def __init__(
         self,
-        terms: Terms,
-        metadata: Metadata,
+        terms: JoinSettings,
+        metadata: MemberMetadata,
         udp: socket.socket,
-        on_view: Callable[[View], None],
+        on_view: Callable[[MembershipView], None],
         on_broadcast: Callable[[bytes], None],
     ) -> None:
         """Create the agent from within the running event loop.
@@ -93,18 +93,18 @@ class Agent:
         self._on_broadcast = on_broadcast
         self._must_join = terms.must_join
         self._swim = Swim(self._me, metadata, random.SystemRandom(), self._loop.time())
-        self._port = QuicPort(terms.key, terms.secrets, heard=self._hear_datagram, asked=self._answer)
-        self._dialler = Dialler(self._port, udp.family, self._addresses_of, self._spawn)
-        self._joining = Joining(terms.sources, self._contact, self._is_alone, self._settle)
+        self._port = QuicEndpoint(terms.key, terms.secrets, heard=self._on_datagram, asked=self._on_exchange)
+        self._dialer = Dialer(self._port, udp.family, self._addresses_of, self._spawn)
+        self._join_loop = JoinLoop(terms.sources, self._contact, self._is_alone, self._start_publishing)
         self._tasks = asyncio.TaskGroup()
         self._timer: asyncio.TimerHandle | None = None
-        self._runs = False
-        self._shows = False
-        self._view_waits = False
-        self._since: dict[NodeId, tuple[Status, float]] = {}
+        self._running = False
+        self._publishing = False
+        self._view_scheduled = False
+        self._since: dict[NodeId, tuple[MemberStatus, float]] = {}
         self._exchanges = 0
         self._own_addresses: set[object] = set()
-        self._said_all = asyncio.Event()
+        self._leave_sent = asyncio.Event()
         self._malformed = 0
         self._changes: Counter[str] = Counter()
 
@@ -124,66 +124,66 @@ class Agent:
     async def run(self, stop: asyncio.Event) -> None:
         """Run until `stop` is set, then announce the departure for at most a second and close the socket."""
         await self._port.open(self._udp)
-        settling = self._loop.call_later(FIRST_VIEW_SECONDS, self._settle)
+        first_view_timer = self._loop.call_later(FIRST_VIEW_SECONDS, self._start_publishing)
         try:
             async with self._tasks:
-                joining = self._tasks.create_task(self._joining.run(), name="join")
-                self._runs = True
+                joining = self._tasks.create_task(self._join_loop.run(), name="join")
+                self._running = True
                 try:
-                    self._serve()
+                    self._process_output()
                     await stop.wait()
                     joining.cancel()
                     await self._leave()
                 finally:
-                    self._runs = False  # A task group that is exiting accepts no new tasks.
-                raise _Left
-        except* _Left:
+                    self._running = False  # A task group that is exiting accepts no new tasks.
+                raise _AgentStopped
+        except* _AgentStopped:
             pass
         finally:
-            for timer in (settling, self._timer):
+            for timer in (first_view_timer, self._timer):
                 if timer is not None:
                     timer.cancel()
             self._port.close()
 
-    def set_metadata(self, metadata: Metadata) -> None:
+    def set_metadata(self, metadata: MemberMetadata) -> None:
         """Publish new metadata to all members. Callers should round values that change constantly."""
         self._swim.set_metadata(metadata, self._loop.time())
-        self._serve()
-        self._show_soon()
+        self._process_output()
+        self._schedule_view()
 
     def broadcast(self, payload: bytes) -> None:
         """Send up to `MAX_PAYLOAD_BYTES` to all other members. Delivery is best effort, usually within a second."""
         self._swim.broadcast(payload, self._loop.time())
-        self._serve()
+        self._process_output()
 
     def look_now(self) -> None:
         """Wake the join loop because a discovery source has new addresses."""
-        self._joining.look_now()
+        self._join_loop.look_now()
 
     async def _leave(self) -> None:
         self._swim.leave(self._loop.time())
-        self._serve()
+        self._process_output()
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(GOODBYE_SECONDS):
-                await self._said_all.wait()
+            async with asyncio.timeout(LEAVE_TIMEOUT_SECONDS):
+                await self._leave_sent.wait()
 
     # --- Driving the core ---------------------------------------------------------------------------------------------
 
-    def _serve(self) -> None:
+    def _process_output(self) -> None:
         """Process the core's pending datagrams, events and exchanges, and reschedule its timer."""
         for node, data in self._swim.datagrams_to_send():
-            self._dialler.send(node, data)
+            self._dialer.send(node, data)
         while (event := self._swim.next_event()) is not None:
             if isinstance(event, MemberChanged):
-                self._hear_change(event)
+                self._on_member_changed(event)
             else:
                 self._on_broadcast(event.payload)
         while (peer := self._swim.next_exchange()) is not None:
             if self._exchanges < MAX_EXCHANGES:
                 self._exchanges += 1
                 self._spawn(self._exchange_with(peer), "exchange")
-        if self._swim.me.status is Status.LEFT and (not self._swim.news_waiting or self._is_alone()):
-            self._said_all.set()
+        if self._swim.me.status is MemberStatus.LEFT and (not self._swim.pending_updates or self._is_alone()):
+            self._leave_sent.set()
         due = self._swim.get_timer()
         if self._timer is not None:
             self._timer.cancel()
@@ -191,11 +191,11 @@ class Agent:
 
     def _wake(self, due: float) -> None:
         self._swim.handle_timer(max(due, self._loop.time()))
-        self._serve()
+        self._process_output()
 
     def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
-        if self._runs:
-            self._tasks.create_task(_guarded(work, name), name=name)
+        if self._running:
+            self._tasks.create_task(_log_errors(work, name), name=name)
         else:
             work.close()
 
@@ -207,36 +207,36 @@ class Agent:
 
     # --- What comes in ------------------------------------------------------------------------------------------------
 
-    def _hear_datagram(self, data: bytes, sender: NodeId) -> None:
+    def _on_datagram(self, data: bytes, sender: NodeId) -> None:
         try:
             self._swim.receive_datagram(data, sender, self._loop.time())
-        except Malformed as error:
-            self._complain(sender, error)
+        except MalformedGossipError as error:
+            self._record_malformed(sender, error)
         else:
-            self._serve()
+            self._process_output()
 
-    def _answer(self, state: bytes, sender: NodeId) -> bytes | None:
+    def _on_exchange(self, state: bytes, sender: NodeId) -> bytes | None:
         """Merge the state that another node sent and return ours, or None if its state is malformed."""
-        return self._swim.state(self._loop.time()) if self._learn(state, sender) else None
+        return self._swim.state(self._loop.time()) if self._merge_state(state, sender) else None
 
-    def _learn(self, state: bytes, sender: NodeId) -> bool:
+    def _merge_state(self, state: bytes, sender: NodeId) -> bool:
         try:
             self._swim.receive_state(state, sender, self._loop.time())
-        except Malformed as error:
-            self._complain(sender, error)
+        except MalformedGossipError as error:
+            self._record_malformed(sender, error)
             return False
-        self._serve()
+        self._process_output()
         return True
 
-    def _complain(self, sender: NodeId, error: Malformed) -> None:
+    def _record_malformed(self, sender: NodeId, error: MalformedGossipError) -> None:
         self._malformed += 1
-        logger.debug("Malformed gossip message", extra={"node_id": id_text(sender), "reason": str(error)})
+        logger.debug("Malformed gossip message", extra={"node_id": format_node_id(sender), "reason": str(error)})
 
-    def _hear_change(self, event: MemberChanged) -> None:
+    def _on_member_changed(self, event: MemberChanged) -> None:
         status = event.member.status
-        if status is not Status.ALIVE:
+        if status is not MemberStatus.ALIVE:
             kind, level, text = _CHANGES[status]
-        elif event.before is Status.SUSPECT:
+        elif event.before is MemberStatus.SUSPECT:
             kind, level, text = "recovered", logging.INFO, "Node answers again"
         elif event.before is None or event.before.gone:
             kind, level, text = "joined", logging.INFO, "Node joined"
@@ -244,38 +244,38 @@ class Agent:
             kind, level, text = "", logging.DEBUG, "Node metadata changed"
         if kind:
             self._changes[kind] += 1
-        said = event.member.metadata
-        about = {"node_id": id_text(event.member.id), "addresses": said.addresses, "region": said.region}
-        logger.log(level, text, extra=about)
+        metadata = event.member.metadata
+        extra = {"node_id": format_node_id(event.member.id), "addresses": metadata.addresses, "region": metadata.region}
+        logger.log(level, text, extra=extra)
         if not status.gone:
             self._must_join = False
-            self._settle()
+            self._start_publishing()
         elif self._is_alone():
-            self._joining.look_now()
-        self._show_soon()
+            self._join_loop.look_now()
+        self._schedule_view()
 
     # --- Exchanges ----------------------------------------------------------------------------------------------------
 
     async def _exchange_with(self, peer: NodeId) -> None:
         try:
-            await self._exchange_over(await self._dialler.reach(peer))
-        except Unreachable as error:
-            logger.debug("State exchange failed", extra={"node_id": id_text(peer), "reason": str(error)})
+            await self._exchange_over(await self._dialer.reach(peer))
+        except MemberUnreachable as error:
+            logger.debug("State exchange failed", extra={"node_id": format_node_id(peer), "reason": str(error)})
         finally:
             self._exchanges -= 1
 
-    async def _exchange_over(self, link: Connection) -> None:
-        """Exchange membership state over a connection. Raises `Unreachable` on failure."""
+    async def _exchange_over(self, link: GossipConnection) -> None:
+        """Exchange membership state over a connection. Raises `MemberUnreachable` on failure."""
         assert link.peer is not None
         try:
             async with asyncio.timeout(EXCHANGE_SECONDS):
-                answer = await link.exchange(self._swim.state(self._loop.time()))
+                response = await link.exchange(self._swim.state(self._loop.time()))
         except TimeoutError:
-            raise Unreachable(f"no answer to an exchange within {EXCHANGE_SECONDS:g} s") from None
-        except Closed as error:
-            raise Unreachable(str(error)) from None
-        if not self._learn(answer, link.peer):
-            raise Unreachable("it sent a message that this version does not understand")
+            raise MemberUnreachable(f"no answer to an exchange within {EXCHANGE_SECONDS:g} s") from None
+        except GossipConnectionClosed as error:
+            raise MemberUnreachable(str(error)) from None
+        if not self._merge_state(response, link.peer):
+            raise MemberUnreachable("it sent a message that this version does not understand")
 
     async def _contact(self, address: ClusterAddress) -> str:
         """Join through the node at `address`. Return "" on success, or the reason for the failure."""
@@ -297,38 +297,40 @@ class Agent:
                     self._own_addresses.add(address)
                 return "this is the node itself"
             await self._exchange_over(link)
-        except Unreachable as error:
+        except MemberUnreachable as error:
             return str(error)
         return ""
 
     # --- What the node is told ----------------------------------------------------------------------------------------
 
-    def _settle(self) -> None:
+    def _start_publishing(self) -> None:
         """Start publishing views, once the first join attempt has ended or another member has been seen."""
-        self._shows = True
-        self._show_soon()
+        self._publishing = True
+        self._schedule_view()
 
-    def _show_soon(self) -> None:
-        if self._shows and not self._view_waits:
-            self._view_waits = True
-            self._loop.call_later(VIEW_SECONDS, self._show)
+    def _schedule_view(self) -> None:
+        if self._publishing and not self._view_scheduled:
+            self._view_scheduled = True
+            self._loop.call_later(VIEW_SECONDS, self._publish_view)
 
-    def _show(self) -> None:
-        self._view_waits = False
+    def _publish_view(self) -> None:
+        self._view_scheduled = False
         members = (self._swim.me, *sorted(self._swim.members, key=lambda member: member.id))
         to_epoch = time.time() - self._loop.time()
         before = self._since
         self._since = {
-            one.id: known
-            if (known := before.get(one.id)) and known[0] is one.status
-            else (one.status, round(one.since + to_epoch, 3))
-            for one in members
+            member.id: known
+            if (known := before.get(member.id)) and known[0] is member.status
+            else (member.status, round(member.since + to_epoch, 3))
+            for member in members
         }
-        waiting = f"no other node has been reached yet: {self._joining.reason}" if self._must_join else ""
-        self._on_view(View(tuple(seen(one, self._since[one.id][1]) for one in members), waiting))
+        waiting = f"no other node has been reached yet: {self._join_loop.reason}" if self._must_join else ""
+        self._on_view(
+            MembershipView(tuple(to_member_view(member, self._since[member.id][1]) for member in members), waiting)
+        )
 
 
-async def _guarded(work: Coroutine[Any, Any, None], name: str) -> None:
+async def _log_errors(work: Coroutine[Any, Any, None], name: str) -> None:
     """Run `work` and log any exception, so that bad data from another node cannot stop the agent."""
     try:
         await work

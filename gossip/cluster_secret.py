@@ -22,8 +22,8 @@ class ClusterSecret:
 
 
 def derive(secret: str) -> ClusterSecret:
-    return ClusterSecret(_derived(secret, b"anvil gossip name", 10).hex(), _derived(secret, b"anvil gossip key", 48))
+    return ClusterSecret(_hkdf(secret, b"anvil gossip name", 10).hex(), _hkdf(secret, b"anvil gossip key", 48))
 
 
-def _derived(secret: str, purpose: bytes, size: int) -> bytes:
+def _hkdf(secret: str, purpose: bytes, size: int) -> bytes:
     return HKDF(algorithm=SHA384(), length=size, salt=None, info=purpose).derive(secret.encode())

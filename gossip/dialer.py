@@ -17,9 +17,9 @@ from typing import Any
 from gossip.addresses import parse_cluster_address
 from gossip.core.config import MAX_MEMBERS
 from gossip.core.messages import NodeId
-from gossip.identity import id_text
-from gossip.transport.connection import Connection
-from gossip.transport.quic import QuicPort, Unreachable, shown
+from gossip.identity import format_node_id
+from gossip.transport.connection import GossipConnection
+from gossip.transport.quic import MemberUnreachable, QuicEndpoint, format_address
 from gossip.transport.resolver import resolve
 
 logger = logging.getLogger(__name__)
@@ -28,8 +28,8 @@ MAX_DIALS = 32
 """The maximum number of concurrent connection attempts. The protocol retransmits what cannot be sent now."""
 MAX_WAITING = 8
 """The maximum number of datagrams queued for a member while connecting. The oldest are dropped first."""
-FIRST_WAIT_SECONDS = 0.5
-LONGEST_WAIT_SECONDS = 8.0
+INITIAL_BACKOFF_SECONDS = 0.5
+MAX_BACKOFF_SECONDS = 8.0
 
 
 @dataclass(slots=True)
@@ -37,13 +37,13 @@ class _Attempt:
     waiting: deque[bytes] = field(default_factory=lambda: deque(maxlen=MAX_WAITING))
     runs: bool = False
     not_before: float = 0.0
-    wait_seconds: float = FIRST_WAIT_SECONDS
+    wait_seconds: float = INITIAL_BACKOFF_SECONDS
 
 
-class Dialler:
+class Dialer:
     def __init__(
         self,
-        port: QuicPort,
+        port: QuicEndpoint,
         family: int,
         addresses_of: Callable[[NodeId], Sequence[str]],
         spawn: Callable[[Coroutine[Any, Any, None], str], None],
@@ -73,38 +73,38 @@ class Dialler:
         if len(self._attempts) > MAX_MEMBERS:
             del self._attempts[next(iter(self._attempts))]
 
-    async def reach(self, node: NodeId) -> Connection:
-        """Return a recently responsive connection to the node, dialling if necessary. Raises `Unreachable`."""
+    async def reach(self, node: NodeId) -> GossipConnection:
+        """Return a recently responsive connection to the node, dialling if necessary. Raises `MemberUnreachable`."""
         link = self._port.link(node)
         if link is not None and not link.is_silent():
             return link
-        why = "it announces no address"
+        reason = "it announces no address"
         for text in self._addresses_of(node):
             try:
                 addresses = await resolve(parse_cluster_address(text), self._family)
             except (OSError, ValueError) as error:
-                why = f"{text}: {error}"
+                reason = f"{text}: {error}"
                 continue
             for address in addresses:
                 try:
                     link = await self._port.dial(address)
-                except (Unreachable, OSError, ValueError) as error:
-                    why = f"{text}: {error}"
+                except (MemberUnreachable, OSError, ValueError) as error:
+                    reason = f"{text}: {error}"
                     continue
                 if link.peer == node:
                     return link
-                why = f"another node answers at {shown(address)}"
-        raise Unreachable(why)
+                reason = f"another node answers at {format_address(address)}"
+        raise MemberUnreachable(reason)
 
     async def _attempt(self, node: NodeId, attempt: _Attempt) -> None:
         loop = asyncio.get_running_loop()
         try:
             link = await self.reach(node)
-        except Unreachable as error:
+        except MemberUnreachable as error:
             attempt.not_before = loop.time() + attempt.wait_seconds * random.uniform(0.5, 1.0)  # noqa: S311 - no secret
-            attempt.wait_seconds = min(2 * attempt.wait_seconds, LONGEST_WAIT_SECONDS)
+            attempt.wait_seconds = min(2 * attempt.wait_seconds, MAX_BACKOFF_SECONDS)
             attempt.waiting.clear()
-            logger.debug("Member unreachable", extra={"node_id": id_text(node), "reason": str(error)})
+            logger.debug("Member unreachable", extra={"node_id": format_node_id(node), "reason": str(error)})
         else:
             self._attempts.pop(node, None)
             for data in attempt.waiting:

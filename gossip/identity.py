@@ -18,7 +18,7 @@ _CONTEXT = b"anvil node 1 "
 """The domain separation prefix, which prevents these signatures from being reused for another purpose."""
 
 
-class NotProved(Exception):
+class InvalidProofError(Exception):
     """A peer's proof of identity is not valid for this connection. The message gives the reason."""
 
 
@@ -38,19 +38,19 @@ class NodeKey:
         return self._public + self._private.sign(_CONTEXT + role + binding)
 
 
-def proved_id(proof: bytes, role: bytes, binding: bytes) -> NodeId:
-    """Verify a proof and return the ID of the node that signed it. Raises `NotProved`."""
+def verify_proof(proof: bytes, role: bytes, binding: bytes) -> NodeId:
+    """Verify a proof and return the ID of the node that signed it. Raises `InvalidProofError`."""
     if len(proof) != PROOF_BYTES:
-        raise NotProved(f"a proof of {len(proof)} bytes; it has {PROOF_BYTES}")
+        raise InvalidProofError(f"a proof of {len(proof)} bytes; it has {PROOF_BYTES}")
     public, signature = proof[:_KEY_BYTES], proof[_KEY_BYTES:]
     try:
         Ed25519PublicKey.from_public_bytes(public).verify(signature, _CONTEXT + role + binding)
     except InvalidSignature:
-        raise NotProved("the signature is not by the key beside it, or for another connection") from None
+        raise InvalidProofError("the signature is not by the key beside it, or for another connection") from None
     return _id_of(public)
 
 
-def id_text(node: NodeId) -> str:
+def format_node_id(node: NodeId) -> str:
     """Format a node ID for display and storage, as 26 lowercase base32 characters."""
     return base64.b32encode(node).decode().rstrip("=").lower()
 

@@ -15,22 +15,22 @@ from gossip.addresses import ClusterAddress
 
 logger = logging.getLogger(__name__)
 
-Source = Callable[[], Sequence[ClusterAddress]]
+DiscoverySource = Callable[[], Sequence[ClusterAddress]]
 """A function that returns candidate addresses before each attempt. They may be unreachable or in another cluster."""
 
-FIRST_WAIT_SECONDS = 0.5
-LONGEST_WAIT_SECONDS = 5.0
-LOOK_AGAIN_SECONDS = 30.0
+INITIAL_BACKOFF_SECONDS = 0.5
+MAX_BACKOFF_SECONDS = 5.0
+REDISCOVERY_SECONDS = 30.0
 """The interval between attempts once the node has found other members."""
-MAX_TRIED = 16
+MAX_CONTACTS = 16
 """The maximum number of randomly chosen addresses contacted in one attempt."""
 WARN_EVERY_SECONDS = 60.0
 
 
-class Joining:
+class JoinLoop:
     def __init__(
         self,
-        sources: Sequence[Source],
+        sources: Sequence[DiscoverySource],
         contact: Callable[[ClusterAddress], Awaitable[str]],
         is_alone: Callable[[], bool],
         on_tried: Callable[[], None],
@@ -42,7 +42,7 @@ class Joining:
         self._on_tried = on_tried
         self._wake = asyncio.Event()
         self._known: tuple[ClusterAddress, ...] = ()
-        self._warns_at = float("-inf")
+        self._next_warning = float("-inf")
         self.reason = "no attempt yet"
         """The reason why the last attempt reached no node."""
 
@@ -52,35 +52,35 @@ class Joining:
 
     async def run(self) -> None:
         """Keep attempting to join, with backoff, until cancelled."""
-        wait_seconds = FIRST_WAIT_SECONDS
+        wait_seconds = INITIAL_BACKOFF_SECONDS
         while True:
             self._wake.clear()
             was_alone = self._is_alone()
-            await self._try(self._chosen(was_alone))
+            await self._attempt(self._choose_addresses(was_alone))
             self._on_tried()
-            wait_seconds = min(2 * wait_seconds, LONGEST_WAIT_SECONDS) if was_alone else FIRST_WAIT_SECONDS
-            pause = wait_seconds if self._is_alone() else LOOK_AGAIN_SECONDS
+            wait_seconds = min(2 * wait_seconds, MAX_BACKOFF_SECONDS) if was_alone else INITIAL_BACKOFF_SECONDS
+            pause = wait_seconds if self._is_alone() else REDISCOVERY_SECONDS
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(pause * random.uniform(0.5, 1.0)):  # noqa: S311 - no secret
                     await self._wake.wait()
 
-    def _chosen(self, alone: bool) -> list[ClusterAddress]:
+    def _choose_addresses(self, alone: bool) -> list[ClusterAddress]:
         """Choose the addresses to contact: any while the node is alone, otherwise new ones or a single known one."""
         before = self._known
         self._known = tuple(dict.fromkeys(address for source in self._sources for address in source()))
         new = self._known if alone else [address for address in self._known if address not in before]
         choice = new or self._known
-        return random.sample(choice, min(len(choice), MAX_TRIED if new else 1))
+        return random.sample(choice, min(len(choice), MAX_CONTACTS if new else 1))
 
-    async def _try(self, addresses: Sequence[ClusterAddress]) -> None:
-        reasons = await asyncio.gather(*map(self._contacted, addresses))
+    async def _attempt(self, addresses: Sequence[ClusterAddress]) -> None:
+        reasons = await asyncio.gather(*map(self._try_contact, addresses))
         if not addresses:
             self.reason = "no known addresses"
         elif all(reasons):
-            self.reason = "; ".join(f"{address}: {why}" for address, why in zip(addresses, reasons, strict=True))
+            self.reason = "; ".join(f"{address}: {reason}" for address, reason in zip(addresses, reasons, strict=True))
             self._warn()
 
-    async def _contacted(self, address: ClusterAddress) -> str:
+    async def _try_contact(self, address: ClusterAddress) -> str:
         """Contact an address, reporting any exception as a failure so that a bad address cannot end the loop."""
         try:
             return await self._contact(address)
@@ -90,6 +90,6 @@ class Joining:
 
     def _warn(self) -> None:
         now = asyncio.get_running_loop().time()
-        if self._is_alone() and now >= self._warns_at:
-            self._warns_at = now + WARN_EVERY_SECONDS
+        if self._is_alone() and now >= self._next_warning:
+            self._next_warning = now + WARN_EVERY_SECONDS
             logger.warning("No other node of the cluster is reachable; retrying", extra={"reason": self.reason})

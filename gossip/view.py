@@ -7,11 +7,11 @@ import json
 from dataclasses import dataclass
 
 from gossip.core.members import Member
-from gossip.identity import id_text
+from gossip.identity import format_node_id
 
 
 @dataclass(frozen=True, slots=True)
-class SeenMember:
+class MemberView:
     node_id: str
     state: str
     """The member's status: alive, suspect, dead or left."""
@@ -33,8 +33,8 @@ class SeenMember:
 
 
 @dataclass(frozen=True, slots=True)
-class View:
-    members: tuple[SeenMember, ...]
+class MembershipView:
+    members: tuple[MemberView, ...]
     """The members, with this node first and the rest sorted by ID."""
     waiting: str = ""
     """The reason why the node must not serve yet, or "" if it may."""
@@ -42,7 +42,7 @@ class View:
     """The IDs of cluster nodes that are known by other means to be alive, but that this node cannot reach."""
 
     @property
-    def me(self) -> SeenMember:
+    def me(self) -> MemberView:
         return self.members[0]
 
     def dump(self) -> bytes:
@@ -50,32 +50,32 @@ class View:
         return json.dumps(dataclasses.asdict(self), separators=(",", ":")).encode() + b"\n"
 
 
-def load_view(line: bytes) -> View:
-    """Parse a line written by `View.dump`. Raises `ValueError` if it is invalid."""
+def load_view(line: bytes) -> MembershipView:
+    """Parse a line written by `MembershipView.dump`. Raises `ValueError` if it is invalid."""
     try:
         document = json.loads(line)
-        members = [SeenMember(**{**each, "addresses": tuple(each["addresses"])}) for each in document["members"]]
+        members = [MemberView(**{**each, "addresses": tuple(each["addresses"])}) for each in document["members"]]
         # A node that still runs an older release omits `apart`.
-        return View(tuple(members), document["waiting"], tuple(document.get("apart", ())))
+        return MembershipView(tuple(members), document["waiting"], tuple(document.get("apart", ())))
     except (KeyError, TypeError) as error:
         raise ValueError(f"a view of a cluster of another version: {error!r}") from error
 
 
-def seen(member: Member, since: float) -> SeenMember:
-    """Convert a member to a `SeenMember`.
+def to_member_view(member: Member, since: float) -> MemberView:
+    """Convert a member to a `MemberView`.
 
     `since` is the Unix time of its last status change. `Member.since` cannot be used, because every update resets it.
     """
-    said = member.metadata
-    return SeenMember(
-        id_text(member.id),
+    metadata = member.metadata
+    return MemberView(
+        format_node_id(member.id),
         member.status.name.lower(),
         since,
-        said.addresses,
-        said.region,
-        said.cell,
-        said.version,
-        said.stores,
-        said.capacity_bytes,
-        said.free_bytes,
+        metadata.addresses,
+        metadata.region,
+        metadata.cell,
+        metadata.version,
+        metadata.stores,
+        metadata.capacity_bytes,
+        metadata.free_bytes,
     )

@@ -10,15 +10,15 @@ from typing import Any
 
 from dataplane.errors import DomainError
 from dataplane.telemetry import metrics, tracing
-from dataplane.telemetry.metric_values import counting, observing
-from dataplane.telemetry.traffic import Traffic
+from dataplane.telemetry.metric_values import fast_inc, fast_observe
+from dataplane.telemetry.traffic import TrafficCounter
 from s3gateway.authorization.context import RequestContext
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.client_address import Network, origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import Header, header_text
 
-Count = Callable[[float], None]
+MetricUpdate = Callable[[float], None]
 
 access_log = logging.getLogger("anvil.access")
 """The logger that emits one INFO line per request. Raise its level to disable these lines."""
@@ -28,7 +28,7 @@ MAX_LOGGED_TEXT = 512
 """The maximum number of characters of a path or user agent in a log line."""
 
 
-class Outcome:
+class RequestOutcome:
     """The result of a request, filled in by the application."""
 
     __slots__ = ("code", "error_code", "first_byte_at", "reason", "reply_headers", "sent_bytes", "started_at")
@@ -53,33 +53,33 @@ class Outcome:
         self.first_byte_at = time.monotonic()
 
 
-class Accounting:
+class RequestAccounting:
     """Records completed requests.
 
     Labelled metrics are cached, one per operation and status, because creating one costs more than updating it.
     """
 
-    def __init__(self, traffic: Traffic | None = None, proxies: Sequence[Network] = ()) -> None:
+    def __init__(self, traffic: TrafficCounter | None = None, proxies: Sequence[Network] = ()) -> None:
         """Create the recorder. `proxies` are the networks trusted to report the client's address."""
         self._traffic = traffic
         self._proxies = proxies
-        self._requests: dict[tuple[str, str], Count] = {}
-        self._seconds: dict[str, Count] = {}
-        self._first_byte_seconds = observing(metrics.S3_TTFB_SECONDS)
-        self._received_bytes = counting(metrics.S3_RECEIVED_BYTES)
-        self._sent_bytes = counting(metrics.S3_SENT_BYTES)
+        self._requests: dict[tuple[str, str], MetricUpdate] = {}
+        self._seconds: dict[str, MetricUpdate] = {}
+        self._first_byte_seconds = fast_observe(metrics.S3_TTFB_SECONDS)
+        self._received_bytes = fast_inc(metrics.S3_RECEIVED_BYTES)
+        self._sent_bytes = fast_inc(metrics.S3_SENT_BYTES)
 
-    def record(self, context: RequestContext, outcome: Outcome, received_bytes: int) -> None:
+    def record(self, context: RequestContext, outcome: RequestOutcome, received_bytes: int) -> None:
         seconds = time.monotonic() - outcome.started_at
         operation = NO_OPERATION if context.operation is None else context.operation.name
         count = self._requests.get((operation, outcome.code))
         if count is None:
-            count = counting(metrics.S3_REQUESTS.labels(operation, outcome.code))
+            count = fast_inc(metrics.S3_REQUESTS.labels(operation, outcome.code))
             self._requests[operation, outcome.code] = count
         count(1)
         observe = self._seconds.get(operation)
         if observe is None:
-            observe = self._seconds[operation] = observing(metrics.S3_REQUEST_SECONDS.labels(operation))
+            observe = self._seconds[operation] = fast_observe(metrics.S3_REQUEST_SECONDS.labels(operation))
         observe(seconds)
         if operation == "GetObject" and outcome.first_byte_at:
             self._first_byte_seconds(outcome.first_byte_at - outcome.started_at)
@@ -108,7 +108,7 @@ class Accounting:
             access_log.info("request", extra=self._line(context, outcome, operation, received_bytes, seconds))
 
     def _line(
-        self, context: RequestContext, outcome: Outcome, operation: str, received_bytes: int, seconds: float
+        self, context: RequestContext, outcome: RequestOutcome, operation: str, received_bytes: int, seconds: float
     ) -> dict[str, Any]:
         address = origin_of(context.request, self._proxies).address or context.request.client_host
         return {"client": address, **_line(context, outcome, operation, received_bytes, seconds)}
@@ -124,7 +124,7 @@ def log_fields(context: RequestContext) -> dict[str, Any]:
     }
 
 
-def _describe_span(context: RequestContext, outcome: Outcome, operation: str) -> None:
+def _describe_span(context: RequestContext, outcome: RequestOutcome, operation: str) -> None:
     described: dict[str, str | int] = {
         "http.request.method": context.request.method,
         "aws.request_id": context.request_id,
@@ -141,7 +141,7 @@ def _describe_span(context: RequestContext, outcome: Outcome, operation: str) ->
 
 
 def _line(
-    context: RequestContext, outcome: Outcome, operation: str, received_bytes: int, seconds: float
+    context: RequestContext, outcome: RequestOutcome, operation: str, received_bytes: int, seconds: float
 ) -> dict[str, Any]:
     request, principal = context.request, context.principal
     return {

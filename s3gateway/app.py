@@ -18,10 +18,16 @@ from typing import Any
 from starlette.types import Receive, Send
 
 from dataplane.telemetry import metrics
-from s3gateway.accounting import Accounting, Outcome, log_fields
-from s3gateway.admission.inflight import CLIENT_AT_FAULT, Ending, Flight, FlightLimits, Flights
+from s3gateway.accounting import RequestAccounting, RequestOutcome, log_fields
+from s3gateway.admission.inflight import (
+    CLIENT_AT_FAULT,
+    CancelReason,
+    InflightLimits,
+    InflightRequest,
+    InflightRequests,
+)
 from s3gateway.authorization.context import RequestContext
-from s3gateway.cors import ORIGIN, SIGNED_ORIGIN, content_guard
+from s3gateway.cors import ORIGIN, SIGNED_ORIGIN, sandbox_headers
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request, header_text
 from s3gateway.http.response import Headers, Response
@@ -29,16 +35,16 @@ from s3gateway.http.stream import ClientDisconnected, RequestStream
 from s3gateway.http.unread_body import may_have_body
 from s3gateway.native.authorizer import NativeAuthorizer
 from s3gateway.pipeline import Handler, Pipeline
-from s3gateway.response_sender import Reply, ReplyCut
-from s3gateway.s3_control import of_control
-from s3gateway.services import Services
+from s3gateway.response_sender import ResponseSender, TruncatedResponseError
+from s3gateway.s3_control import is_control_request
+from s3gateway.services import GatewayServices
 from s3gateway.website.site import error_page
 from s3gateway.xml.error_document import error_document
 
 logger = logging.getLogger(__name__)
 
 _MASK = (1 << 64) - 1
-_SPREAD = 0x9E3779B97F4A7C15
+_REQUEST_ID_STEP = 0x9E3779B97F4A7C15
 """The step between request IDs.
 
 It is odd, so the sequence visits every 64-bit number once. IDs look random and never repeat within a process.
@@ -53,7 +59,7 @@ class S3Gateway:
 
     def __init__(
         self,
-        services: Services,
+        services: GatewayServices,
         *,
         handlers: Mapping[str, Handler] | None = None,
         now: Callable[[], float] = time.time,
@@ -69,8 +75,8 @@ class S3Gateway:
         self._access_logs = services.access_logs
         self._now = now
         self._bind_request_id = bind_request_id
-        self._flights = Flights(
-            FlightLimits(
+        self._inflight = InflightRequests(
+            InflightLimits(
                 requests=settings.max_parallel_requests,
                 workers=settings.workers,
                 memory_bytes=settings.transfer_memory_bytes,
@@ -83,10 +89,10 @@ class S3Gateway:
                 grace_seconds=settings.floor_grace_seconds,
             )
         )
-        self._flights.report_to(metrics.S3_INFLIGHT.set)
-        self.authorizer = NativeAuthorizer(services, self._flights)
+        self._inflight.report_to(metrics.S3_INFLIGHT.set)
+        self.authorizer = NativeAuthorizer(services, self._inflight)
         """The authorizer of the native API, whose calls count towards the same request limits."""
-        self._accounting = Accounting(services.traffic, settings.trusted_proxies)
+        self._accounting = RequestAccounting(services.traffic, settings.trusted_proxies)
         self._serial = count(int.from_bytes(os.urandom(8)))
         self._host_id = settings.host_id.encode()
         self._server = (b"server", settings.server_name.encode())
@@ -96,41 +102,41 @@ class S3Gateway:
 
     @property
     def requests_in_flight(self) -> int:
-        return len(self._flights)
+        return len(self._inflight)
 
     @property
     def transfer_memory_bytes(self) -> int:
         """The memory currently reserved for transfers."""
-        return self._flights.lent_bytes
+        return self._inflight.reserved_bytes
 
     @property
     def transfers_waiting(self) -> int:
         """The number of transfers waiting for memory."""
-        return self._flights.waiting
+        return self._inflight.waiting
 
     async def refuse(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
         """Respond with SlowDown to any request. This is the ASGI application for connections over the limit."""
         await self(scope, receive, send, refused=True)
 
     async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send, *, refused: bool = False) -> None:
-        refused = refused or self._flights.full
-        request_id = f"{next(self._serial) * _SPREAD & _MASK:016X}"
+        refused = refused or self._inflight.full
+        request_id = f"{next(self._serial) * _REQUEST_ID_STEP & _MASK:016X}"
         if self._bind_request_id is not None:
             self._bind_request_id(request_id)
         request = S3Request.from_scope(scope, self._settings.max_query_parameters)
         context = RequestContext(request_id, request)
-        flight = self._flights.enter()
-        outcome = Outcome()
-        stream = RequestStream(receive, flight.touch)
+        inflight = self._inflight.enter()
+        outcome = RequestOutcome()
+        stream = RequestStream(receive, inflight.touch)
         stream.finished = not may_have_body(request)
-        flight.carry(stream)
+        inflight.carry(stream)
         try:
             if refused:
-                self._flights.turn_away(flight)
+                self._inflight.release_slot(inflight)
                 metrics.S3_REFUSALS_REQUESTS.inc()
                 response = self._error_response(S3Error("SlowDown"), context, outcome)
             else:
-                response = await self._respond(context, stream, flight, outcome)
+                response = await self._respond(context, stream, inflight, outcome)
             headers: Headers = [
                 (b"x-amz-request-id", context.request_id.encode()),
                 (b"x-amz-id-2", self._host_id),
@@ -140,31 +146,31 @@ class S3Gateway:
             ]
             outcome.reply_headers = headers
             if SIGNED_ORIGIN in request.raw_query:
-                headers += content_guard(response.headers)
+                headers += sandbox_headers(response.headers)
             if ORIGIN in request.headers:
                 headers += await self._pipeline.cors_headers(context)
-            await Reply(send, request, stream, flight, outcome, self._settings).deliver(response, headers)
+            await ResponseSender(send, request, stream, inflight, outcome, self._settings).deliver(response, headers)
         except ClientDisconnected:
             outcome.code = "499"
-        except ReplyCut as error:
+        except TruncatedResponseError as error:
             outcome.code = "cut"
             logger.error("Response aborted: %s", error, exc_info=error.__cause__, extra=log_fields(context))
         except asyncio.CancelledError:
-            outcome.code = "499" if flight.ending is Ending.CLIENT_GONE else "cut"
-            if flight.ending is None:
+            outcome.code = "499" if inflight.ending is CancelReason.CLIENT_GONE else "cut"
+            if inflight.ending is None:
                 raise
         finally:
-            self._flights.leave(flight)
+            self._inflight.leave(inflight)
             self._accounting.record(context, outcome, stream.received_bytes)
             if self._access_logs is not None:
                 self._access_logs.note(context, outcome, stream.received_bytes)
 
     async def _respond(
-        self, context: RequestContext, stream: RequestStream, flight: Flight, outcome: Outcome
+        self, context: RequestContext, stream: RequestStream, inflight: InflightRequest, outcome: RequestOutcome
     ) -> Response:
         """Return the handler's response or an error response. Only disconnects and cancellations propagate."""
         try:
-            response = await self._pipeline.run(context, stream, self._now(), flight)
+            response = await self._pipeline.run(context, stream, self._now(), inflight)
             if self._access_logs is not None:
                 await self._access_logs.write_change(context, response, stream.received_bytes)
             return response
@@ -173,18 +179,18 @@ class S3Gateway:
         except ClientDisconnected:
             raise
         except asyncio.CancelledError:
-            if flight.ending is None or flight.ending is Ending.CLIENT_GONE:
+            if inflight.ending is None or inflight.ending is CancelReason.CLIENT_GONE:
                 raise
-            flight.task.uncancel()
+            inflight.task.uncancel()
             stream.given_up = True
-            failure = S3Error("RequestTimeout" if flight.ending in CLIENT_AT_FAULT else "ServiceUnavailable")
-            logger.warning("Request aborted: %s", flight.ending.value, extra=log_fields(context))
+            failure = S3Error("RequestTimeout" if inflight.ending in CLIENT_AT_FAULT else "ServiceUnavailable")
+            logger.warning("Request aborted: %s", inflight.ending.value, extra=log_fields(context))
         except Exception:
             logger.exception("Unhandled exception in a request", extra=log_fields(context))
             failure = S3Error("InternalError")
         return self._error_response(failure, context, outcome)
 
-    def _error_response(self, error: S3Error, context: RequestContext, outcome: Outcome) -> Response:
+    def _error_response(self, error: S3Error, context: RequestContext, outcome: RequestOutcome) -> Response:
         outcome.error_code = error.code
         if error.status >= 500 and error.__cause__ is not None:
             outcome.reason = str(error.__cause__)
@@ -200,7 +206,7 @@ class S3Gateway:
             return Response(error.status, headers)
         resource = header_text(context.request.raw_path)
         document = error_document(
-            error, resource, context.request_id, self._settings.host_id, of_control=of_control(context.request)
+            error, resource, context.request_id, self._settings.host_id, of_control=is_control_request(context.request)
         )
         return Response(error.status, headers, document)
 

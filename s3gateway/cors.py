@@ -19,8 +19,8 @@ from s3gateway.xml.writer import XmlWriter
 Header = tuple[bytes, bytes]
 
 ORIGIN: Final = b"origin"
-_ASKED_METHOD: Final = b"access-control-request-method"
-_ASKED_HEADERS: Final = b"access-control-request-headers"
+_REQUEST_METHOD: Final = b"access-control-request-method"
+_REQUEST_HEADERS: Final = b"access-control-request-headers"
 _METHODS: Final = frozenset(("GET", "PUT", "HEAD", "POST", "DELETE"))
 MAX_RULES: Final = 100
 _VARY: Final = (b"vary", b"Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
@@ -31,7 +31,7 @@ _ORIGIN_PARAMETER: Final = SIGNED_ORIGIN[:-1].decode()
 _EXPOSED: Final = b"ETag, Content-Length, Content-Range, Content-Type, x-amz-version-id, x-amz-request-id"
 _PREFLIGHT_SECONDS: Final = b"600"
 _PDF: Final = b"application/pdf"
-_NEVER_SNIFFED: Final = (b"x-content-type-options", b"nosniff")
+_NOSNIFF: Final = (b"x-content-type-options", b"nosniff")
 _SANDBOXED: Final = (b"content-security-policy", b"sandbox; default-src 'none'; style-src 'unsafe-inline'")
 
 
@@ -117,7 +117,7 @@ def preflight_headers(request: S3Request, document: str | None) -> list[Header]:
 
     `document` is the bucket's CORS configuration. Raises BadRequest or AccessForbidden.
     """
-    origin, method = request.header(ORIGIN), request.header(_ASKED_METHOD)
+    origin, method = request.header(ORIGIN), request.header(_REQUEST_METHOD)
     if not origin:
         raise S3Error("BadRequest", "Insufficient information. Origin request header needed.")
     if method not in _METHODS:
@@ -144,15 +144,15 @@ def reply_headers(request: S3Request, document: str | None) -> list[Header]:
     origin = request.header(ORIGIN)
     if document is None or not origin:
         return []
-    method = request.header(_ASKED_METHOD) or request.method
-    asked = [name.strip().lower() for name in (request.header(_ASKED_HEADERS) or "").split(",") if name.strip()]
+    method = request.header(_REQUEST_METHOD) or request.method
+    requested = [name.strip().lower() for name in (request.header(_REQUEST_HEADERS) or "").split(",") if name.strip()]
     for rule in stored_rules(document):
-        if rule.allows(origin, method, asked):
-            return list(_allowed(rule, request.headers[ORIGIN].strip(), asked))
+        if rule.allows(origin, method, requested):
+            return list(_rule_headers(rule, request.headers[ORIGIN].strip(), requested))
     return []
 
 
-def named_by_signer(request: S3Request) -> bool:
+def has_signed_origin(request: S3Request) -> bool:
     """Return whether a presigned URL names the request's origin. The signature must be verified separately."""
     return (
         SIGNED_ORIGIN in request.raw_query
@@ -169,31 +169,31 @@ def signed_origin_headers(request: S3Request) -> list[Header]:
     headers = [(b"access-control-allow-origin", request.headers[ORIGIN].strip())]
     if request.method == "OPTIONS":
         headers += [
-            (b"access-control-allow-methods", request.headers.get(_ASKED_METHOD, b"").strip()),
-            (b"access-control-allow-headers", request.headers.get(_ASKED_HEADERS, b"").strip()),
+            (b"access-control-allow-methods", request.headers.get(_REQUEST_METHOD, b"").strip()),
+            (b"access-control-allow-headers", request.headers.get(_REQUEST_HEADERS, b"").strip()),
             (b"access-control-max-age", _PREFLIGHT_SECONDS),
         ]
     return [*headers, (b"access-control-expose-headers", _EXPOSED), _VARY]
 
 
-def content_guard(headers: Sequence[Header]) -> list[Header]:
+def sandbox_headers(headers: Sequence[Header]) -> list[Header]:
     """Return headers that prevent user content from running as a page when the console displays it.
 
     PDFs are not sandboxed, because browsers would not display them and do not run their scripts in the page.
     """
     is_pdf = any(name == b"content-type" and value.lower() == _PDF for name, value in headers)
-    return [_NEVER_SNIFFED] if is_pdf else [_NEVER_SNIFFED, _SANDBOXED]
+    return [_NOSNIFF] if is_pdf else [_NOSNIFF, _SANDBOXED]
 
 
-def _allowed(rule: CorsRule, origin: bytes, asked: Sequence[str]) -> Iterator[Header]:
+def _rule_headers(rule: CorsRule, origin: bytes, requested: Sequence[str]) -> Iterator[Header]:
     if "*" in rule.origins:
         yield b"access-control-allow-origin", b"*"
     else:
         yield b"access-control-allow-origin", origin
         yield b"access-control-allow-credentials", b"true"
     yield b"access-control-allow-methods", ", ".join(rule.methods).encode()
-    if asked:
-        yield b"access-control-allow-headers", ", ".join(asked).encode("latin-1", "replace")
+    if requested:
+        yield b"access-control-allow-headers", ", ".join(requested).encode("latin-1", "replace")
     if rule.exposed:
         yield b"access-control-expose-headers", ", ".join(rule.exposed).encode()
     if rule.max_age_seconds is not None:

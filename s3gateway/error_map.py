@@ -9,7 +9,7 @@ from email.utils import formatdate
 from typing import Any
 
 from dataplane import errors
-from s3gateway.http.errors import S3Error, no_object_lock, sealed_object
+from s3gateway.http.errors import S3Error, customer_key_required, no_object_lock
 
 Header = tuple[bytes, bytes]
 
@@ -22,7 +22,7 @@ def to_s3_error(error: errors.DomainError) -> S3Error:
     return translate(error)
 
 
-def _plain(code: str) -> Callable[[Any], S3Error]:
+def _with_default_message(code: str) -> Callable[[Any], S3Error]:
     """Return a translator that uses AWS's default message, for errors that have no details to show the client."""
 
     def translate(_error: errors.DomainError) -> S3Error:
@@ -31,7 +31,7 @@ def _plain(code: str) -> Callable[[Any], S3Error]:
     return translate
 
 
-def _told(code: str) -> Callable[[Any], S3Error]:
+def _with_message(code: str) -> Callable[[Any], S3Error]:
     """Return a translator that uses the domain error's message, for errors that have no suitable AWS message."""
 
     def translate(error: errors.DomainError) -> S3Error:
@@ -61,7 +61,7 @@ def _no_such_version(error: errors.NoSuchVersion) -> S3Error:
     return S3Error("NoSuchVersion", fields={"Key": error.key, "VersionId": error.version_id or "null"})
 
 
-def marker_refused(method: str, version_id: str, *more: Header) -> S3Error:
+def delete_marker_error(method: str, version_id: str, *more: Header) -> S3Error:
     """Build the MethodNotAllowed error for an attempt to read or modify a delete marker."""
     return S3Error(
         "MethodNotAllowed",
@@ -76,7 +76,7 @@ def marker_refused(method: str, version_id: str, *more: Header) -> S3Error:
 
 
 def _marker_not_allowed(error: errors.MarkerNotAllowed) -> S3Error:
-    return marker_refused("GET", error.version_id, _last_modified(error.last_modified_epoch_seconds))
+    return delete_marker_error("GET", error.version_id, _last_modified(error.last_modified_epoch_seconds))
 
 
 def _not_modified(error: errors.NotModified) -> S3Error:
@@ -136,14 +136,14 @@ def _entity_too_small(error: errors.EntityTooSmall) -> S3Error:
     )
 
 
-def _unavailable(said: str) -> Callable[[Any], S3Error]:
-    """Return a ServiceUnavailable translator that formats `said` with the error's attributes.
+def _unavailable(template: str) -> Callable[[Any], S3Error]:
+    """Return a ServiceUnavailable translator that formats `template` with the error's attributes.
 
     The affected database or store is named only in the log.
     """
 
     def translate(error: errors.DomainError) -> S3Error:
-        return S3Error("ServiceUnavailable", said.format_map(vars(error)))
+        return S3Error("ServiceUnavailable", template.format_map(vars(error)))
 
     return translate
 
@@ -154,44 +154,44 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     errors.NoSuchVersion: _no_such_version,
     errors.BrokenLink: lambda error: S3Error("NoSuchKey", str(error), fields={"Key": error.key}),
     errors.NoSuchUpload: lambda error: S3Error("NoSuchUpload", fields={"UploadId": error.upload_id}),
-    errors.NoSuchResource: _told("InvalidRequest"),
-    errors.AccessDenied: _plain("AccessDenied"),
+    errors.NoSuchResource: _with_message("InvalidRequest"),
+    errors.AccessDenied: _with_default_message("AccessDenied"),
     errors.InvalidCredential: lambda error: S3Error("InvalidAccessKeyId", fields={"AWSAccessKeyId": error.access_key}),
-    errors.InvalidToken: _plain("InvalidToken"),
+    errors.InvalidToken: _with_default_message("InvalidToken"),
     errors.WrongCustomerKey: lambda _error: S3Error(
         "AccessDenied",
         "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key.",
     ),
-    errors.ExpiredToken: _plain("ExpiredToken"),
+    errors.ExpiredToken: _with_default_message("ExpiredToken"),
     errors.BucketAlreadyExists: _bucket("BucketAlreadyExists"),
     errors.BucketAlreadyOwnedByYou: _bucket("BucketAlreadyOwnedByYou"),
     errors.BucketNotEmpty: _bucket("BucketNotEmpty"),
-    errors.OperationAborted: _plain("OperationAborted"),
+    errors.OperationAborted: _with_default_message("OperationAborted"),
     errors.ChangedSince: lambda error: S3Error(
         "ConditionalRequestConflict", fields={"Condition": error.condition, "Key": error.key}
     ),
-    errors.VersioningImmutable: _plain("InvalidBucketState"),
+    errors.VersioningImmutable: _with_default_message("InvalidBucketState"),
     errors.VersioningRequired: lambda _error: S3Error(
         "InvalidBucketState", "Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration"
     ),
-    errors.VersioningUnwanted: _told("InvalidBucketState"),
+    errors.VersioningUnwanted: _with_message("InvalidBucketState"),
     errors.ObjectLockDisabled: lambda _error: no_object_lock(),
-    errors.AlreadyExists: _told("OperationAborted"),
-    errors.RelationshipExists: _told("OperationAborted"),
-    errors.InUse: _told("OperationAborted"),
-    errors.NodeNotEmpty: _told("OperationAborted"),
-    errors.NodeRemoved: _told("OperationAborted"),
+    errors.AlreadyExists: _with_message("OperationAborted"),
+    errors.RelationshipExists: _with_message("OperationAborted"),
+    errors.InUse: _with_message("OperationAborted"),
+    errors.NodeNotEmpty: _with_message("OperationAborted"),
+    errors.NodeRemoved: _with_message("OperationAborted"),
     errors.WrongRegion: lambda error: S3Error(
         "PermanentRedirect",
         fields={"Bucket": error.bucket, "Region": error.region},
         headers=[(b"x-amz-bucket-region", error.region.encode())],
     ),
-    errors.NoTextIndex: _told("NoSuchConfiguration"),
+    errors.NoTextIndex: _with_message("NoSuchConfiguration"),
     errors.NotRestored: lambda error: S3Error("InvalidObjectState", fields={"StorageClass": error.storage_class}),
     errors.PreconditionFailed: lambda error: S3Error("PreconditionFailed", fields={"Condition": error.condition}),
-    errors.LeaseHeld: _told("OperationAborted"),
-    errors.LeaseLost: _told("PreconditionFailed"),
-    errors.StreamSealed: _told("OperationAborted"),
+    errors.LeaseHeld: _with_message("OperationAborted"),
+    errors.LeaseLost: _with_message("PreconditionFailed"),
+    errors.StreamSealed: _with_message("OperationAborted"),
     errors.NotModified: _not_modified,
     errors.InvalidRange: _invalid_range,
     errors.InvalidArgument: _invalid_argument,
@@ -221,36 +221,36 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     ),
     errors.EntityTooSmall: _entity_too_small,
     errors.InvalidPart: lambda error: S3Error("InvalidPart", fields={"PartNumber": str(error.part_number)}),
-    errors.InvalidPartOrder: _plain("InvalidPartOrder"),
+    errors.InvalidPartOrder: _with_default_message("InvalidPartOrder"),
     errors.MarkerNotAllowed: _marker_not_allowed,
-    errors.MalformedPolicy: _told("MalformedPolicy"),
-    errors.CustomerKeyNeeded: lambda _error: sealed_object(),
-    errors.NamedKeyMissing: _told("KMS.NotFoundException"),
-    errors.NamedKeyDisabled: _told("KMS.DisabledException"),
-    errors.UnknownAction: _told("InvalidRequest"),
-    errors.TokenReused: _told("IdempotencyParameterMismatch"),
+    errors.MalformedPolicy: _with_message("MalformedPolicy"),
+    errors.CustomerKeyNeeded: lambda _error: customer_key_required(),
+    errors.NamedKeyMissing: _with_message("KMS.NotFoundException"),
+    errors.NamedKeyDisabled: _with_message("KMS.DisabledException"),
+    errors.UnknownAction: _with_message("InvalidRequest"),
+    errors.TokenReused: _with_message("IdempotencyParameterMismatch"),
     errors.InvalidContinuationToken: lambda error: S3Error(
         "InvalidArgument",
         "The continuation token provided is incorrect",
         fields={"ArgumentName": "continuation-token"},
     ),
-    errors.QuotaExceeded: _told("QuotaExceeded"),
-    errors.StorageQuotaExceeded: _told("QuotaExceeded"),
-    errors.TooManyBuckets: _plain("TooManyBuckets"),
-    errors.TooManyDocuments: _plain("TooManyConfigurations"),
+    errors.QuotaExceeded: _with_message("QuotaExceeded"),
+    errors.StorageQuotaExceeded: _with_message("QuotaExceeded"),
+    errors.TooManyBuckets: _with_default_message("TooManyBuckets"),
+    errors.TooManyDocuments: _with_default_message("TooManyConfigurations"),
     errors.ObjectLocked: lambda error: S3Error(
         "AccessDenied", error.reason or "Access Denied because object protected by object lock."
     ),
-    errors.Overloaded: _plain("SlowDown"),
+    errors.Overloaded: _with_default_message("SlowDown"),
     errors.QuorumNotReached: _unavailable(
         "Too few stores are available: {reached} of the {needed} needed for this write. Please try again."
     ),
-    errors.StorageFull: _plain("InsufficientStorage"),
+    errors.StorageFull: _with_default_message("InsufficientStorage"),
     errors.ObjectDamaged: _unavailable(
         "Too few shards of this object are readable now: {good} of the {needed} needed. Please try again later."
     ),
     errors.MetadataUnavailable: _unavailable("The metadata database is unavailable. Please try again."),
-    errors.EncryptionKeyMissing: _plain("ServiceUnavailable"),
-    errors.IssuerUnreachable: _plain("ServiceUnavailable"),
-    errors.IndexNotReady: _told("ServiceUnavailable"),
+    errors.EncryptionKeyMissing: _with_default_message("ServiceUnavailable"),
+    errors.IssuerUnreachable: _with_default_message("ServiceUnavailable"),
+    errors.IndexNotReady: _with_message("ServiceUnavailable"),
 }

@@ -14,18 +14,18 @@ from typing import Final
 from dataplane.access.actions import OBJECT_ACL, OBJECT_DELETE, OBJECT_WRITE
 from dataplane.contracts.values import DocumentKind
 from dataplane.errors import DomainError
-from s3gateway.admission.inflight import Flight
-from s3gateway.admission.memory import memory_of_body
+from s3gateway.admission.inflight import InflightRequest
+from s3gateway.admission.memory import body_memory
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.authorization.bucket_lookup import (
     EXPECTED_OWNER,
-    ElsewhereError,
+    RemoteRegionError,
     check_expected_owner,
     look_up_bucket,
     redirect,
 )
 from s3gateway.authorization.context import RequestContext
-from s3gateway.cors import named_by_signer, preflight_headers, reply_headers, signed_origin_headers
+from s3gateway.cors import has_signed_origin, preflight_headers, reply_headers, signed_origin_headers
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import Header, check_header_size
@@ -35,24 +35,24 @@ from s3gateway.http.stream import RequestStream
 from s3gateway.iam.adapter import AccountAdapter
 from s3gateway.iam.calls import service_of
 from s3gateway.operations.call import Call
-from s3gateway.regions.relay_header import MARK
-from s3gateway.routing.addressing import Addressing, check_key
+from s3gateway.regions.relay_header import RELAY_HEADER
+from s3gateway.routing.addressing import AddressParser, check_key
 from s3gateway.routing.router import COPY_SOURCE, Router
-from s3gateway.routing.spec import Operation, Scope, Support
+from s3gateway.routing.spec import Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
-from s3gateway.s3_control import bucket_of_control, of_control
-from s3gateway.services import Services
+from s3gateway.s3_control import control_request_bucket, is_control_request
+from s3gateway.services import GatewayServices
 from s3gateway.vectors.adapter import VectorAdapter, vector_operation
-from s3gateway.website.site import answer, read_website
+from s3gateway.website.site import read_website, serve_website
 
 Handler = Callable[[Call], Awaitable[Response]]
 
-_CHANGING: Final = frozenset(
+_WRITE_OPERATIONS: Final = frozenset(
     row.name
     for row in OPERATIONS
     if row.action in (OBJECT_WRITE, OBJECT_DELETE, OBJECT_ACL) and row.method not in ("GET", "HEAD")
 )
-_OF_WEBSITES = {row.method: row for row in OPERATIONS if row.name in ("GetObject", "HeadObject")}
+_WEBSITE_OPERATIONS = {row.method: row for row in OPERATIONS if row.name in ("GetObject", "HeadObject")}
 
 
 def load_handlers(operations: Sequence[Operation]) -> dict[str, Handler]:
@@ -68,14 +68,14 @@ def load_handlers(operations: Sequence[Operation]) -> dict[str, Handler]:
 class Pipeline:
     """The request pipeline of one worker. Tests can pass `handlers` to override those of the operation table."""
 
-    def __init__(self, services: Services, handlers: Mapping[str, Handler] | None = None) -> None:
+    def __init__(self, services: GatewayServices, handlers: Mapping[str, Handler] | None = None) -> None:
         settings = self._settings = services.settings
         self._services = services
         self._directory = services.directory
         self._handlers = load_handlers(OPERATIONS) if handlers is None else handlers
         self._router = Router(OPERATIONS)
-        self._addressing = Addressing(settings.domains)
-        self._websites = Addressing(settings.website_domains) if settings.website_domains else None
+        self._addressing = AddressParser(settings.domains)
+        self._websites = AddressParser(settings.website_domains) if settings.website_domains else None
         self._authenticator = Authenticator(services.directory, settings)
         accounts = services.accounts
         self._accounts = None if accounts is None else AccountAdapter(accounts, self._authenticator, settings)
@@ -84,64 +84,66 @@ class Pipeline:
             None if vectors is None else VectorAdapter(vectors, self._authenticator, settings, services.objects)
         )
 
-    async def run(self, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight) -> Response:
+    async def run(
+        self, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
+    ) -> Response:
         """Process a request, filling in `context`.
 
         Raises `S3Error`, `ClientDisconnected` or an unexpected exception.
         """
         call = Call(context, self._services, stream, flight)
         try:
-            if self._websites is not None and self._websites.names_bucket(context.request):
-                return await self._answer_browser(call, self._websites)
+            if self._websites is not None and self._websites.has_bucket_host(context.request):
+                return await self._serve_website(call, self._websites)
             method = context.request.method
             if method == "OPTIONS":
-                return await self._answer_preflight(context)
+                return await self._serve_preflight(context)
             if self._accounts is not None and (service := self._service(context.request)):
                 return await self._accounts.answer(service, context, stream, now_seconds, flight)
             if self._vectors is not None and (name := vector_operation(context.request)):
                 return await self._vectors.answer(name, context, stream, now_seconds, flight)
-            operation = self._recognise(context)
+            operation = self._route(context)
             request = context.request
             headers = request.headers
-            if MARK in headers and self._services.relay_keys is not None:
-                headers = self._services.relay_keys.recognise(request, now_seconds)
+            if RELAY_HEADER in headers and self._services.relay_keys is not None:
+                headers = self._services.relay_keys.recognize(request, now_seconds)
             context.principal, context.payload = await self._authenticator.authenticate(
                 request, now_seconds, context.bucket_name if context.virtual_host else ""
             )
             principal = context.principal
             if principal is not None:
-                flight.belongs_to(principal.tenant_id, principal.tenant_name, principal.rates)
+                flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
             if request.headers is not headers and COPY_SOURCE in request.headers:
                 # A presigned URL can carry the copy source header in its query, so route the request again.
                 operation = context.operation = self._router.match(request, operation.scope)
             if operation.needs_bucket:
                 await self._find_bucket(call, operation)
             return await self._serve(call, operation)
-        except ElsewhereError as error:
+        except RemoteRegionError as error:
             relay = self._services.relay
             if relay is None or context.request.relayed:
                 raise error.redirect from None
-            return await relay.pass_on(context, stream, error, now_seconds)
+            return await relay.forward(context, stream, error, now_seconds)
         except DomainError as error:
             failure = to_s3_error(error)
-            call.authorization.hide_absence(failure)
+            call.authorization.mask_not_found(failure)
             raise failure from error
         except S3Error as failure:
-            call.authorization.hide_absence(failure)
+            call.authorization.mask_not_found(failure)
             raise
 
     def _service(self, request: S3Request) -> str:
         """Return "iam" or "sts" if the request is for that service, or "". A bucket's virtual host serves only S3."""
         service = service_of(request) if request.raw_path == b"/" else ""
-        return service if service and self._addressing.address(request).scope is Scope.SERVICE else ""
+        return service if service and self._addressing.address(request).scope is ResourceScope.SERVICE else ""
 
-    def _recognise(self, context: RequestContext) -> Operation:
+    def _route(self, context: RequestContext) -> Operation:
         """Determine the bucket, key and operation. An invalid request fails here, before authentication."""
         request = context.request
         check_header_size(request.headers, self._settings.max_header_bytes)
         operation = self._router.match_path(request.method, request.raw_path)
-        if of_control(request):
-            context.bucket_name = bucket_of_control(request)
+        if is_control_request(request):
+            context.bucket_name = control_request_bucket(request)
             operation = self._router.match_control(request.method)
         elif operation is None:
             address = self._addressing.address(request)
@@ -153,29 +155,29 @@ class Pipeline:
 
     async def _serve(self, call: Call, operation: Operation) -> Response:
         """Authorize the call, reserve memory and run the handler. Any bucket must already have been looked up."""
-        await call.authorization.before_look_up()
-        if operation.support is Support.REFUSED:
+        await call.authorization.before_lookup()
+        if operation.support is SupportLevel.REFUSED:
             raise not_implemented(operation.name)
-        if not call.stream.finished and (count := memory_of_body(call.request, operation.body, self._settings)):
+        if not call.stream.finished and (count := body_memory(call.request, operation.body, self._settings)):
             await call.hold(count)
         response = await self._handlers[operation.name](call)
         call.authorization.after_handler()
         searches, bucket = self._services.searches, call.context.bucket
-        if searches is not None and bucket is not None and operation.name in _CHANGING:
+        if searches is not None and bucket is not None and operation.name in _WRITE_OPERATIONS:
             change = await searches.fence.after_write(bucket.id)
             # A streamed response means that the write is still running.
             if change is not None and isinstance(response.body, bytes):
                 response.headers.append((b"x-anvil-change", b"%d" % change))
         return response
 
-    async def _answer_browser(self, call: Call, websites: Addressing) -> Response:
+    async def _serve_website(self, call: Call, websites: AddressParser) -> Response:
         """Serve a website request. Such requests are always anonymous, and their query is ignored."""
-        context, asked = call.context, call.request
+        context, original = call.context, call.request
         context.for_browser = True
-        operation = _OF_WEBSITES.get(asked.method)
+        operation = _WEBSITE_OPERATIONS.get(original.method)
         if operation is None:
-            raise S3Error("MethodNotAllowed", fields={"Method": asked.method, "ResourceType": "OBJECT"})
-        request = call.request = context.request = asked.without_query()
+            raise S3Error("MethodNotAllowed", fields={"Method": original.method, "ResourceType": "OBJECT"})
+        request = call.request = context.request = original.without_query()
         address = websites.address(request)
         context.operation, context.bucket_name, context.virtual_host = operation, address.bucket, True
         await self._find_bucket(call, operation)
@@ -190,16 +192,16 @@ class Pipeline:
                 return await self._serve(call, operation)
             except DomainError as error:
                 failure = to_s3_error(error)
-                call.authorization.hide_absence(failure)
+                call.authorization.mask_not_found(failure)
                 raise failure from error
 
-        return await answer(read_website(text), request, address.key, read)
+        return await serve_website(read_website(text), request, address.key, read)
 
-    async def _answer_preflight(self, context: RequestContext) -> Response:
+    async def _serve_preflight(self, context: RequestContext) -> Response:
         """Respond to a CORS preflight request, which is not authenticated."""
         address = self._addressing.address(context.request)
         context.bucket_name, context.key = address.bucket, address.key
-        if named_by_signer(context.request):
+        if has_signed_origin(context.request):
             return Response(200, signed_origin_headers(context.request))
         return Response(200, preflight_headers(context.request, await self._cors_rules(context)))
 
@@ -207,7 +209,7 @@ class Pipeline:
         """Return the CORS headers for the response to a cross-origin request, including an error response."""
         if context.request.method == "OPTIONS":
             return []
-        if context.principal is not None and named_by_signer(context.request):
+        if context.principal is not None and has_signed_origin(context.request):
             return signed_origin_headers(context.request)
         try:
             return reply_headers(context.request, await self._cors_rules(context))
@@ -224,11 +226,11 @@ class Pipeline:
         context = call.context
         bucket = await look_up_bucket(self._directory, context.bucket_name)
         if bucket.region != self._settings.region and not operation.any_region:
-            raise ElsewhereError(bucket.region, redirect(bucket, self._settings))
+            raise RemoteRegionError(bucket.region, redirect(bucket, self._settings))
         context.bucket = bucket
         if context.principal is None:  # Anonymous requests count against the bucket's owner.
-            call.flight.belongs_to(bucket.tenant_id, bucket.tenant_name, bucket.rates)
+            call.flight.assign_tenant(bucket.tenant_id, bucket.tenant_name, bucket.rates)
         if EXPECTED_OWNER in context.request.headers:
             check_expected_owner(context.request, bucket)
         if bucket.documents:
-            await call.authorization.learn_rules(bucket)
+            await call.authorization.load_rules(bucket)

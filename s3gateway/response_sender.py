@@ -12,23 +12,23 @@ from typing import Any
 
 from starlette.types import Send
 
-from s3gateway.accounting import Outcome
-from s3gateway.admission.inflight import Flight
+from s3gateway.accounting import RequestOutcome
+from s3gateway.admission.inflight import InflightRequest
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Headers, Piece, Response
 from s3gateway.http.stream import ClientDisconnected, RequestStream
-from s3gateway.http.unread_body import Remainder, drain, remainder
+from s3gateway.http.unread_body import UnreadBodyState, drain, unread_body_state
 from s3gateway.settings import GatewaySettings
 
 _WITHOUT_LENGTH = frozenset({204, 304})
 _CLOSE = (b"connection", b"close")
 
 
-class ReplyCut(Exception):
+class TruncatedResponseError(Exception):
     """The body failed after the headers were sent. The caller must leave the response unfinished."""
 
 
-class Reply:
+class ResponseSender:
     __slots__ = ("_flight", "_outcome", "_request", "_send", "_settings", "_stream")
 
     def __init__(  # noqa: PLR0917  one caller, on the hot path
@@ -36,8 +36,8 @@ class Reply:
         send: Send,
         request: S3Request,
         stream: RequestStream,
-        flight: Flight,
-        outcome: Outcome,
+        flight: InflightRequest,
+        outcome: RequestOutcome,
         settings: GatewaySettings,
     ) -> None:
         self._send = send
@@ -50,7 +50,7 @@ class Reply:
     async def deliver(self, response: Response, headers: Headers) -> None:
         """Send the response, adding Content-Length and Connection to `headers`.
 
-        Raises `ReplyCut` or `ClientDisconnected`.
+        Raises `TruncatedResponseError` or `ClientDisconnected`.
         """
         if isinstance(response.body, bytes):
             await self._deliver(response, headers)
@@ -64,33 +64,33 @@ class Reply:
 
     async def _deliver(self, response: Response, headers: Headers) -> None:
         request, status, body = self._request, response.status, response.body
-        unread = Remainder.NOTHING
+        unread = UnreadBodyState.NOTHING
         if not self._stream.finished:
-            unread = await remainder(request, self._stream, self._settings)
+            unread = await unread_body_state(request, self._stream, self._settings)
         without_body = request.method == "HEAD"
         length = response.content_length
         if length is None and isinstance(body, bytes) and not without_body:
             length = len(body)
         if length is not None and status not in _WITHOUT_LENGTH:
             headers.append((b"content-length", b"%d" % length))
-        if unread is not Remainder.NOTHING and request.http_version.startswith("1"):
+        if unread is not UnreadBodyState.NOTHING and request.http_version.startswith("1"):
             headers.append(_CLOSE)
         self._outcome.code = str(status)
-        await self._pass_on({"type": "http.response.start", "status": status, "headers": headers})
+        await self._send_message({"type": "http.response.start", "status": status, "headers": headers})
         if isinstance(body, bytes):
-            await self._whole(b"" if without_body else body, unread)
+            await self._send_buffered(b"" if without_body else body, unread)
         else:
-            await (self._last(b"") if without_body else self._pieces(body, length))
+            await (self._send_last(b"") if without_body else self._pieces(body, length))
 
-    async def _whole(self, body: bytes, unread: Remainder) -> None:
+    async def _send_buffered(self, body: bytes, unread: UnreadBodyState) -> None:
         self._outcome.first_byte()
         self._outcome.sent_bytes = len(body)
-        if unread is Remainder.SENT_ON and body:
+        if unread is UnreadBodyState.SENT_ON and body:
             # The client is still sending, so let it see the response before the connection closes.
-            await self._pass_on({"type": "http.response.body", "body": body, "more_body": True})
+            await self._send_message({"type": "http.response.body", "body": body, "more_body": True})
             await drain(self._stream, self._settings.drain_after_reply_bytes, self._settings.drain_seconds)
             body = b""
-        await self._last(body)
+        await self._send_last(body)
 
     async def _pieces(self, body: AsyncIterator[Piece], length: int | None) -> None:
         """Stream the body, waiting for the client to consume earlier pieces. The last piece ends the response."""
@@ -111,25 +111,25 @@ class Reply:
                     last = piece
                     break
                 # This waits for the client to consume the previous piece, which has at most `largest` bytes.
-                await self._pass_on({"type": "http.response.body", "body": piece, "more_body": True}, largest)
+                await self._send_message({"type": "http.response.body", "body": piece, "more_body": True}, largest)
                 del piece  # `ObjectStore.read` requires this.
         except ClientDisconnected:
             raise
         except Exception as error:
-            raise ReplyCut("the body failed after the headers were sent") from error
+            raise TruncatedResponseError("the body failed after the headers were sent") from error
         if length is not None and sent != length:
-            raise ReplyCut(f"{length} bytes were announced, the body has {sent}")
-        await self._last(last, largest)
+            raise TruncatedResponseError(f"{length} bytes were announced, the body has {sent}")
+        await self._send_last(last, largest)
 
-    async def _last(self, piece: Piece, waits_for: int = 0) -> None:
-        self._flight.landing = True
-        await self._pass_on({"type": "http.response.body", "body": piece, "more_body": False}, waits_for)
+    async def _send_last(self, piece: Piece, pending_bytes: int = 0) -> None:
+        self._flight.sending_last = True
+        await self._send_message({"type": "http.response.body", "body": piece, "more_body": False}, pending_bytes)
 
-    async def _pass_on(self, message: dict[str, Any], size: int = 0) -> None:
+    async def _send_message(self, message: dict[str, Any], size: int = 0) -> None:
         flight = self._flight
         if flight.traffic is not None and flight.traffic.download is not None:
-            await flight.send_slowly(len(message.get("body", b"")))
-        flight.send_begins(size)
+            await flight.throttle_download(len(message.get("body", b"")))
+        flight.begin_send(size)
         try:
             await self._send(message)
         except OSError as error:  # ASGI servers raise this after a disconnect.

@@ -23,11 +23,11 @@ _TAGS: Final = b"/v20180820/tags/"
 _ARN: Final = re.compile(r"arn:[a-z-]+:s3:[^:/]*:[^:/]*:(?P<name>.+)", re.ASCII | re.DOTALL)
 
 
-def of_control(request: S3Request) -> bool:
+def is_control_request(request: S3Request) -> bool:
     return request.raw_path.startswith(_VERSION) and _ACCOUNT in request.headers
 
 
-def bucket_of_control(request: S3Request) -> str:
+def control_request_bucket(request: S3Request) -> str:
     """Return the bucket named by a tagging request. Raises `S3Error` for any other operation or resource."""
     if not request.raw_path.startswith(_TAGS):
         raise not_implemented(f"S3 Control's {request.method} {header_text(request.raw_path)}")

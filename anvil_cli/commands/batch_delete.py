@@ -7,14 +7,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Final, TypeVar
 
-from anvil.s3.errors import CommandFailed, Hopeless, Refused
-from anvil_cli.names import shown
-from anvil_cli.output import Output
-from anvil_cli.s3.client import Place, Store
-from anvil_cli.s3.locations import Remote
-from anvil_cli.session import Session
+from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
+from anvil_cli.names import escape_unprintable
+from anvil_cli.output import CommandOutput
+from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3.locations import RemoteLocation
+from anvil_cli.session import CommandSession
 from anvil_cli.transfers.local_files import file_version
-from anvil_cli.tree_diff import Entry
+from anvil_cli.tree_diff import TreeEntry
 
 Item = TypeVar("Item")
 
@@ -30,17 +30,18 @@ def batches(items: Iterable[Item], size: int) -> Iterator[list[Item]]:
 
 
 def remove_objects(
-    session: Session, bucket: Remote, etags: Mapping[str, str], *, dry_run: bool, lists_again: bool = False
+    session: CommandSession, bucket: RemoteLocation, etags: Mapping[str, str], *, dry_run: bool, recheck: bool = False
 ) -> None:
-    """Delete at most `DELETED_AT_ONCE` keys if they still have their ETags, and report each. Raises only `Hopeless`.
+    """Delete at most `DELETE_BATCH_SIZE` keys if they still have their ETags, and report each. Raises only
+    `FatalError`.
 
-    MinIO and Garage ignore the condition. With `lists_again`, each key is therefore checked just before the request.
+    MinIO and Garage ignore the condition. With `recheck`, each key is therefore checked just before the request.
     """
     store, failed = session.store(bucket), {}
     if not dry_run:
         try:
-            failed = _delete(store, bucket.place.bucket, etags, lists_again=lists_again)
-        except Hopeless:
+            failed = _delete(store, bucket.place.bucket, etags, recheck=recheck)
+        except FatalError:
             raise
         except CommandFailed as error:
             failed = dict.fromkeys(etags, str(error))
@@ -52,11 +53,11 @@ def remove_objects(
             _report(session.output, name, dry_run=dry_run)
 
 
-def remove_object(store: Store, place: Place, etag: str) -> None:
+def remove_object(store: S3Client, place: ObjectPath, etag: str) -> None:
     """Delete one object that the caller has just seen with `etag`. Raises `CommandFailed`."""
     try:
         store.delete(place, etag)
-    except Refused as error:
+    except S3ResponseError as error:
         if error.code == "PreconditionFailed":
             raise CommandFailed(CHANGED) from error
         if etag and error.code in _CONDITION_REFUSED:
@@ -65,7 +66,7 @@ def remove_object(store: Store, place: Place, etag: str) -> None:
             raise
 
 
-def remove_file(output: Output, path: str, listed: Entry, *, dry_run: bool) -> None:
+def remove_file(output: CommandOutput, path: str, listed: TreeEntry, *, dry_run: bool) -> None:
     """Delete a file if it is still the one that was listed, and report the result."""
     try:
         if file_version(os.stat(path)) != listed.etag:  # noqa: PTH116
@@ -82,13 +83,13 @@ def remove_file(output: Output, path: str, listed: Entry, *, dry_run: bool) -> N
     _report(output, path, dry_run=dry_run)
 
 
-def _delete(store: Store, bucket: str, etags: Mapping[str, str], *, lists_again: bool) -> dict[str, str]:
+def _delete(store: S3Client, bucket: str, etags: Mapping[str, str], *, recheck: bool) -> dict[str, str]:
     """Delete the keys that still have the given ETags. Return the keys that remain, each with the reason."""
-    failed = _changed(store, bucket, etags) if lists_again else {}
+    failed = _changed(store, bucket, etags) if recheck else {}
     keys = [key for key in etags if key not in failed]
     try:
         errors = store.delete_many(bucket, keys, etags)
-    except Refused as error:
+    except S3ResponseError as error:
         if error.code not in _CONDITION_REFUSED:
             raise
         errors = [(key, str(error)) for key in keys]
@@ -103,13 +104,13 @@ def _delete(store: Store, bucket: str, etags: Mapping[str, str], *, lists_again:
     return failed | dict(store.delete_many(bucket, [key for key in unconditional if key not in failed]))
 
 
-def _changed(store: Store, bucket: str, etags: Mapping[str, str]) -> dict[str, str]:
-    current = ((key, store.listed(Place(bucket, key))) for key, etag in etags.items() if etag)
+def _changed(store: S3Client, bucket: str, etags: Mapping[str, str]) -> dict[str, str]:
+    current = ((key, store.listed(ObjectPath(bucket, key))) for key, etag in etags.items() if etag)
     return {key: CHANGED for key, found in current if found is not None and found.etag != etags[key]}
 
 
-def _report(output: Output, name: str, *, dry_run: bool) -> None:
+def _report(output: CommandOutput, name: str, *, dry_run: bool) -> None:
     if dry_run:
-        output.result(f"would remove {shown(name)}", name=name, status="planned")
+        output.result(f"would remove {escape_unprintable(name)}", name=name, status="planned")
     else:
-        output.done(f"removed {shown(name)}", name=name, status="removed")
+        output.done(f"removed {escape_unprintable(name)}", name=name, status="removed")

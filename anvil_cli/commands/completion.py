@@ -9,7 +9,7 @@ from contextlib import closing
 from anvil_cli import COMMANDS
 from anvil_cli.arguments import parser
 
-Words = Mapping[str, Sequence[str]]
+Completions = Mapping[str, Sequence[str]]
 """The possible next words for each partial command. For example, `admin buckets` can be followed by `show`."""
 
 _BASH = """\
@@ -52,7 +52,7 @@ compdef _anvil anvil
 """
 
 
-def script(shell: str, others: Words) -> str:
+def completion_script(shell: str, others: Completions) -> str:
     """Return the completion script for a shell. `others` describes the commands outside the S3 client."""
     own = {
         "": [*COMMANDS, *others.get("", ())],
@@ -82,19 +82,19 @@ def script(shell: str, others: Words) -> str:
 
 def places(word: str, environment: Mapping[str, str]) -> Iterator[str]:
     """Yield the buckets, folders and objects that start with `word`."""
-    from anvil_cli.output import Output  # noqa: PLC0415 - the scripts need none of it
-    from anvil_cli.s3.client import Folder  # noqa: PLC0415
-    from anvil_cli.session import Session  # noqa: PLC0415
+    from anvil_cli.output import CommandOutput  # noqa: PLC0415 - the scripts need none of it
+    from anvil_cli.s3.client import ListedPrefix  # noqa: PLC0415
+    from anvil_cli.session import CommandSession  # noqa: PLC0415
 
-    with closing(Session(environment, Output(as_json=False), 1)) as session:
-        asked = session.remote(word)
-        store = session.store(asked)
-        if not asked.place.bucket or not (asked.place.key or word.endswith("/")):
-            start = word.removesuffix(asked.place.bucket)
-            yield from (f"{start}{name}/" for name, _ in store.buckets() if name.startswith(asked.place.bucket))
+    with closing(CommandSession(environment, CommandOutput(as_json=False), 1)) as session:
+        requested = session.remote(word)
+        store = session.store(requested)
+        if not requested.place.bucket or not (requested.place.key or word.endswith("/")):
+            start = word.removesuffix(requested.place.bucket)
+            yield from (f"{start}{name}/" for name, _ in store.buckets() if name.startswith(requested.place.bucket))
             return
-        for _, entry in zip(range(1000), store.entries(asked.place, delimiter="/"), strict=False):
-            yield str(asked.at(entry.prefix if isinstance(entry, Folder) else entry.key))
+        for _, entry in zip(range(1000), store.entries(requested.place, delimiter="/"), strict=False):
+            yield str(requested.at(entry.prefix if isinstance(entry, ListedPrefix) else entry.key))
 
 
 def _options() -> dict[str, list[str]]:
@@ -105,7 +105,7 @@ def _options() -> dict[str, list[str]]:
     }
 
 
-def _fish_lines(following: Words) -> Iterator[str]:
+def _fish_lines(following: Completions) -> Iterator[str]:
     for line, found in following.items():
         typed = f"string match -q '{line}' -- (string join ' ' (commandline -opc)[2..])"
         condition = f'"{typed}"' if line else "__fish_use_subcommand"

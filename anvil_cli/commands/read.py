@@ -8,70 +8,80 @@ from argparse import Namespace
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from anvil.s3.errors import CommandFailed, UsageMistaken
-from anvil_cli.commands.content_compare import Side, followed, same_content
-from anvil_cli.names import shown
+from anvil.s3.errors import CommandFailed, UsageError
+from anvil_cli.commands.content_compare import ComparisonSide, resolve_link, same_content
+from anvil_cli.names import escape_unprintable
 from anvil_cli.output import readable_size
-from anvil_cli.patterns import Chosen
-from anvil_cli.s3.client import Folder, StoredObject
-from anvil_cli.s3.locations import Remote
-from anvil_cli.session import Session
-from anvil_cli.tree_diff import pairs
+from anvil_cli.patterns import NameFilter
+from anvil_cli.s3.client import ListedPrefix, StoredObject
+from anvil_cli.s3.locations import RemoteLocation
+from anvil_cli.session import CommandSession
+from anvil_cli.tree_diff import pair_entries
 
 DIFFERENT = 1
 
 
-def ls(session: Session, arguments: Namespace, chosen: Chosen) -> None:
-    asked = session.remote(arguments.place)
-    if not asked.place.bucket:
-        for name, made in session.store(asked).buckets():
-            found = Remote(asked.alias, asked.place._replace(bucket=name))
-            session.output.result(f"{_day(made)}  {'':>10}  {shown(name)}/", name=str(found), created=_moment(made))
+def ls(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
+    requested = session.remote(arguments.place)
+    if not requested.place.bucket:
+        for name, created in session.store(requested).buckets():
+            found = RemoteLocation(requested.alias, requested.place._replace(bucket=name))
+            session.output.result(
+                f"{_local_time(created)}  {'':>10}  {escape_unprintable(name)}/",
+                name=str(found),
+                created=_iso_time(created),
+            )
         return
     is_empty = True
-    for entry in _listed(session, asked, recursive=arguments.recursive):
+    for entry in _list_entries(session, requested, recursive=arguments.recursive):
         is_empty = False
-        start = len(asked.place.key.rpartition("/")[0]) + 1 if "/" in asked.place.key else 0
-        if isinstance(entry, Folder):
-            line = f"{'':16}  {'':>10}  {shown(entry.prefix[start:])}"
-            session.output.result(line, name=str(asked.at(entry.prefix)), folder=True)
+        start = len(requested.place.key.rpartition("/")[0]) + 1 if "/" in requested.place.key else 0
+        if isinstance(entry, ListedPrefix):
+            line = f"{'':16}  {'':>10}  {escape_unprintable(entry.prefix[start:])}"
+            session.output.result(line, name=str(requested.at(entry.prefix)), folder=True)
         else:
-            _print_object(session, asked.at(entry.key), entry, shown(entry.key[start:]))
-    if is_empty and asked.place.key:
-        raise CommandFailed(f"there is nothing at {shown(str(asked))}")
+            _print_object(session, requested.at(entry.key), entry, escape_unprintable(entry.key[start:]))
+    if is_empty and requested.place.key:
+        raise CommandFailed(f"there is nothing at {escape_unprintable(str(requested))}")
 
 
-def _listed(session: Session, asked: Remote, *, recursive: bool) -> Iterator[StoredObject | Folder]:
+def _list_entries(
+    session: CommandSession, requested: RemoteLocation, *, recursive: bool
+) -> Iterator[StoredObject | ListedPrefix]:
     """Yield the object with this name, if any, followed by the contents of the folder with this name."""
-    store, delimiter = session.store(asked), "" if recursive else "/"
-    if asked.place.key and not asked.place.key.endswith("/") and (found := store.find(asked.place)) is not None:
+    store, delimiter = session.store(requested), "" if recursive else "/"
+    if (
+        requested.place.key
+        and not requested.place.key.endswith("/")
+        and (found := store.find(requested.place)) is not None
+    ):
         yield found
-    yield from store.entries(asked.folder().place, delimiter=delimiter)
+    yield from store.entries(requested.folder().place, delimiter=delimiter)
 
 
-def cat(session: Session, arguments: Namespace, chosen: Chosen) -> None:
+def cat(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     for text in arguments.places:
-        named, found = session.find(session.object_named(text))
+        named, found = session.find(session.parse_object(text))
         session.downloader(named).print(named.place, found, sys.stdout.buffer)
     sys.stdout.buffer.flush()
 
 
-def du(session: Session, arguments: Namespace, chosen: Chosen) -> None:
+def du(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     for text in arguments.places:
-        asked = _bucket_named(session, text)
+        requested = _require_bucket(session, text)
         count = size = 0
-        for entry in _listed(session, asked, recursive=True):
+        for entry in _list_entries(session, requested, recursive=True):
             if isinstance(entry, StoredObject):
                 count, size = count + 1, size + entry.size
-        line = f"{readable_size(size):>10}  {count:>9} objects  {shown(str(asked))}"
-        session.output.result(line, name=str(asked), size=size, objects=count)
+        line = f"{readable_size(size):>10}  {count:>9} objects  {escape_unprintable(str(requested))}"
+        session.output.result(line, name=str(requested), size=size, objects=count)
 
 
-def find(session: Session, arguments: Namespace, chosen: Chosen) -> None:
-    asked = _bucket_named(session, arguments.place)
-    now, start = time.time(), len(asked.folder().place.key)
-    for entry in _listed(session, asked, recursive=True):
-        if not isinstance(entry, StoredObject) or not chosen(entry.key[start:] or entry.key):
+def find(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
+    requested = _require_bucket(session, arguments.place)
+    now, start = time.time(), len(requested.folder().place.key)
+    for entry in _list_entries(session, requested, recursive=True):
+        if not isinstance(entry, StoredObject) or not name_filter(entry.key[start:] or entry.key):
             continue
         age = now - entry.modified
         if (
@@ -80,22 +90,22 @@ def find(session: Session, arguments: Namespace, chosen: Chosen) -> None:
             and (arguments.newer is None or age < arguments.newer)
             and (arguments.older is None or age > arguments.older)
         ):
-            found = asked.at(entry.key)
-            fields = {"name": str(found), "size": entry.size, "modified": _moment(entry.modified), "etag": entry.etag}
-            session.output.result(shown(str(found)), **fields)
+            found = requested.at(entry.key)
+            fields = {"name": str(found), "size": entry.size, "modified": _iso_time(entry.modified), "etag": entry.etag}
+            session.output.result(escape_unprintable(str(found)), **fields)
 
 
-def diff(session: Session, arguments: Namespace, chosen: Chosen) -> int:
+def diff(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> int:
     """Print the differences between two folders. Like diff(1), return exit status 1 if there are any."""
-    from anvil_cli.spool import Spool  # noqa: PLC0415 - the other commands need no database
+    from anvil_cli.spool import ListingSpool  # noqa: PLC0415 - the other commands need no database
 
     first, second = (session.location(text) for text in (arguments.source, arguments.target))
     status = 0
-    with Spool() as firsts, Spool() as seconds:
-        firsts.extend(session.entries(first, chosen))
-        seconds.extend(session.entries(second, chosen))
-        for pair in pairs(firsts, seconds):
-            if not chosen(pair.name):
+    with ListingSpool() as firsts, ListingSpool() as seconds:
+        firsts.extend(session.entries(first, name_filter))
+        seconds.extend(session.entries(second, name_filter))
+        for pair in pair_entries(firsts, seconds):
+            if not name_filter(pair.name):
                 continue
             if pair.source is None or pair.target is None:
                 difference = "only second" if pair.source is None else "only first"
@@ -103,46 +113,48 @@ def diff(session: Session, arguments: Namespace, chosen: Chosen) -> int:
                 difference = _difference(session, (first, pair.source), (second, pair.target), arguments.checksum)
             if difference:
                 status = DIFFERENT
-                session.output.result(f"{difference:<12} {shown(pair.name)}", name=pair.name, difference=difference)
+                session.output.result(
+                    f"{difference:<12} {escape_unprintable(pair.name)}", name=pair.name, difference=difference
+                )
     return status
 
 
-def _difference(session: Session, first: Side, second: Side, by_content: bool) -> str:
+def _difference(session: CommandSession, first: ComparisonSide, second: ComparisonSide, by_content: bool) -> str:
     if by_content or first[1].size != second[1].size:
-        first, second = ((side[0], followed(session, side) or side[1]) for side in (first, second))
+        first, second = ((side[0], resolve_link(session, side) or side[1]) for side in (first, second))
     if first[1].size != second[1].size:
         return "size"
     return "content" if by_content and not same_content(session, first, second) else ""
 
 
-def share(session: Session, arguments: Namespace, chosen: Chosen) -> None:
+def share(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     """Print a presigned URL for downloading or uploading an object without an account."""
-    asked = session.object_named(arguments.place)
+    requested = session.parse_object(arguments.place)
     if not arguments.upload:
-        asked, _ = session.find(asked)
-    connection = session.store(asked).connection
+        requested, _ = session.find(requested)
+    connection = session.store(requested).connection
     method = "PUT" if arguments.upload else "GET"
-    if (url := connection.presigned_url(method, f"/{asked.place}", int(arguments.expires))) is None:
-        raise UsageMistaken(f"there is no credential for {connection.endpoint.url}, and a URL needs one to be signed")
-    session.output.result(url, name=str(asked), url=url, method=method, expires_seconds=int(arguments.expires))
+    if (url := connection.presigned_url(method, f"/{requested.place}", int(arguments.expires))) is None:
+        raise UsageError(f"there is no credential for {connection.endpoint.url}, and a URL needs one to be signed")
+    session.output.result(url, name=str(requested), url=url, method=method, expires_seconds=int(arguments.expires))
 
 
-def _bucket_named(session: Session, text: str) -> Remote:
-    asked = session.remote(text)
-    if not asked.place.bucket:
-        raise UsageMistaken(f"{text!r} names no bucket: write s3://BUCKET")
-    return asked
+def _require_bucket(session: CommandSession, text: str) -> RemoteLocation:
+    requested = session.remote(text)
+    if not requested.place.bucket:
+        raise UsageError(f"{text!r} names no bucket: write s3://BUCKET")
+    return requested
 
 
-def _print_object(session: Session, found: Remote, entry: StoredObject, name: str) -> None:
-    line = f"{_day(entry.modified)}  {readable_size(entry.size):>10}  {name}"
-    moment = _moment(entry.modified)
+def _print_object(session: CommandSession, found: RemoteLocation, entry: StoredObject, name: str) -> None:
+    line = f"{_local_time(entry.modified)}  {readable_size(entry.size):>10}  {name}"
+    moment = _iso_time(entry.modified)
     session.output.result(line, name=str(found), size=entry.size, modified=moment, etag=entry.etag)
 
 
-def _day(seconds: float) -> str:
+def _local_time(seconds: float) -> str:
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(seconds))
 
 
-def _moment(seconds: float) -> str:
+def _iso_time(seconds: float) -> str:
     return datetime.fromtimestamp(seconds, UTC).isoformat().replace("+00:00", "Z")

@@ -7,108 +7,116 @@ from collections.abc import Iterator
 from functools import partial
 from itertools import chain
 
-from anvil.s3.errors import CommandFailed, UsageMistaken
+from anvil.s3.errors import CommandFailed, UsageError
 from anvil_cli.commands.batch_delete import batches, remove_objects
-from anvil_cli.commands.copier import Copier, Task
+from anvil_cli.commands.copier import Copier, TransferTask
 from anvil_cli.commands.copy import copy_all, copy_stream
 from anvil_cli.commands.pattern_checks import refuse_misplaced_patterns
-from anvil_cli.commands.sync import Sync
-from anvil_cli.names import other_spellings, shown
-from anvil_cli.patterns import Chosen
-from anvil_cli.s3.client import DELETED_AT_ONCE
-from anvil_cli.s3.locations import STREAM, Remote
-from anvil_cli.session import Session
+from anvil_cli.commands.sync import FolderSync
+from anvil_cli.names import escape_unprintable, unicode_variants
+from anvil_cli.patterns import NameFilter
+from anvil_cli.s3.client import DELETE_BATCH_SIZE
+from anvil_cli.s3.locations import STREAM, RemoteLocation
+from anvil_cli.session import CommandSession
 
 
-def cp(session: Session, arguments: Namespace, chosen: Chosen) -> None:
+def cp(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     copier = _copier(session, arguments)
     if STREAM in (*arguments.sources, arguments.target):
-        if arguments.recursive or chosen.rules:
-            raise UsageMistaken("-r, --include and --exclude cannot be used with `-`")
+        if arguments.recursive or name_filter.rules:
+            raise UsageError("-r, --include and --exclude cannot be used with `-`")
         copy_stream(copier, arguments.sources, arguments.target)
         return
     sources, target = [session.location(text) for text in arguments.sources], session.location(arguments.target)
     if arguments.recursive:
-        refuse_misplaced_patterns(session, chosen, sources)
-    copy_all(copier, sources, target, chosen, recursive=arguments.recursive)
+        refuse_misplaced_patterns(session, name_filter, sources)
+    copy_all(copier, sources, target, name_filter, recursive=arguments.recursive)
 
 
 mv = cp
 
 
-def sync(session: Session, arguments: Namespace, chosen: Chosen) -> None:
+def sync(session: CommandSession, arguments: Namespace, chosen: NameFilter) -> None:
     source, target = session.location(arguments.source), session.location(arguments.target)
     copier = _copier(session, arguments)
-    planned = Sync(copier, source, target, chosen, delete=arguments.delete, by_content=arguments.checksum)
+    planned = FolderSync(copier, source, target, chosen, delete=arguments.delete, by_content=arguments.checksum)
     refuse_misplaced_patterns(session, chosen, (source, target))
     planned.run()
 
 
-def _copier(session: Session, arguments: Namespace) -> Copier:
+def _copier(session: CommandSession, arguments: Namespace) -> Copier:
     moves = arguments.command == "mv"
     return Copier(session, moves, arguments.dry_run, arguments.content_type or "", not arguments.no_tags)
 
 
-def rm(session: Session, arguments: Namespace, chosen: Chosen) -> None:
-    asked = [session.remote(text) for text in arguments.places]
-    for one in asked:
+def rm(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
+    requested = [session.remote(text) for text in arguments.places]
+    for one in requested:
         if not one.place.bucket or not (one.place.key or arguments.recursive):
-            raise UsageMistaken(f"{shown(str(one))} names no object; for everything in a bucket add -r --force")
-        if not one.place.key and not arguments.force and chosen.selects_by_default:
-            raise UsageMistaken(f"{shown(str(one))} is a whole bucket: add --force, or select with --include")
+            raise UsageError(
+                f"{escape_unprintable(str(one))} names no object; for everything in a bucket add -r --force"
+            )
+        if not one.place.key and not arguments.force and name_filter.selects_by_default:
+            raise UsageError(f"{escape_unprintable(str(one))} is a whole bucket: add --force, or select with --include")
     if arguments.recursive:
-        refuse_misplaced_patterns(session, chosen, asked)
+        refuse_misplaced_patterns(session, name_filter, requested)
     # Everything that was named must exist before anything is deleted.
-    found = [(_below if arguments.recursive else _exactly)(session, one, chosen) for one in asked]
+    found = [(_keys_below if arguments.recursive else _exact_key)(session, one, name_filter) for one in requested]
 
-    def tasks() -> Iterator[Task]:
-        for one, objects in zip(asked, found, strict=True):
-            for batch in batches(objects, DELETED_AT_ONCE):
+    def tasks() -> Iterator[TransferTask]:
+        for one, objects in zip(requested, found, strict=True):
+            for batch in batches(objects, DELETE_BATCH_SIZE):
                 yield partial(remove_objects, session, one, dict(batch), dry_run=arguments.dry_run)
 
     session.run(tasks())
 
 
-def _below(session: Session, asked: Remote, chosen: Chosen) -> Iterator[tuple[str, str]]:
+def _keys_below(
+    session: CommandSession, requested: RemoteLocation, name_filter: NameFilter
+) -> Iterator[tuple[str, str]]:
     """Return the selected keys below a folder, with the ETags that they must still have."""
-    folder = asked.folder()
+    folder = requested.folder()
     start = len(folder.place.key)
-    objects = (one for one in session.store(asked).objects(folder.place) if chosen(one.key[start:]))
+    objects = (one for one in session.store(requested).objects(folder.place) if name_filter(one.key[start:]))
     if (first := next(objects, None)) is None:
-        raise CommandFailed(f"there is nothing below {shown(str(folder))}")
+        raise CommandFailed(f"there is nothing below {escape_unprintable(str(folder))}")
     return ((one.key, one.etag if one.size or one.key[-1] != "/" else "") for one in chain((first,), objects))
 
 
-def _exactly(session: Session, asked: Remote, chosen: Chosen) -> Iterator[tuple[str, str]]:
+def _exact_key(
+    session: CommandSession, requested: RemoteLocation, name_filter: NameFilter
+) -> Iterator[tuple[str, str]]:
     """Return the named key without a condition. Unlike a read, a deletion never takes a similar name instead."""
-    store, key = session.store(asked), asked.place.key
-    if not chosen(key):
-        session.output.notice(f"{shown(str(asked))} is excluded")
+    store, key = session.store(requested), requested.place.key
+    if not name_filter(key):
+        session.output.notice(f"{escape_unprintable(str(requested))} is excluded")
         return iter(())
-    if store.find(asked.place) is None and store.listed(asked.place) is None:  # Only listings show a broken link.
+    if (
+        store.find(requested.place) is None and store.listed(requested.place) is None
+    ):  # Only listings show a broken link.
         hint = "patterns go with -r --include" if "*" in key else "what is below a folder needs -r"
-        for other in other_spellings(key):
-            if store.find(asked.at(other).place) is not None:
+        for other in unicode_variants(key):
+            if store.find(requested.at(other).place) is not None:
                 hint = f"{other!a} looks the same: copy its name from `anvil ls`"
-        raise CommandFailed(f"there is no object {shown(str(asked))}; {hint}")
+        raise CommandFailed(f"there is no object {escape_unprintable(str(requested))}; {hint}")
     return iter(((key, ""),))
 
 
-def mb(session: Session, arguments: Namespace, chosen: Chosen) -> None:
+def mb(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     for one in _buckets(session, arguments):
         session.store(one).make_bucket(one.place.bucket)
-        session.output.done(f"made {shown(str(one))}", name=str(one), status="done")
+        session.output.done(f"made {escape_unprintable(str(one))}", name=str(one), status="done")
 
 
-def rb(session: Session, arguments: Namespace, chosen: Chosen) -> None:
+def rb(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     for one in _buckets(session, arguments):
         session.store(one).remove_bucket(one.place.bucket)
-        session.output.done(f"removed {shown(str(one))}", name=str(one), status="done")
+        session.output.done(f"removed {escape_unprintable(str(one))}", name=str(one), status="done")
 
 
-def _buckets(session: Session, arguments: Namespace) -> list[Remote]:
+def _buckets(session: CommandSession, arguments: Namespace) -> list[RemoteLocation]:
     found = [session.remote(text) for text in arguments.places]
     for one in found:
         if not one.place.bucket or one.place.key:
-            raise UsageMistaken(f"{shown(str(one))} is no bucket: write s3://BUCKET")
+            raise UsageError(f"{escape_unprintable(str(one))} is no bucket: write s3://BUCKET")
     return found

@@ -10,34 +10,34 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
-from anvil.personaldb.engine.arguments import existing_file, open_group, parse_moment, shared_file
-from anvil.personaldb.engine.conflicts import Policy
+from anvil.personaldb.engine.arguments import existing_file, open_group, parse_restore_point, shared_file
+from anvil.personaldb.engine.conflicts import ConflictPolicy
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.entry_log import read_log
 from anvil.personaldb.engine.errors import ConfirmationNeededError, SyncError
 from anvil.personaldb.engine.http_group import HttpGroup
 from anvil.personaldb.engine.reference_list import list_references
-from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.sync import SharedFile, SyncReport
 from anvil.personaldb.engine.verify import verify
 from anvil.s3.errors import CommandFailed
-from anvil_cli.names import shown
+from anvil_cli.names import escape_unprintable
 from anvil_cli.output import readable_size
 from anvil_cli.personaldb.conflict_commands import print_conflicts, run_conflicts
-from anvil_cli.session import Session
+from anvil_cli.session import CommandSession
 
 DAMAGED = 1
 
-_PROJECTING_SECONDS: Final = 120
+_PROJECTION_TIMEOUT_SECONDS: Final = 120
 
 
-def run(session: Session, arguments: Namespace) -> int | None:
+def run(session: CommandSession, arguments: Namespace) -> int | None:
     try:
         return _run(session, arguments)
     except SyncError as error:
         raise CommandFailed(str(error)) from error
 
 
-def _run(session: Session, arguments: Namespace) -> int | None:
+def _run(session: CommandSession, arguments: Namespace) -> int | None:
     path = Path(arguments.file)
     if arguments.verb in ("log", "conflicts", "references", "verify", "repair", "restore"):
         shared_file(path)
@@ -49,7 +49,7 @@ def _run(session: Session, arguments: Namespace) -> int | None:
             _report(session, path, _sync(path, arguments))
         case "watch":
             file = SharedFile(path, open_group(path, arguments.group), _declarations(arguments))
-            _watch(session, path, file, Policy(arguments.keep))
+            _watch(session, path, file, ConflictPolicy(arguments.keep))
         case "references":
             _references(session, path)
         case "log":
@@ -82,8 +82,12 @@ def _declarations(arguments: Namespace) -> Declarations:
     )
 
 
-def _sync(path: Path, arguments: Namespace) -> Report:
-    group, declarations, policy = open_group(path, arguments.group), _declarations(arguments), Policy(arguments.keep)
+def _sync(path: Path, arguments: Namespace) -> SyncReport:
+    group, declarations, policy = (
+        open_group(path, arguments.group),
+        _declarations(arguments),
+        ConflictPolicy(arguments.keep),
+    )
     while True:
         try:
             return SharedFile(path, group, declarations).sync(policy)
@@ -97,57 +101,61 @@ def _is_confirmed(effect: str) -> bool:
     """Prompt the user to confirm `effect`. Return False if there is no terminal."""
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         return False
-    sys.stderr.write(shown(f"Warning: {effect}. Continue? [y/N] "))
+    sys.stderr.write(escape_unprintable(f"Warning: {effect}. Continue? [y/N] "))
     sys.stderr.flush()
     if not (answer := sys.stdin.readline()):
         sys.stderr.write("\n")
     return answer.strip().lower() in ("y", "yes")
 
 
-def _references(session: Session, path: Path) -> None:
+def _references(session: CommandSession, path: Path) -> None:
     found = list_references(path)
     for one in found:
         line = f"{one['table']}.{one['column']} -> {one['parent'] or 'no table'} ({one['basis']})"
-        session.output.result(shown(line), **one)
+        session.output.result(escape_unprintable(line), **one)
     if not found:
         session.output.notice(f"{path} has no known references; `sync --reference TABLE.COLUMN=PARENT` declares one")
 
 
-def _project(session: Session, group: HttpGroup, definition: str) -> None:
-    told, bucket = group.projections(None), group.name.partition("/")[0]
+def _project(session: CommandSession, group: HttpGroup, definition: str) -> None:
+    status, bucket = group.projections(None), group.name.partition("/")[0]
     if definition:
-        former, told = told["projections"], _define(group, Path(definition).read_bytes())
-        for key in sorted(former.keys() - told["projections"].keys()):
-            session.output.notice(shown(f"{bucket}/{key} is no longer updated, and keeps its rows until you delete it"))
-    for key, tables in told["projections"].items():
+        former, status = status["projections"], _define(group, Path(definition).read_bytes())
+        for key in sorted(former.keys() - status["projections"].keys()):
+            session.output.notice(
+                escape_unprintable(f"{bucket}/{key} is no longer updated, and keeps its rows until you delete it")
+            )
+    for key, tables in status["projections"].items():
         session.output.result(
-            shown(f"{bucket}/{key}: {', '.join(tables)}; at entry {told['index']} of {told['head']}"),
+            escape_unprintable(f"{bucket}/{key}: {', '.join(tables)}; at entry {status['index']} of {status['head']}"),
             key=key,
             tables=tables,
-            index=told["index"],
-            head=told["head"],
-            fault=told["fault"],
+            index=status["index"],
+            head=status["head"],
+            fault=status["fault"],
         )
-    if told["fault"]:
-        raise CommandFailed(f"the files are not as defined: {told['fault']}")
-    if definition and told["projections"] and not told["index"]:
-        raise CommandFailed(f"the definition is stored, but the node has written no file in {_PROJECTING_SECONDS} s")
+    if status["fault"]:
+        raise CommandFailed(f"the files are not as defined: {status['fault']}")
+    if definition and status["projections"] and not status["index"]:
+        raise CommandFailed(
+            f"the definition is stored, but the node has written no file in {_PROJECTION_TIMEOUT_SECONDS} s"
+        )
 
 
 def _define(group: HttpGroup, definition: bytes) -> dict[str, Any]:
     """Replace the projections, and return their state once the node has written or refused them."""
-    told, deadline = group.projections(definition), time.monotonic() + _PROJECTING_SECONDS
-    while told["projections"] and not (told["index"] or told["fault"]) and time.monotonic() < deadline:
+    status, deadline = group.projections(definition), time.monotonic() + _PROJECTION_TIMEOUT_SECONDS
+    while status["projections"] and not (status["index"] or status["fault"]) and time.monotonic() < deadline:
         time.sleep(0.25)
-        told = group.projections(None)
-    return told
+        status = group.projections(None)
+    return status
 
 
-def _repair(session: Session, path: Path, group: HttpGroup) -> None:
+def _repair(session: CommandSession, path: Path, group: HttpGroup) -> None:
     result = SharedFile(path, group).repair()
     print_conflicts(session, result.conflicts)
     session.output.result(
-        shown(f"{group.name}: objects checked: {result.checked}; repaired: {len(result.repaired)}"),
+        escape_unprintable(f"{group.name}: objects checked: {result.checked}; repaired: {len(result.repaired)}"),
         checked=result.checked,
         repaired=result.repaired,
         unavailable=result.unavailable,
@@ -159,9 +167,9 @@ def _repair(session: Session, path: Path, group: HttpGroup) -> None:
         )
 
 
-def _restore(session: Session, path: Path, arguments: Namespace) -> None:
+def _restore(session: CommandSession, path: Path, arguments: Namespace) -> None:
     file = SharedFile(path, open_group(path, arguments.group), _declarations(arguments))
-    moment = parse_moment(arguments.at)
+    moment = parse_restore_point(arguments.at)
     if not arguments.to:
         report = file.restore(moment)
         _report(session, path, report)
@@ -170,20 +178,20 @@ def _restore(session: Session, path: Path, arguments: Namespace) -> None:
                 f"The rows are replaced on every device. To undo that, restore --at {report.undo_index}"
             )
         return
-    number = file.write_former(moment, Path(arguments.to))
+    number = file.restore_to_file(moment, Path(arguments.to))
     session.output.done(f"{arguments.to}: {path} as it was at entry {number}", file=arguments.to, index=number)
 
 
-def _watch(session: Session, path: Path, file: SharedFile, policy: Policy) -> None:
-    for told in file.watch(policy):
-        if isinstance(told, SyncError):
-            session.output.notice(str(told))
-        elif told.received or told.sent_bytes:
-            _report(session, path, told)
+def _watch(session: CommandSession, path: Path, file: SharedFile, policy: ConflictPolicy) -> None:
+    for result in file.watch(policy):
+        if isinstance(result, SyncError):
+            session.output.notice(str(result))
+        elif result.received or result.sent_bytes:
+            _report(session, path, result)
             sys.stdout.flush()
 
 
-def _report(session: Session, path: Path, report: Report) -> None:
+def _report(session: CommandSession, path: Path, report: SyncReport) -> None:
     print_conflicts(session, report.conflicts)
     sent = f"sent {readable_size(report.sent_bytes)}" if report.sent_bytes else "nothing to send"
     count = f"{report.received} change{'' if report.received == 1 else 's'} of others"
@@ -198,19 +206,19 @@ def _report(session: Session, path: Path, report: Report) -> None:
     )
 
 
-def _log(session: Session, path: Path, limit: int) -> None:
+def _log(session: CommandSession, path: Path, limit: int) -> None:
     for entry in read_log(path, limit):
         what = ", ".join(f"{name}: {count}" for name, count in entry["rows"].items()) or entry["kind"]
         what += f" ({sum(entry['deleted'].values())} deleted)" if entry["deleted"] else ""
         moment = datetime.fromisoformat(entry["time"])
         line = f"{entry['index']:>6}  {moment:%Y-%m-%d %H:%M}  {entry['author']}  {what}"
-        session.output.result(shown(line), **entry)
+        session.output.result(escape_unprintable(line), **entry)
 
 
-def _verify(session: Session, path: Path) -> int | None:
+def _verify(session: CommandSession, path: Path) -> int | None:
     found = verify(path)
     for fault in found.faults:
-        session.output.result(shown(f"fault: {fault}"), fault=fault)
+        session.output.result(escape_unprintable(f"fault: {fault}"), fault=fault)
     if found.faults:
         return DAMAGED
     keys = ", ".join(found.keys)

@@ -6,13 +6,13 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from anvil.personaldb.engine.conflict_list import clear_conflicts, list_conflicts
-from anvil.personaldb.engine.conflicts import Conflict, conflict_fields
-from anvil.s3.errors import UsageMistaken
-from anvil_cli.names import shown
-from anvil_cli.session import Session
+from anvil.personaldb.engine.conflicts import MergeConflict, conflict_fields
+from anvil.s3.errors import UsageError
+from anvil_cli.names import escape_unprintable
+from anvil_cli.session import CommandSession
 
 
-def run_conflicts(session: Session, path: Path, clear: Sequence[str]) -> None:
+def run_conflicts(session: CommandSession, path: Path, clear: Sequence[str]) -> None:
     """Print the file's conflicts. With `clear`, print and remove only those, so that none is removed unseen."""
     found = clear_conflicts(path, _ids(path, clear)) if clear else list_conflicts(path)
     for stored in found:
@@ -24,7 +24,7 @@ def run_conflicts(session: Session, path: Path, clear: Sequence[str]) -> None:
         session.output.notice(f"{path} has no conflicts")
 
 
-def print_conflicts(session: Session, conflicts: Iterable[Conflict]) -> None:
+def print_conflicts(session: CommandSession, conflicts: Iterable[MergeConflict]) -> None:
     for conflict in conflicts:
         session.output.result(_line(conflict), conflict=conflict_fields(conflict))
 
@@ -33,15 +33,15 @@ def _ids(path: Path, texts: Sequence[str]) -> list[int]:
     if list(texts) == ["all"]:
         return [stored.id for stored in list_conflicts(path) if stored.id is not None]
     if not all(text.isdecimal() for text in texts):
-        raise UsageMistaken(f"--clear {' '.join(texts)}: give the IDs of conflicts, or `all`")
+        raise UsageError(f"--clear {' '.join(texts)}: give the IDs of conflicts, or `all`")
     return [int(text) for text in texts]
 
 
-def _line(conflict: Conflict) -> str:
+def _line(conflict: MergeConflict) -> str:
     place = ", ".join([*map(str, conflict.key), *([conflict.column] if conflict.column else [])])
     values = ""
     if conflict.column:
         values = f": kept {conflict.kept!r}, dropped {conflict.dropped!r}"
     elif conflict.dropped is not None:
         values = f": {conflict.dropped!r}"
-    return shown(f"conflict in {conflict.table} {place}".rstrip() + f": {conflict.what}{values}")
+    return escape_unprintable(f"conflict in {conflict.table} {place}".rstrip() + f": {conflict.what}{values}")

@@ -14,7 +14,7 @@ _LARGE_BYTES: Final = 64 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Algorithm:
+class CrcAlgorithm:
     header: str
     width: int
     step: Callable[[bytes, int], int]
@@ -41,12 +41,12 @@ class Algorithm:
         return whole
 
 
-CRC32: Final = Algorithm("x-amz-checksum-crc32", 4, zlib.crc32)
+CRC32: Final = CrcAlgorithm("x-amz-checksum-crc32", 4, zlib.crc32)
 
 
-def for_uploads(size: int) -> Algorithm:
+def upload_algorithm(size: int) -> CrcAlgorithm:
     """Return the CRC-32 implementation for an upload of this size. Most stores support CRC-32."""
-    return known()[0] if size >= _LARGE_BYTES else CRC32
+    return supported_algorithms()[0] if size >= _LARGE_BYTES else CRC32
 
 
 def md5(blocks: Iterable[bytes]) -> bytes:
@@ -70,16 +70,19 @@ def multipart_etag(part_etags: Iterable[str]) -> str:
     return f"{md5(digests).hex()}-{len(digests)}"
 
 
-def is_named(headers: Iterable[str]) -> bool:
-    """Return whether any header is a checksum header. If none is, the slow import in `known` can be avoided."""
+def has_checksum_header(headers: Iterable[str]) -> bool:
+    """Return whether any header is a checksum header.
+
+    If none is, the slow import in `supported_algorithms` can be avoided.
+    """
     return any(name.lower().startswith("x-amz-checksum-") for name in headers)
 
 
-def known() -> tuple[Algorithm, ...]:
+def supported_algorithms() -> tuple[CrcAlgorithm, ...]:
     from awscrt import checksums  # noqa: PLC0415 - takes longer to load than a small file to send
 
     return (
-        Algorithm("x-amz-checksum-crc32", 4, checksums.crc32, checksums.combine_crc32),
-        Algorithm("x-amz-checksum-crc64nvme", 8, checksums.crc64nvme, checksums.combine_crc64nvme),
-        Algorithm("x-amz-checksum-crc32c", 4, checksums.crc32c, checksums.combine_crc32c),
+        CrcAlgorithm("x-amz-checksum-crc32", 4, checksums.crc32, checksums.combine_crc32),
+        CrcAlgorithm("x-amz-checksum-crc64nvme", 8, checksums.crc64nvme, checksums.combine_crc64nvme),
+        CrcAlgorithm("x-amz-checksum-crc32c", 4, checksums.crc32c, checksums.combine_crc32c),
     )

@@ -12,23 +12,23 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from anvil.s3 import protocol
-from anvil.s3.connection import Body, Connection, Reply
+from anvil.s3.connection import Body, BufferedResponse, S3Connection
 from anvil.s3.endpoints import DEFAULT_REGION
-from anvil.s3.errors import CommandFailed, NotThere, Refused
+from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
 from anvil.s3.protocol import DeleteTarget, StoredPart
 from anvil_cli.names import as_path
-from anvil_cli.s3.part_plan import Span
+from anvil_cli.s3.part_plan import PartRange
 
-DELETED_AT_ONCE: Final = 1000
+DELETE_BATCH_SIZE: Final = 1000
 LINK_HEADER: Final = "x-amz-meta-anvil-link"
 """The header that Anvil adds when it responds to a GET or HEAD of a link with the link's target."""
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 """The characters that are valid in keys but cannot appear in XML, even as character references."""
 _UNPRINTABLE: Final = re.compile("[\x00-\x1f\ufffe\uffff]")
-_DOT_STEP: Final = re.compile(r"(?<![^/])\.\.?(?![^/])")
+_DOT_SEGMENT: Final = re.compile(r"(?<![^/])\.\.?(?![^/])")
 
 
-class Place(NamedTuple):
+class ObjectPath(NamedTuple):
     """A bucket together with an object key or a key prefix."""
 
     bucket: str
@@ -39,10 +39,10 @@ class Place(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Upload:
+class UploadHandle:
     """A multipart upload in progress."""
 
-    place: Place
+    place: ObjectPath
     identifier: str
 
 
@@ -56,43 +56,45 @@ class StoredObject:
 
 
 @dataclass(frozen=True, slots=True)
-class Folder:
+class ListedPrefix:
     """A common prefix in a listing, ending in `/`."""
 
     prefix: str
 
 
-class Store:
-    def __init__(self, connection: Connection) -> None:
-        self._ask = connection.ask
+class S3Client:
+    def __init__(self, connection: S3Connection) -> None:
+        self._request = connection.ask
         self.connection = connection
-        self._keeps_keys: dict[tuple[str, tuple[bool, ...]], bool] = {}
+        self._preserves_keys: dict[tuple[str, tuple[bool, ...]], bool] = {}
 
     def buckets(self) -> list[tuple[str, float]]:
         """Return the name and creation time of each bucket."""
-        return [(name, created.timestamp()) for name, created in protocol.read_buckets(self._ask("GET", "/").body)]
+        return [(name, created.timestamp()) for name, created in protocol.read_buckets(self._request("GET", "/").body)]
 
     def make_bucket(self, bucket: str, headers: Mapping[str, str] | None = None) -> None:
         region = self.connection.endpoint.region
         body = b"" if region == DEFAULT_REGION else protocol.create_bucket_body(region)
-        self._ask("PUT", f"/{bucket}", headers=headers, body=body)
+        self._request("PUT", f"/{bucket}", headers=headers, body=body)
 
     def remove_bucket(self, bucket: str) -> None:
-        self._ask("DELETE", f"/{bucket}")
+        self._request("DELETE", f"/{bucket}")
 
-    def entries(self, place: Place, *, delimiter: str = "", page_size: int = 0) -> Iterator[StoredObject | Folder]:
+    def entries(
+        self, place: ObjectPath, *, delimiter: str = "", page_size: int = 0
+    ) -> Iterator[StoredObject | ListedPrefix]:
         """List page by page, in the store's order. Most stores sort by key, but SeaweedFS does not."""
         query = protocol.objects_query(place.key, delimiter=delimiter, limit=page_size)
         while True:
-            page = protocol.read_objects(self._ask("GET", f"/{place.bucket}", query).body)
+            page = protocol.read_objects(self._request("GET", f"/{place.bucket}", query).body)
             if page.root_tag not in ("ListBucketResult", "ListBucketV2Result"):  # It would look like an empty bucket.
                 raise CommandFailed(
                     f"the endpoint answers with {page.root_tag!r} instead of ListBucketResult: check its URL"
                 )
-            found: list[StoredObject | Folder] = [
+            found: list[StoredObject | ListedPrefix] = [
                 StoredObject(one.key, one.size, one.modified.timestamp(), one.etag) for one in page.objects
             ]
-            found += map(Folder, page.folders)
+            found += map(ListedPrefix, page.folders)
             yield from sorted(found, key=_name) if delimiter else found
             token = page.next_token
             if not page.is_truncated:
@@ -101,7 +103,7 @@ class Store:
                 raise CommandFailed(f"the listing of {place.bucket} is incomplete: the store does not continue it")
             query["continuation-token"] = token
 
-    def objects(self, place: Place) -> Iterator[StoredObject]:
+    def objects(self, place: ObjectPath) -> Iterator[StoredObject]:
         for entry in self.entries(place):
             if isinstance(entry, StoredObject):
                 if not entry.key.startswith(place.key):
@@ -110,7 +112,7 @@ class Store:
                     )
                 yield entry
 
-    def keeps_key(self, place: Place) -> bool:
+    def preserves_key(self, place: ObjectPath) -> bool:
         """Return whether an object written to this key would have exactly this key.
 
         SeaweedFS treats keys as paths, and MinIO and Garage drop a leading slash. The reply to a multipart upload that
@@ -119,41 +121,44 @@ class Store:
         if as_path(place.key) == place.key:
             return True
         # SeaweedFS echoes `.` and `..` although it resolves them, so a double slash is tested in their place.
-        probe = _UNPRINTABLE.sub("_", _DOT_STEP.sub("/_", place.key))
-        question = (place.bucket, _irregularities(probe))
-        if question not in self._keeps_keys:
-            target = Place(place.bucket, probe)
-            started = protocol.read_write_result(self._ask("POST", f"/{target}", {"uploads": ""}).body)
-            with suppress(Refused):
-                self.abort_upload(Upload(target, started.upload_id))
-            self._keeps_keys[question] = _irregularities(started.key or probe) == question[1]
-        return self._keeps_keys[question]
+        probe = _UNPRINTABLE.sub("_", _DOT_SEGMENT.sub("/_", place.key))
+        cache_key = (place.bucket, _irregularities(probe))
+        if cache_key not in self._preserves_keys:
+            target = ObjectPath(place.bucket, probe)
+            started = protocol.read_write_result(self._request("POST", f"/{target}", {"uploads": ""}).body)
+            with suppress(S3ResponseError):
+                self.abort_upload(UploadHandle(target, started.upload_id))
+            self._preserves_keys[cache_key] = _irregularities(started.key or probe) == cache_key[1]
+        return self._preserves_keys[cache_key]
 
-    def listed(self, place: Place) -> StoredObject | None:
+    def listed(self, place: ObjectPath) -> StoredObject | None:
         """Return an object as listings show it. Unlike `find`, this needs no read permission and follows no link."""
         first = next(self.entries(place, page_size=1), None)
         return first if isinstance(first, StoredObject) and first.key == place.key else None
 
-    def tags(self, place: Place) -> dict[str, str]:
-        return protocol.read_tags(self._ask("GET", f"/{place}", {"tagging": ""}).body)
+    def tags(self, place: ObjectPath) -> dict[str, str]:
+        return protocol.read_tags(self._request("GET", f"/{place}", {"tagging": ""}).body)
 
-    def head(self, place: Place) -> tuple[StoredObject, Reply]:
-        """Send a HEAD request and return the object's description and the response. Raises `NotThere` if missing."""
-        reply = self._ask("HEAD", f"/{place}", headers={"x-amz-checksum-mode": "ENABLED"})
-        return described(place.key, reply), reply
+    def head(self, place: ObjectPath) -> tuple[StoredObject, BufferedResponse]:
+        """Send a HEAD request and return the object's description and the response.
 
-    def find(self, place: Place) -> StoredObject | None:
+        Raises `NotFoundError` if missing.
+        """
+        reply = self._request("HEAD", f"/{place}", headers={"x-amz-checksum-mode": "ENABLED"})
+        return object_from_headers(place.key, reply), reply
+
+    def find(self, place: ObjectPath) -> StoredObject | None:
         try:
             return self.head(place)[0]
-        except NotThere:
+        except NotFoundError:
             return None
 
     def get(
-        self, place: Place, receive: Callable[[http.client.HTTPResponse], None], headers: Mapping[str, str]
-    ) -> Reply:
-        return self._ask("GET", f"/{place}", headers=headers, receive=receive)
+        self, place: ObjectPath, receive: Callable[[http.client.HTTPResponse], None], headers: Mapping[str, str]
+    ) -> BufferedResponse:
+        return self._request("GET", f"/{place}", headers=headers, receive=receive)
 
-    def read(self, place: Place, headers: Mapping[str, str]) -> tuple[Reply, bytes]:
+    def read(self, place: ObjectPath, headers: Mapping[str, str]) -> tuple[BufferedResponse, bytes]:
         """Send a GET request and return the response and its body, which must fit in memory."""
         body = b""
 
@@ -163,25 +168,27 @@ class Store:
 
         return self.get(place, receive, headers), body
 
-    def read_ahead(self, place: Place, headers: Mapping[str, str]) -> AbstractContextManager[None]:
+    def read_ahead(self, place: ObjectPath, headers: Mapping[str, str]) -> AbstractContextManager[None]:
         """Send a GET request in advance. A `read` inside the returned context manager receives its response."""
-        return self.connection.ask_ahead(f"/{place}", headers)
+        return self.connection.prefetch(f"/{place}", headers)
 
-    def put(self, place: Place, body: Body, size: int, headers: Mapping[str, str]) -> Reply:
-        return self._ask("PUT", f"/{place}", headers=headers, body=body, size=size)
+    def put(self, place: ObjectPath, body: Body, size: int, headers: Mapping[str, str]) -> BufferedResponse:
+        return self._request("PUT", f"/{place}", headers=headers, body=body, size=size)
 
-    def copy(self, source: Place, place: Place, etag: str = "", headers: Mapping[str, str] | None = None) -> str:
+    def copy(
+        self, source: ObjectPath, place: ObjectPath, etag: str = "", headers: Mapping[str, str] | None = None
+    ) -> str:
         """Copy an object on the server and return the copy's ETag. If `etag` is given, the source must match it."""
-        reply = self._ask("PUT", f"/{place}", headers={**(headers or {}), **_copy_source(source, etag)})
+        reply = self._request("PUT", f"/{place}", headers={**(headers or {}), **_copy_source(source, etag)})
         return protocol.read_write_result(reply.body).etag.strip('"')
 
-    def delete(self, place: Place, etag: str = "") -> None:
-        self._ask("DELETE", f"/{place}", headers={"if-match": f'"{etag}"'} if etag else None)
+    def delete(self, place: ObjectPath, etag: str = "") -> None:
+        self._request("DELETE", f"/{place}", headers={"if-match": f'"{etag}"'} if etag else None)
 
     def delete_many(
         self, bucket: str, keys: Sequence[str], etags: Mapping[str, str] | None = None
     ) -> list[tuple[str, str]]:
-        """Delete at most `DELETED_AT_ONCE` keys, those in `etags` only if they have that ETag.
+        """Delete at most `DELETE_BATCH_SIZE` keys, those in `etags` only if they have that ETag.
 
         Return the keys that remain, each with `CODE: MESSAGE`.
         """
@@ -192,13 +199,13 @@ class Store:
                 targets.append(DeleteTarget(key, etag=etag))
                 continue
             try:
-                self.delete(Place(bucket, key), etag)
-            except Refused as error:
+                self.delete(ObjectPath(bucket, key), etag)
+            except S3ResponseError as error:
                 errors.append((key, str(error)))
         if not targets:
             return errors
         body = protocol.delete_body(targets)
-        reply = self._ask("POST", f"/{bucket}", {"delete": ""}, headers=protocol.content_md5(body), body=body)
+        reply = self._request("POST", f"/{bucket}", {"delete": ""}, headers=protocol.content_md5(body), body=body)
         for key, code, message in protocol.read_delete_failures(reply.body):
             reason = f"{code}: {message}"
             if key not in keys:
@@ -206,44 +213,44 @@ class Store:
             errors.append((key, reason))
         return errors
 
-    def start_upload(self, place: Place, headers: Mapping[str, str]) -> Upload:
-        reply = self._ask("POST", f"/{place}", {"uploads": ""}, headers=headers)
-        return Upload(place, protocol.read_write_result(reply.body).upload_id)
+    def start_upload(self, place: ObjectPath, headers: Mapping[str, str]) -> UploadHandle:
+        reply = self._request("POST", f"/{place}", {"uploads": ""}, headers=headers)
+        return UploadHandle(place, protocol.read_write_result(reply.body).upload_id)
 
-    def put_part(self, upload: Upload, number: int, body: Body, size: int, headers: Mapping[str, str]) -> str:
+    def put_part(self, upload: UploadHandle, number: int, body: Body, size: int, headers: Mapping[str, str]) -> str:
         """Upload one part and return its ETag."""
         query = {"partNumber": str(number), "uploadId": upload.identifier}
-        return self._ask("PUT", f"/{upload.place}", query, headers=headers, body=body, size=size).header("etag")
+        return self._request("PUT", f"/{upload.place}", query, headers=headers, body=body, size=size).header("etag")
 
-    def copy_part(self, source: Place, upload: Upload, span: Span, etag: str = "") -> StoredPart:
+    def copy_part(self, source: ObjectPath, upload: UploadHandle, span: PartRange, etag: str = "") -> StoredPart:
         headers = {**_copy_source(source, etag), "x-amz-copy-source-range": span.range}
         query = {"partNumber": str(span.number), "uploadId": upload.identifier}
-        made = protocol.read_write_result(self._ask("PUT", f"/{upload.place}", query, headers=headers).body)
-        return StoredPart(span.number, span.length, made.etag, made.checksums.get("crc32", ""))
+        result = protocol.read_write_result(self._request("PUT", f"/{upload.place}", query, headers=headers).body)
+        return StoredPart(span.number, span.length, result.etag, result.checksums.get("crc32", ""))
 
-    def parts(self, upload: Upload) -> Iterator[StoredPart]:
-        """Yield the uploaded parts. Raises `NotThere` if the upload was completed or aborted."""
+    def parts(self, upload: UploadHandle) -> Iterator[StoredPart]:
+        """Yield the uploaded parts. Raises `NotFoundError` if the upload was completed or aborted."""
         query = {"uploadId": upload.identifier}
         while True:
-            parts, marker = protocol.read_parts(self._ask("GET", f"/{upload.place}", query).body)
+            parts, marker = protocol.read_parts(self._request("GET", f"/{upload.place}", query).body)
             yield from parts
             if not marker:
                 return
             query["part-number-marker"] = marker
 
     def complete_upload(
-        self, upload: Upload, parts: Sequence[StoredPart], headers: Mapping[str, str] | None = None
+        self, upload: UploadHandle, parts: Sequence[StoredPart], headers: Mapping[str, str] | None = None
     ) -> str:
         """Complete a multipart upload and return the object's ETag as the store sent it."""
         body = protocol.complete_upload_body((part.number, part.etag, {"crc32": part.crc32}) for part in parts)
-        reply = self._ask("POST", f"/{upload.place}", {"uploadId": upload.identifier}, headers=headers, body=body)
+        reply = self._request("POST", f"/{upload.place}", {"uploadId": upload.identifier}, headers=headers, body=body)
         return protocol.read_write_result(reply.body).etag
 
-    def abort_upload(self, upload: Upload) -> None:
-        self._ask("DELETE", f"/{upload.place}", {"uploadId": upload.identifier})
+    def abort_upload(self, upload: UploadHandle) -> None:
+        self._request("DELETE", f"/{upload.place}", {"uploadId": upload.identifier})
 
 
-def described(key: str, reply: Reply) -> StoredObject:
+def object_from_headers(key: str, reply: BufferedResponse) -> StoredObject:
     """Build a `StoredObject` from the headers of a HEAD or GET response."""
     modified = reply.header("last-modified")
     size = reply.header("content-range").rpartition("/")[2] or reply.header("content-length") or "0"
@@ -255,10 +262,10 @@ def _irregularities(key: str) -> tuple[bool, ...]:
     return "\\" in key, "//" in key, key.startswith("/")
 
 
-def _copy_source(place: Place, etag: str) -> dict[str, str]:
+def _copy_source(place: ObjectPath, etag: str) -> dict[str, str]:
     condition = {"x-amz-copy-source-if-match": f'"{etag}"'} if etag else {}
     return {"x-amz-copy-source": quote(f"/{place}", safe="/-._~"), **condition}
 
 
-def _name(entry: StoredObject | Folder) -> str:
+def _name(entry: StoredObject | ListedPrefix) -> str:
     return entry.key if isinstance(entry, StoredObject) else entry.prefix

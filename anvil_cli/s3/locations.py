@@ -6,69 +6,69 @@ from collections.abc import Container
 from dataclasses import dataclass
 from typing import Final
 
-from anvil.s3.errors import UsageMistaken
-from anvil_cli.s3.client import Place
+from anvil.s3.errors import UsageError
+from anvil_cli.s3.client import ObjectPath
 
 STREAM: Final = "-"
-ENVIRONMENT: Final = "s3"
+ENVIRONMENT_ALIAS: Final = "s3"
 _SCHEME: Final = "s3://"
 
 
 @dataclass(frozen=True, slots=True)
-class Remote:
+class RemoteLocation:
     alias: str
-    """The endpoint's alias, or `ENVIRONMENT` for the endpoint configured in the environment."""
-    place: Place
+    """The endpoint's alias, or `ENVIRONMENT_ALIAS` for the endpoint configured in the environment."""
+    place: ObjectPath
 
     def __str__(self) -> str:
-        start = _SCHEME if self.alias == ENVIRONMENT else f"{self.alias}:"
+        start = _SCHEME if self.alias == ENVIRONMENT_ALIAS else f"{self.alias}:"
         return start + (str(self.place) if self.place.key else self.place.bucket)
 
-    def at(self, key: str) -> Remote:
-        return Remote(self.alias, Place(self.place.bucket, key))
+    def at(self, key: str) -> RemoteLocation:
+        return RemoteLocation(self.alias, ObjectPath(self.place.bucket, key))
 
-    def folder(self) -> Remote:
+    def folder(self) -> RemoteLocation:
         """Return this location as a folder, adding a trailing slash to a non-empty key if necessary."""
         key = self.place.key
         return self.at(key + "/") if key and not key.endswith("/") else self
 
 
 @dataclass(frozen=True, slots=True)
-class Local:
+class LocalLocation:
     path: str
 
     def __str__(self) -> str:
         return self.path
 
 
-Location = Remote | Local
+Location = RemoteLocation | LocalLocation
 
 
-def location(text: str, aliases: Container[str]) -> Location:
+def parse_location(text: str, aliases: Container[str]) -> Location:
     """Parse a local or remote location. Text with a slash before its colon, such as `./a:b`, is a local path."""
     if text.startswith(_SCHEME):
-        return Remote(ENVIRONMENT, _place(text, text.removeprefix(_SCHEME)))
+        return RemoteLocation(ENVIRONMENT_ALIAS, _parse_path(text, text.removeprefix(_SCHEME)))
     alias, colon, rest = text.partition(":")
     if not colon or "/" in alias or len(alias) < 2:
-        return Local(text)
+        return LocalLocation(text)
     if alias not in aliases:
-        raise UsageMistaken(f"there is no alias {alias!r} (`anvil alias list`); for a file write ./{text}")
-    return Remote(alias, _place(text, rest.lstrip("/") if rest.startswith("//") else rest))
+        raise UsageError(f"there is no alias {alias!r} (`anvil alias list`); for a file write ./{text}")
+    return RemoteLocation(alias, _parse_path(text, rest.lstrip("/") if rest.startswith("//") else rest))
 
 
-def remote(text: str, aliases: Container[str]) -> Remote:
-    found = location(text, aliases)
-    if isinstance(found, Local):
-        raise UsageMistaken(f"{text!r} is no bucket or object: write s3://BUCKET/KEY or ALIAS:BUCKET/KEY")
+def parse_remote(text: str, aliases: Container[str]) -> RemoteLocation:
+    found = parse_location(text, aliases)
+    if isinstance(found, LocalLocation):
+        raise UsageError(f"{text!r} is no bucket or object: write s3://BUCKET/KEY or ALIAS:BUCKET/KEY")
     return found
 
 
-def _place(text: str, rest: str) -> Place:
+def _parse_path(text: str, rest: str) -> ObjectPath:
     try:
         text.encode()
     except UnicodeEncodeError as error:
-        raise UsageMistaken(f"{text!r} is not in UTF-8, as keys are") from error
+        raise UsageError(f"{text!r} is not in UTF-8, as keys are") from error
     bucket, _, key = rest.partition("/")
     if not bucket and key:
-        raise UsageMistaken(f"{text!r} names no bucket")
-    return Place(bucket, key)
+        raise UsageError(f"{text!r} names no bucket")
+    return ObjectPath(bucket, key)

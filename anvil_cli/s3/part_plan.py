@@ -6,12 +6,12 @@ from typing import Final, NamedTuple
 
 SMALL_BYTES: Final = 16 << 20
 """The maximum size of an object that is held in memory and transferred in a single request."""
-MOST_PARTS: Final = 10_000
-LARGEST_OBJECT_BYTES: Final = MOST_PARTS * (5 << 30)
+MAX_PARTS: Final = 10_000
+MAX_OBJECT_BYTES: Final = MAX_PARTS * (5 << 30)
 _STEP_BYTES: Final = 1 << 20
 
 
-class Span(NamedTuple):
+class PartRange(NamedTuple):
     number: int
     """The part number, starting at 1 as in S3."""
     start: int
@@ -25,10 +25,10 @@ class Span(NamedTuple):
 
 def part_bytes(size: int) -> int:
     """Return the part size for an object. It depends only on `size`, so a resumed upload uses the same parts."""
-    least = -(-size // MOST_PARTS)
-    return max(SMALL_BYTES, -(-least // _STEP_BYTES) * _STEP_BYTES)
+    minimum = -(-size // MAX_PARTS)
+    return max(SMALL_BYTES, -(-minimum // _STEP_BYTES) * _STEP_BYTES)
 
 
-def spans(size: int) -> list[Span]:
+def plan_parts(size: int) -> list[PartRange]:
     step = part_bytes(size)
-    return [Span(index + 1, start, min(step, size - start)) for index, start in enumerate(range(0, size, step))]
+    return [PartRange(index + 1, start, min(step, size - start)) for index, start in enumerate(range(0, size, step))]

@@ -6,14 +6,14 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final
 
-from anvil.s3.connection import Connection
-from anvil.s3.errors import CommandFailed, Refused
-from anvil_cli.s3.client import Place, Store
-from anvil_cli.s3_import.context import Context
+from anvil.s3.connection import S3Connection
+from anvil.s3.errors import CommandFailed, S3ResponseError
+from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import element, equivalent, read_text, read_xml, xml_text
-from anvil_cli.s3_import.policies import Policy, Statement, statement_name, translate_policy
-from anvil_cli.s3_import.report import ConflictError, Outcome
-from anvil_cli.s3_import.settings import Settings
+from anvil_cli.s3_import.policies import PolicyTranslation, RawStatement, statement_name, translate_policy
+from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
+from anvil_cli.s3_import.settings import SettingsSync
 
 _BLOCK: Final = "publicAccessBlock"
 _FLAGS: Final = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
@@ -21,11 +21,11 @@ _SAMPLES: Final = 5
 """The number of objects under each public prefix that are requested anonymously."""
 
 
-class AccessRules:
-    def __init__(self, context: Context, settings: Settings) -> None:
+class AccessSync:
+    def __init__(self, context: ImportContext, settings: SettingsSync) -> None:
         self._context = context
         self._settings = settings
-        self._policy = Policy()
+        self._policy = PolicyTranslation()
         self._block: set[str] = set()
         self._is_policy_pending = False
 
@@ -62,26 +62,26 @@ class AccessRules:
             with context.report.attempt(context.setting_name(_BLOCK)):
                 if own := self._tighten(self._block) - self._block:
                     detail = f"the target also has {', '.join(sorted(own))}; an import never turns these off"
-                    context.report.add(Outcome.KEPT, context.setting_name(_BLOCK), detail)
+                    context.report.add(ImportOutcome.KEPT, context.setting_name(_BLOCK), detail)
 
     @property
     def allows_anyone(self) -> bool:
         """Whether the imported policy has an Allow statement."""
         return bool(self._policy.allows)
 
-    def _sync(self, statements: list[Statement]) -> bool:
+    def _sync(self, statements: list[RawStatement]) -> bool:
         statements = self._without_widening(statements)
         context, policy = self._context, replace(self._policy, statements=statements)
 
         def apply() -> list[str]:
             if policy.denies and context.source_product.startswith("minio") and not self._is_policy_pending:
                 detail = "its Deny statements now apply to all callers; MinIO applies them only to anonymous ones"
-                context.report.add(Outcome.CHANGED, context.setting_name("policy"), detail)
+                context.report.add(ImportOutcome.CHANGED, context.setting_name("policy"), detail)
             if self._settings.try_write("policy", policy.text(statements)) is None:
                 return []
             try:
                 return self._settings.write_parts("policy", policy.denies, policy.allows, policy.text, statement_name)
-            except Refused as error:
+            except S3ResponseError as error:
                 self._withdraw_allows()
                 raise CommandFailed(
                     f"the target refuses the policy's Deny statements ({error}); put an equivalent policy at the "
@@ -91,10 +91,10 @@ class AccessRules:
         is_imported = self._settings.sync("policy", policy.text(statements), apply)
         if is_imported and not self._is_policy_pending:
             for detail in policy.left_out:
-                context.report.add(Outcome.LEFT_OUT, context.setting_name("policy"), detail)
+                context.report.add(ImportOutcome.LEFT_OUT, context.setting_name("policy"), detail)
         return is_imported
 
-    def _without_widening(self, statements: list[Statement]) -> list[Statement]:
+    def _without_widening(self, statements: list[RawStatement]) -> list[RawStatement]:
         """If the target has objects of its own, apply only the changes that restrict access."""
         context = self._context
         if not self._settings.would_write("policy", self._policy.text(statements)):
@@ -105,7 +105,7 @@ class AccessRules:
         try:
             if narrowed != statements:
                 self._settings.require_only_imports("policy", "the wider access")
-        except ConflictError as error:
+        except ImportConflict as error:
             if not self._is_policy_pending:
                 context.report.add_error(context.setting_name("policy"), error)
             return narrowed
@@ -119,12 +119,12 @@ class AccessRules:
     def _require_private(self) -> None:
         status = read_xml(self._context.target, self._context.path, "policyStatus")
         if status is not None and status.findtext("IsPublic", "").lower() == "true":
-            raise ConflictError(
+            raise ImportConflict(
                 "the target bucket is public by a setting that does not come from the source; make it private, or "
                 "accept that with --skip policy"
             )
 
-    def _flags(self, store: Store) -> set[str]:
+    def _flags(self, store: S3Client) -> set[str]:
         root = read_xml(store, self._context.path, _BLOCK)
         return {flag for flag in _FLAGS if root is not None and root.findtext(flag, "").lower() == "true"}
 
@@ -142,9 +142,9 @@ class AccessRules:
         if "RestrictPublicBuckets" in self._block or context.source_product.startswith("minio"):
             return
         places = [
-            Place(context.place.bucket, each.key)
+            ObjectPath(context.place.bucket, each.key)
             for prefix in self._policy.public_prefixes()
-            for each in islice(context.source.objects(Place(context.place.bucket, prefix)), _SAMPLES)
+            for each in islice(context.source.objects(ObjectPath(context.place.bucket, prefix)), _SAMPLES)
         ]
         if places and all(map(self._refuses_anonymous, places)):
             self._block.add("RestrictPublicBuckets")
@@ -152,13 +152,13 @@ class AccessRules:
                 "the source refuses anonymous reads that its policy allows, so RestrictPublicBuckets is on; "
                 f"to open the bucket, turn it off and use --skip {_BLOCK}"
             )
-            context.report.add(Outcome.CHANGED, context.setting_name(_BLOCK), detail)
+            context.report.add(ImportOutcome.CHANGED, context.setting_name(_BLOCK), detail)
 
-    def _refuses_anonymous(self, place: Place) -> bool:
-        anonymous = Connection(replace(self._context.source.connection.endpoint, credential=None))
+    def _refuses_anonymous(self, place: ObjectPath) -> bool:
+        anonymous = S3Connection(replace(self._context.source.connection.endpoint, credential=None))
         try:
             anonymous.ask("HEAD", f"/{place}")
-        except Refused as error:
+        except S3ResponseError as error:
             return error.http_status in (401, 403)
         finally:
             anonymous.close()

@@ -9,16 +9,16 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from anvil.s3.protocol import legal_hold_body, retention_body, tagging_body
-from anvil_cli.s3.client import Store
+from anvil_cli.s3.client import S3Client
 from anvil_cli.s3_import.documents import read_xml, write
-from anvil_cli.s3_import.listing import Version
+from anvil_cli.s3_import.listing import ImportListingEntry
 
-NAMES: Final = ("hold", "retention", "tags")
-"""The fields of `Attributes`, in the order in which they are updated."""
+ATTRIBUTE_NAMES: Final = ("hold", "retention", "tags")
+"""The fields of `VersionAttributes`, in the order in which they are updated."""
 
 
 @dataclass(frozen=True, slots=True)
-class Attributes:
+class VersionAttributes:
     tags: tuple[tuple[str, str], ...] = ()
     retention: tuple[str, str] | None = None
     """The mode and the ISO 8601 end of a retention that has not expired."""
@@ -28,7 +28,7 @@ class Attributes:
         return json.dumps([self.tags, self.retention, self.hold])
 
     @classmethod
-    def from_json(cls, text: str) -> Attributes:
+    def from_json(cls, text: str) -> VersionAttributes:
         tags, retention, hold = json.loads(text)
         return cls(tuple(map(tuple, tags)), _unexpired(*retention) if retention else None, hold)
 
@@ -49,29 +49,29 @@ class Attributes:
         return headers
 
 
-def read_attributes(store: Store, version: Version, *, has_object_lock: bool) -> Attributes:
+def read_attributes(store: S3Client, version: ImportListingEntry, *, has_object_lock: bool) -> VersionAttributes:
     """Read a version's tags, retention and legal hold from their subresources.
 
     HEAD is not used, because it follows links and silently omits what the caller may not read.
     """
     if version.is_marker:
-        return Attributes()
+        return VersionAttributes()
     path = f"/{version.place}"
     tagging = read_xml(store, path, "tagging", version.query)
     found = () if tagging is None else tagging.iter("Tag")
     tags = tuple(sorted((tag.findtext("Key", ""), tag.findtext("Value", "")) for tag in found))
     if not has_object_lock:
-        return Attributes(tags)
+        return VersionAttributes(tags)
     retention = read_xml(store, path, "retention", version.query)
     hold = read_xml(store, path, "legal-hold", version.query)
-    return Attributes(
+    return VersionAttributes(
         tags,
         None if retention is None else _unexpired(retention.findtext("Mode"), retention.findtext("RetainUntilDate")),
         hold is not None and hold.findtext("Status") == "ON",
     )
 
 
-def write_attribute(store: Store, version: Version, name: str, attributes: Attributes) -> None:
+def write_attribute(store: S3Client, version: ImportListingEntry, name: str, attributes: VersionAttributes) -> None:
     """Set one attribute. A retention can only be added or extended, because governance is never bypassed."""
     if name == "hold":
         subresource, body = "legal-hold", legal_hold_body(on=attributes.hold)
@@ -82,7 +82,7 @@ def write_attribute(store: Store, version: Version, name: str, attributes: Attri
     write(store, f"/{version.place}", subresource, body.decode(), {"versionId": version.version_id})
 
 
-def extends(wanted: tuple[str, str] | None, present: tuple[str, str] | None) -> bool:
+def extends_retention(wanted: tuple[str, str] | None, present: tuple[str, str] | None) -> bool:
     """Return whether a retention can replace the present one without a bypass."""
     return wanted is not None and (present is None or (wanted[0] == present[0] and wanted[1] >= present[1]))
 

@@ -6,29 +6,29 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
-from anvil.s3.errors import CommandFailed, Hopeless, Refused
+from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
 from anvil.s3.protocol import read_buckets
-from anvil_cli.names import shown
-from anvil_cli.output import Output
-from anvil_cli.s3.client import Place, Store
+from anvil_cli.names import escape_unprintable
+from anvil_cli.output import CommandOutput
+from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3_import import omissions
-from anvil_cli.s3_import.access import AccessRules
-from anvil_cli.s3_import.context import Context, Options
+from anvil_cli.s3_import.access import AccessSync
+from anvil_cli.s3_import.context import ImportContext, ImportOptions
 from anvil_cli.s3_import.documents import read_xml
-from anvil_cli.s3_import.encryption import Encryption
+from anvil_cli.s3_import.encryption import EncryptionMapper
 from anvil_cli.s3_import.journal import journal_folder, journal_paths, open_journal
-from anvil_cli.s3_import.key_sync import BucketFacts, KeySync
+from anvil_cli.s3_import.key_sync import ImportBucketInfo, KeySync
 from anvil_cli.s3_import.listing import list_versions, source_versions
-from anvil_cli.s3_import.report import Outcome, Report
-from anvil_cli.s3_import.settings import PLAIN_SETTINGS, Settings
-from anvil_cli.s3_import.version_copy import Copier
-from anvil_cli.transfers.workers import Workers
+from anvil_cli.s3_import.report import ImportOutcome, ImportReport
+from anvil_cli.s3_import.settings import PLAIN_SETTINGS, SettingsSync
+from anvil_cli.s3_import.version_copy import VersionCopier
+from anvil_cli.transfers.workers import TransferPool
 from dataplane.contracts.guards import ImportedVersion
 from dataplane.contracts.values import NULL_VERSION
-from dataplane.metadata.versions.import_header import write_import
+from dataplane.metadata.versions.import_header import format_import_header
 from dataplane.replication.rules import IMPORT_OF
 
-SKIPPABLE: Final = (
+SKIPPABLE_SETTINGS: Final = (
     *("policy", "publicAccessBlock", "encryption", "object-lock", "lifecycle"),
     *PLAIN_SETTINGS,
     *omissions.NAMES,
@@ -36,48 +36,60 @@ SKIPPABLE: Final = (
 
 
 def import_bucket(
-    source: Store, target: Store, place: Place, options: Options, *, workers: Workers, output: Output
+    source: S3Client,
+    target: S3Client,
+    place: ObjectPath,
+    options: ImportOptions,
+    *,
+    workers: TransferPool,
+    output: CommandOutput,
 ) -> None:
     """Import the bucket or prefix `place` and print a summary. Raise only errors that would affect every bucket."""
-    report = Report(output, place.bucket)
+    report = ImportReport(output, place.bucket)
     try:
         listing = {"list-type": "2", "max-keys": "1", "prefix": place.key}
         product = source.connection.ask("GET", f"/{place.bucket}", listing).header("server").lower()
         with open_journal(journal_folder(options.journal_folder, source, target), place.bucket) as journal:
-            _import(Context(source, target, place, options, workers, journal, report, product))
+            _import(ImportContext(source, target, place, options, workers, journal, report, product))
     except CommandFailed as error:
-        if isinstance(error, Hopeless) and not (isinstance(error, Refused) and error.code == "NoSuchBucket"):
+        if isinstance(error, FatalError) and not (isinstance(error, S3ResponseError) and error.code == "NoSuchBucket"):
             raise
         report.add_error(place.bucket, error)
     finally:
         report.summarize()
 
 
-def report_deleted_buckets(source: Store, target: Store, listed: list[str], options: Options, output: Output) -> None:
+def report_deleted_buckets(
+    source: S3Client, target: S3Client, listed: list[str], options: ImportOptions, output: CommandOutput
+) -> None:
     """Report the imported buckets that the source has deleted. An import never deletes a bucket."""
     journals = journal_paths(journal_folder(options.journal_folder, source, target))
     for bucket in sorted(journals.keys() - listed):
         if _is_missing(source, bucket) and not _is_missing(target, bucket):
-            report = Report(output, bucket)
+            report = ImportReport(output, bucket)
             detail = f"delete the bucket at the target, or keep it and remove its journal {journals[bucket]}"
-            report.add(Outcome.GONE, bucket, detail)
+            report.add(ImportOutcome.GONE, bucket, detail)
             report.summarize()
 
 
-def _is_missing(store: Store, bucket: str) -> bool:
+def _is_missing(store: S3Client, bucket: str) -> bool:
     try:
         store.connection.ask("HEAD", f"/{bucket}")
-    except Refused as error:
+    except S3ResponseError as error:
         return error.http_status == 404
     return False
 
 
-def _import(context: Context) -> None:
+def _import(context: ImportContext) -> None:
     source_has_lock = _has_object_lock(context.source, context.path)
     wants_lock = source_has_lock and "object-lock" not in context.options.skip
     created = _ensure_bucket(context, with_object_lock=wants_lock)
-    settings, encryption, left_out = Settings(context, created), Encryption(context), omissions.Omissions(context)
-    access = AccessRules(context, settings)
+    settings, encryption, left_out = (
+        SettingsSync(context, created),
+        EncryptionMapper(context),
+        omissions.OmissionReporter(context),
+    )
+    access = AccessSync(context, settings)
     _require_anvil(context)
     settings.copy("encryption", encryption.wanted_default)
     try:
@@ -90,7 +102,7 @@ def _import(context: Context) -> None:
     if wants_lock:
         _copy_object_lock(context, settings)
     encryption.read_target_default()
-    facts = BucketFacts(
+    facts = ImportBucketInfo(
         source_has_versions,
         source_has_lock,
         _has_object_lock(context.target, context.path),
@@ -101,7 +113,7 @@ def _import(context: Context) -> None:
     listings = source_versions(context.source, context.place), list_versions(context.target, context.place)
     context.journal.load(*listings, source_has_versions=source_has_versions)
     settings.wait_until_effective()
-    _sync_objects(context, KeySync(context, facts, Copier(context, encryption), left_out))
+    _sync_objects(context, KeySync(context, facts, VersionCopier(context, encryption), left_out))
     _report_target_only(context, created)
     for name in PLAIN_SETTINGS:
         settings.copy(name)
@@ -110,12 +122,12 @@ def _import(context: Context) -> None:
     left_out.report_settings()
 
 
-def _has_object_lock(store: Store, path: str) -> bool:
+def _has_object_lock(store: S3Client, path: str) -> bool:
     root = read_xml(store, path, "object-lock")
     return root is not None and root.findtext("ObjectLockEnabled") == "Enabled"
 
 
-def _ensure_bucket(context: Context, *, with_object_lock: bool) -> datetime:
+def _ensure_bucket(context: ImportContext, *, with_object_lock: bool) -> datetime:
     """Create the target bucket unless the caller's tenant has it, and return its creation time."""
     created = _creation_time(context)
     is_new = created is None
@@ -130,33 +142,33 @@ def _ensure_bucket(context: Context, *, with_object_lock: bool) -> datetime:
     return created
 
 
-def _creation_time(context: Context) -> datetime | None:
+def _creation_time(context: ImportContext) -> datetime | None:
     reply = context.target.connection.ask("GET", "/", {"prefix": context.place.bucket})
     return dict(read_buckets(reply.body)).get(context.place.bucket)
 
 
-def _require_anvil(context: Context) -> None:
+def _require_anvil(context: ImportContext) -> None:
     """Refuse a target that would ignore the import header, and with it the conditions of every write."""
 
-    def answer(header: str) -> Refused | None:
+    def probe(header: str) -> S3ResponseError | None:
         try:
             context.target.connection.ask("POST", f"/{context.probe}", {"uploadId": "0"}, headers={IMPORT_OF: header})
-        except Refused as error:
-            if isinstance(error, Hopeless):
+        except S3ResponseError as error:
+            if isinstance(error, FatalError):
                 raise
             return error
         return None
 
-    refusal = answer("id=invalid")
+    refusal = probe("id=invalid")
     if refusal is not None and refusal.http_status == 403:
         return  # Each write will be refused and reported too, but the comparison is still useful.
     if IMPORT_OF not in str(refusal):
-        raise Hopeless("the target is not Anvil, and would ignore the conditions of an import: use `anvil sync`")
-    if IMPORT_OF in str(answer(write_import(ImportedVersion(NULL_VERSION, datetime(2000, 1, 1, tzinfo=UTC))))):
-        raise Hopeless("the target runs an earlier release of Anvil than this command: upgrade all of its nodes")
+        raise FatalError("the target is not Anvil, and would ignore the conditions of an import: use `anvil sync`")
+    if IMPORT_OF in str(probe(format_import_header(ImportedVersion(NULL_VERSION, datetime(2000, 1, 1, tzinfo=UTC))))):
+        raise FatalError("the target runs an earlier release of Anvil than this command: upgrade all of its nodes")
 
 
-def _copy_versioning(context: Context, settings: Settings) -> bool:
+def _copy_versioning(context: ImportContext, settings: SettingsSync) -> bool:
     """Copy the versioning setting, and return whether the source bucket has ever had versioning enabled."""
     wanted = settings.read(context.source, "versioning")
     if wanted is not None:
@@ -165,7 +177,7 @@ def _copy_versioning(context: Context, settings: Settings) -> bool:
     return wanted is not None
 
 
-def _copy_object_lock(context: Context, settings: Settings) -> None:
+def _copy_object_lock(context: ImportContext, settings: SettingsSync) -> None:
     with context.report.attempt(context.setting_name("object-lock")):
         if not _has_object_lock(context.target, context.path):
             settings.require_only_imports("object-lock", "it cannot be turned off, and")
@@ -173,30 +185,32 @@ def _copy_object_lock(context: Context, settings: Settings) -> None:
         settings.copy("object-lock")
 
 
-def _sync_objects(context: Context, keys: KeySync) -> None:
+def _sync_objects(context: ImportContext, keys: KeySync) -> None:
     journal, options = context.journal, context.options
     if context.place.key and not any(
         next(journal.source_keys(with_empty_version=empty), None) for empty in (False, True)
     ):
-        context.report.output.notice(f"the source has nothing below {shown(context.place.key)}")
+        context.report.output.notice(f"the source has nothing below {escape_unprintable(context.place.key)}")
     is_replaced = journal.check_source_replaced(context.place.key)
     context.report.output.expect(journal.source_bytes())
-    context.report.output.expect_no_more()
+    context.report.output.finalize_total()
     for with_empty_version in (False, True):  # Links are empty, and come after the objects that they point to.
         listed = journal.source_keys(with_empty_version=with_empty_version)
         context.workers.run(partial(keys.sync, key) for key in listed)
-    obstacle = "" if options.delete else "use --delete"
+    skip_reason = "" if options.delete else "use --delete"
     if is_replaced:
-        obstacle = "the source lost all that was imported, as a wiped one would; if that is intended, use --delete-all"
+        skip_reason = (
+            "the source lost all that was imported, as a wiped one would; if that is intended, use --delete-all"
+        )
     deleted = journal.keys_with_deletions(context.place.key)
-    context.workers.run(partial(keys.sync_deletions, key, "" if options.delete_all else obstacle) for key in deleted)
-    journal.settle_source_replaced(context.place.key)
+    context.workers.run(partial(keys.sync_deletions, key, "" if options.delete_all else skip_reason) for key in deleted)
+    journal.clear_source_replaced(context.place.key)
 
 
-def _report_target_only(context: Context, bucket_created: datetime) -> None:
+def _report_target_only(context: ImportContext, bucket_created: datetime) -> None:
     for version in context.journal.target_only():
         if version.predates(bucket_created):
             detail = "it is older than the target bucket, so it was imported, but this journal has no record; it stays"
-            context.report.add(Outcome.GONE, version, detail)
+            context.report.add(ImportOutcome.GONE, version, detail)
         else:
-            context.report.count(Outcome.TARGET_ONLY)
+            context.report.count(ImportOutcome.TARGET_ONLY)

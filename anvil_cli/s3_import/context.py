@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from anvil_cli.s3.client import Place, Store
-from anvil_cli.s3_import.journal import Journal
-from anvil_cli.s3_import.report import Report
-from anvil_cli.transfers.workers import Workers
+from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3_import.journal import ImportJournal
+from anvil_cli.s3_import.report import ImportReport
+from anvil_cli.transfers.workers import TransferPool
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class ImportOptions:
     journal_folder: Path
     delete: bool = False
     delete_all: bool = False
@@ -23,15 +23,15 @@ class Options:
 
 
 @dataclass(frozen=True, slots=True)
-class Context:
-    source: Store
-    target: Store
-    place: Place
+class ImportContext:
+    source: S3Client
+    target: S3Client
+    place: ObjectPath
     """The bucket and prefix to import."""
-    options: Options
-    workers: Workers
-    journal: Journal
-    report: Report
+    options: ImportOptions
+    workers: TransferPool
+    journal: ImportJournal
+    report: ImportReport
     source_product: str
     """The source's Server header, in lower case."""
 
@@ -40,9 +40,9 @@ class Context:
         return f"/{self.place.bucket}"
 
     @property
-    def probe(self) -> Place:
+    def probe(self) -> ObjectPath:
         """A key for requests that only probe the target. Nothing is stored under it."""
-        return Place(self.place.bucket, f"{self.place.key}anvil-import-probe")
+        return ObjectPath(self.place.bucket, f"{self.place.key}anvil-import-probe")
 
     def setting_name(self, name: str) -> str:
         return f"{self.place.bucket}?{name}"

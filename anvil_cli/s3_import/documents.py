@@ -7,23 +7,23 @@ from collections.abc import Hashable, Mapping
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from anvil.s3.errors import CommandFailed, MalformedResponse, Refused
+from anvil.s3.errors import CommandFailed, MalformedResponse, S3ResponseError
 from anvil.s3.protocol import content_md5, read_document
-from anvil_cli.s3.client import Store
+from anvil_cli.s3.client import S3Client
 
 _NO_OBJECT: Final = ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")
 _NO_DOCUMENT: Final = ("NoSuchObjectLockConfiguration", "NotImplemented", "UnsupportedOperation")
 """The error codes that some stores send with status 400 for an absent or unsupported document."""
 
 
-def read_text(store: Store, path: str, name: str, query: Mapping[str, str] | None = None) -> str | None:
+def read_text(store: S3Client, path: str, name: str, query: Mapping[str, str] | None = None) -> str | None:
     """Return a subresource, or None if there is none or the store lacks the feature.
 
     Raises `CommandFailed` for all other errors, because a document that cannot be read is not an absent one.
     """
     try:
         body = store.connection.ask("GET", path, {name: "", **(query or {})}).body
-    except Refused as error:
+    except S3ResponseError as error:
         if error.code in _NO_DOCUMENT or (error.http_status in (404, 405, 501) and error.code not in _NO_OBJECT):
             return None
         raise
@@ -33,7 +33,7 @@ def read_text(store: Store, path: str, name: str, query: Mapping[str, str] | Non
         raise CommandFailed(f"the document ?{name} is not UTF-8: {error}") from error
 
 
-def read_xml(store: Store, path: str, name: str, query: Mapping[str, str] | None = None) -> Element | None:
+def read_xml(store: S3Client, path: str, name: str, query: Mapping[str, str] | None = None) -> Element | None:
     """Return a setting as XML without namespaces. Some stores send an empty document instead of a 404."""
     text = read_text(store, path, name, query)
     root = None if text is None else parse(text)
@@ -42,7 +42,7 @@ def read_xml(store: Store, path: str, name: str, query: Mapping[str, str] | None
     return None if root.tag == "ListBucketResult" else root  # A store may ignore a subresource that it does not know.
 
 
-def write(store: Store, path: str, name: str, text: str | None, query: Mapping[str, str] | None = None) -> None:
+def write(store: S3Client, path: str, name: str, text: str | None, query: Mapping[str, str] | None = None) -> None:
     """Put a subresource, or delete it if `text` is None."""
     query = {name: "", **(query or {})}
     if text is None:

@@ -6,12 +6,12 @@ import threading
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from anvil.s3.connection import Reply
-from anvil.s3.errors import Refused
-from anvil_cli.s3.client import Place
-from anvil_cli.s3_import.context import Context
+from anvil.s3.connection import BufferedResponse
+from anvil.s3.errors import S3ResponseError
+from anvil_cli.s3.client import ObjectPath
+from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import element, read_xml, xml_text
-from anvil_cli.s3_import.report import Outcome
+from anvil_cli.s3_import.report import ImportOutcome
 
 SSE: Final = "x-amz-server-side-encryption"
 _KEY: Final = "x-amz-server-side-encryption-aws-kms-key-id"
@@ -19,11 +19,11 @@ _BUCKET_KEY: Final = "x-amz-server-side-encryption-bucket-key-enabled"
 _DEFAULT: Final = "Rule/ApplyServerSideEncryptionByDefault"
 
 
-def uses_kms(reply: Reply) -> bool:
+def uses_kms(reply: BufferedResponse) -> bool:
     return reply.header(SSE).startswith("aws:kms")
 
 
-def default_text(root: Element | None, key: str | None = None) -> str | None:
+def default_encryption_xml(root: Element | None, key: str | None = None) -> str | None:
     """Return a normalized default encryption document, with `key` if given. Plain SSE-S3 is normalized to None."""
     if root is None:
         return None
@@ -40,10 +40,10 @@ def default_text(root: Element | None, key: str | None = None) -> str | None:
     return xml_text(element("ServerSideEncryptionConfiguration", rule))
 
 
-class Encryption:
+class EncryptionMapper:
     """Maps the source's encryption settings and KMS keys to those of the target. It is thread-safe."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: ImportContext) -> None:
         self._context = context
         self._keys: dict[str, str] = {}
         self._lock = threading.Lock()
@@ -57,8 +57,8 @@ class Encryption:
         self._source_uses_kms = _is_kms(root)
         key = "" if root is None else root.findtext(f"{_DEFAULT}/KMSMasterKeyID", "")
         try:
-            return default_text(root, self._target_key(key, context.probe))
-        except Refused as error:
+            return default_encryption_xml(root, self._target_key(key, context.probe))
+        except S3ResponseError as error:
             # A policy that denies writes also denies the look-up. An earlier run may have chosen the key.
             present = read_xml(context.target, context.path, "encryption")
             if error.http_status != 403 or present is None or not _is_kms(present):
@@ -66,12 +66,12 @@ class Encryption:
             chosen = present.findtext(f"{_DEFAULT}/KMSMasterKeyID", "")
             if chosen not in ("", f"alias/{_key_name(key)}"):
                 raise
-            return default_text(root, chosen)
+            return default_encryption_xml(root, chosen)
 
     def read_target_default(self) -> None:
         self._target_default = read_xml(self._context.target, self._context.path, "encryption")
 
-    def headers(self, place: Place, reply: Reply, changes: list[str]) -> dict[str, str]:
+    def headers(self, place: ObjectPath, reply: BufferedResponse, changes: list[str]) -> dict[str, str]:
         """Return the headers for the copy of the object that `reply` describes, and add to `changes` what differs."""
         if uses_kms(reply):
             wanted = {_KEY: self._target_key(reply.header(_KEY), place), _BUCKET_KEY: reply.header(_BUCKET_KEY)}
@@ -87,7 +87,7 @@ class Encryption:
         changes.append("it is encrypted with SSE-KMS, the default of the target bucket")
         return {}
 
-    def _target_key(self, source_key: str, place: Place) -> str:
+    def _target_key(self, source_key: str, place: ObjectPath) -> str:
         """Return the target's key of the same name, or "" for its default key."""
         name = _key_name(source_key)
         with self._lock:
@@ -95,10 +95,10 @@ class Encryption:
                 self._keys[name] = f"alias/{name}" if self._exists(name, place) else ""
                 if not self._keys[name]:
                     detail = f"the target has no encryption key named {name!r}, so its default key is used instead"
-                    self._context.report.add(Outcome.CHANGED, self._context.setting_name("encryption"), detail)
+                    self._context.report.add(ImportOutcome.CHANGED, self._context.setting_name("encryption"), detail)
             return self._keys.get(name, "")
 
-    def _exists(self, name: str, place: Place) -> bool:
+    def _exists(self, name: str, place: ObjectPath) -> bool:
         """Return whether the target has the named KMS key.
 
         S3 cannot look up keys, so this starts and aborts an upload.
@@ -106,7 +106,7 @@ class Encryption:
         target = self._context.target
         try:
             upload = target.start_upload(place, {SSE: "aws:kms", _KEY: f"alias/{name}"})
-        except Refused as error:
+        except S3ResponseError as error:
             if error.code == "KMS.NotFoundException":
                 return False
             raise

@@ -19,16 +19,18 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
-from anvil.s3.errors import Hopeless
-from anvil_cli.s3.client import Place, Store
-from anvil_cli.s3_import.attributes import Attributes
-from anvil_cli.s3_import.listing import TICK, SourceVersion, Version
-from dataplane.contracts.guards import Observed
+from anvil.s3.errors import FatalError
+from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3_import.attributes import VersionAttributes
+from anvil_cli.s3_import.listing import TICK, ImportListingEntry, SourceVersion
+from dataplane.contracts.guards import ObservedVersion
 
 _FORMAT: Final = 1
-_PAGE: Final = 500
+_PAGE_SIZE: Final = 500
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_LISTED: Final = "key TEXT, id TEXT, size INT, etag TEXT, modified INT, is_marker INT, is_latest INT, owner TEXT"
+_LISTING_COLUMNS: Final = (
+    "key TEXT, id TEXT, size INT, etag TEXT, modified INT, is_marker INT, is_latest INT, owner TEXT"
+)
 _SCHEMA: Final = f"""
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
@@ -42,10 +44,10 @@ _SCHEMA: Final = f"""
     ) WITHOUT ROWID;
     CREATE INDEX IF NOT EXISTS copies_by_time ON copies (key, created, source_id);
     CREATE INDEX IF NOT EXISTS copies_by_target ON copies (key, target_id);
-    CREATE TEMP TABLE source ({_LISTED}, created INT, target_id TEXT, derived_id TEXT, PRIMARY KEY (key, id));
+    CREATE TEMP TABLE source ({_LISTING_COLUMNS}, created INT, target_id TEXT, derived_id TEXT, PRIMARY KEY (key, id));
     CREATE INDEX temp.source_by_time ON source (key, created, id);
     CREATE INDEX temp.source_by_derived_id ON source (key, derived_id);
-    CREATE TEMP TABLE target ({_LISTED}, PRIMARY KEY (key, id));
+    CREATE TEMP TABLE target ({_LISTING_COLUMNS}, PRIMARY KEY (key, id));
 """
 
 
@@ -60,13 +62,13 @@ class CopyRecord:
     target_id: str
     target_etag: str
     created: datetime
-    attributes: Attributes
+    attributes: VersionAttributes
 
-    def matches_source(self, version: Version) -> bool:
+    def matches_source(self, version: ImportListingEntry) -> bool:
         return (self.source_etag, self.source_modified) == (version.etag, version.modified)
 
-    def matches_target(self, version: Version) -> bool:
-        return version.observed == Observed(self.created.replace(microsecond=0), self.target_etag)
+    def matches_target(self, version: ImportListingEntry) -> bool:
+        return version.observed == ObservedVersion(self.created.replace(microsecond=0), self.target_etag)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +80,7 @@ class SettingRecord:
     refused: Sequence[str] = ()
 
 
-def journal_folder(root: Path, source: Store, target: Store) -> Path:
+def journal_folder(root: Path, source: S3Client, target: S3Client) -> Path:
     urls = [store.connection.endpoint.url.rstrip("/") for store in (source, target)]
     return root / hashlib.sha256(json.dumps(urls).encode()).hexdigest()[:16]
 
@@ -89,25 +91,27 @@ def journal_paths(folder: Path) -> dict[str, Path]:
 
 
 @contextmanager
-def open_journal(folder: Path, bucket: str) -> Iterator[Journal]:
+def open_journal(folder: Path, bucket: str) -> Iterator[ImportJournal]:
     path = folder / f"{quote(bucket, safe='')}.sqlite"
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.touch(mode=0o600)
     except OSError as error:
-        raise Hopeless(f"cannot write the journal {path}: {error.strerror}; choose a folder with --journal") from error
+        raise FatalError(
+            f"cannot write the journal {path}: {error.strerror}; choose a folder with --journal"
+        ) from error
     try:
         with closing(sqlite3.connect(path, timeout=60, isolation_level=None, check_same_thread=False)) as database:
             [(version,)] = database.execute("PRAGMA user_version")
             if version > _FORMAT:
-                raise Hopeless(f"the journal {path} has format {version}, from a newer release: use that release")
+                raise FatalError(f"the journal {path} has format {version}, from a newer release: use that release")
             database.executescript(_SCHEMA)
-            yield Journal(database, bucket)
+            yield ImportJournal(database, bucket)
     except sqlite3.DatabaseError as error:
-        raise Hopeless(f"cannot use the journal {path}: {error}; free some space, or remove it if damaged") from error
+        raise FatalError(f"cannot use the journal {path}: {error}; free some space, or remove it if damaged") from error
 
 
-class Journal:
+class ImportJournal:
     """The import journal of one bucket. It is thread-safe."""
 
     def __init__(self, database: sqlite3.Connection, bucket: str) -> None:
@@ -138,24 +142,28 @@ class Journal:
         rows = self._run("SELECT * FROM copies WHERE key = ? AND source_id = ?", key, source_id)
         return _record(rows[0]) if rows else None
 
-    def record_of_target(self, version: Version) -> CopyRecord | None:
+    def record_of_target(self, version: ImportListingEntry) -> CopyRecord | None:
         rows = self._run("SELECT * FROM copies WHERE key = ? AND target_id = ?", version.place.key, version.version_id)
         return _record(rows[0]) if rows else None
 
     def save(self, record: CopyRecord) -> None:
         self._run(
             "REPLACE INTO copies VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-            *(record.key, record.source_id, record.source_etag, _number(record.source_modified)),
-            *(record.target_id, record.target_etag, _number(record.created), record.attributes.to_json()),
+            *(record.key, record.source_id, record.source_etag, _to_microseconds(record.source_modified)),
+            *(record.target_id, record.target_etag, _to_microseconds(record.created), record.attributes.to_json()),
         )
 
     def forget(self, record: CopyRecord) -> None:
         self._run("DELETE FROM copies WHERE key = ? AND source_id = ?", record.key, record.source_id)
 
-    def load(self, source: Iterable[SourceVersion], target: Iterable[Version], *, source_has_versions: bool) -> None:
+    def load(
+        self, source: Iterable[SourceVersion], target: Iterable[ImportListingEntry], *, source_has_versions: bool
+    ) -> None:
         """Store the listings of this run."""
         self._source_has_versions = source_has_versions
-        rows = ((*_columns(each.listed), _number(each.created), each.target_id, each.derived_id) for each in source)
+        rows = (
+            (*_columns(each.listed), _to_microseconds(each.created), each.target_id, each.derived_id) for each in source
+        )
         self._fill("REPLACE INTO source VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
         self._fill("REPLACE INTO target VALUES (?, ?, ?, ?, ?, ?, ?, ?)", map(_columns, target))
 
@@ -168,7 +176,7 @@ class Journal:
             ORDER BY key LIMIT ?
         """
         after = ""
-        while rows := self._run(query, after, with_empty_version, _PAGE):
+        while rows := self._run(query, after, with_empty_version, _PAGE_SIZE):
             yield from (key for (key,) in rows)
             after = rows[-1][0]
 
@@ -180,11 +188,11 @@ class Journal:
         """Yield the versions of a key, oldest first."""
         query = "SELECT * FROM source WHERE key = ? AND (created, id) > (?, ?) ORDER BY created, id LIMIT ?"
         after = (-(2**63), "")
-        while rows := self._run(query, key, *after, _PAGE):
+        while rows := self._run(query, key, *after, _PAGE_SIZE):
             yield from map(self._source_version, rows)
             after = (rows[-1][8], rows[-1][1])
 
-    def source_of_target(self, version: Version) -> SourceVersion | None:
+    def source_of_target(self, version: ImportListingEntry) -> SourceVersion | None:
         """Return the version at the source whose copy would have this version's id."""
         query = """
             SELECT * FROM source WHERE key = ?1 AND id = ?2
@@ -193,7 +201,7 @@ class Journal:
         rows = self._run(query, version.place.key, version.version_id)
         return self._source_version(rows[0]) if rows else None
 
-    def newest_time(self, key: str, besides: str) -> datetime | None:
+    def newest_time(self, key: str, excluded_id: str) -> datetime | None:
         """Return the latest time at the target of the key's other versions, imported or not yet."""
         query = """
             SELECT max(created) FROM (
@@ -201,14 +209,14 @@ class Journal:
                 UNION ALL SELECT created FROM copies WHERE key = ?1 AND source_id <> ?2
             )
         """
-        [(created,)] = self._run(query, key, besides)
-        return None if created is None else _time(created)
+        [(created,)] = self._run(query, key, excluded_id)
+        return None if created is None else _from_microseconds(created)
 
-    def target(self, key: str, version_id: str) -> Version | None:
+    def target(self, key: str, version_id: str) -> ImportListingEntry | None:
         rows = self._run("SELECT * FROM target WHERE key = ? AND id = ?", key, version_id)
         return self._version(rows[0]) if rows else None
 
-    def current_target(self, key: str) -> Version | None:
+    def current_target(self, key: str) -> ImportListingEntry | None:
         rows = self._run("SELECT * FROM target WHERE key = ? AND is_latest ORDER BY modified DESC LIMIT 1", key)
         return self._version(rows[0]) if rows else None
 
@@ -228,7 +236,7 @@ class Journal:
         found = self._run("SELECT prefix FROM replaced_source")
         return any(each.startswith(prefix) or prefix.startswith(each) for (each,) in found)
 
-    def settle_source_replaced(self, prefix: str) -> None:
+    def clear_source_replaced(self, prefix: str) -> None:
         """Clear the results of `check_source_replaced` under `prefix` once no deletions are pending there."""
         if next(self.keys_with_deletions(prefix), None) is None:
             self._run("DELETE FROM replaced_source WHERE prefix >= ?1 AND prefix < ?1 || char(1114111)", prefix)
@@ -241,7 +249,7 @@ class Journal:
             ORDER BY key LIMIT ?
         """
         after = ""
-        while rows := self._run(query, after, "" if after else prefix, _PAGE):
+        while rows := self._run(query, after, "" if after else prefix, _PAGE_SIZE):
             for (after,) in rows:
                 if not after.startswith(prefix):
                     return
@@ -255,11 +263,11 @@ class Journal:
             ORDER BY created, source_id LIMIT ?
         """
         after = (-(2**63), "")
-        while rows := self._run(query, key, *after, _PAGE):
+        while rows := self._run(query, key, *after, _PAGE_SIZE):
             yield from map(_record, rows)
             after = (rows[-1][6], rows[-1][1])
 
-    def target_only(self) -> Iterator[Version]:
+    def target_only(self) -> Iterator[ImportListingEntry]:
         """Yield the versions at the target that correspond to nothing at the source or in the journal."""
         query = """
             SELECT * FROM target t WHERE (key, id) > (?, ?)
@@ -269,11 +277,11 @@ class Journal:
             ORDER BY key, id LIMIT ?
         """
         after = ("", "")
-        while rows := self._run(query, *after, _PAGE):
+        while rows := self._run(query, *after, _PAGE_SIZE):
             yield from map(self._version, rows)
             after = rows[-1][:2]
 
-    def forget_target(self, version: Version) -> None:
+    def remove_target(self, version: ImportListingEntry) -> None:
         self._run("DELETE FROM target WHERE key = ? AND id = ?", version.place.key, version.version_id)
 
     def _run(self, statement: str, *parameters: object) -> list[Any]:
@@ -281,36 +289,48 @@ class Journal:
             return self._database.execute(statement, parameters).fetchall()
 
     def _fill(self, statement: str, rows: Iterator[tuple[object, ...]]) -> None:
-        while page := list(islice(rows, _PAGE)):
+        while page := list(islice(rows, _PAGE_SIZE)):
             with self._lock, self._database:
                 self._database.execute("BEGIN")
                 self._database.executemany(statement, page)
 
-    def _version(self, row: Sequence[Any], *, needs_id: bool = True) -> Version:
+    def _version(self, row: Sequence[Any], *, needs_id: bool = True) -> ImportListingEntry:
         key, version_id, size, etag, modified, is_marker, is_latest, owner = row[:8]
-        place = Place(self._bucket, key)
-        return Version(
-            place, version_id, size, etag, _time(modified), bool(is_marker), bool(is_latest), owner, needs_id
+        place = ObjectPath(self._bucket, key)
+        return ImportListingEntry(
+            place,
+            version_id,
+            size,
+            etag,
+            _from_microseconds(modified),
+            bool(is_marker),
+            bool(is_latest),
+            owner,
+            needs_id,
         )
 
     def _source_version(self, row: Sequence[Any]) -> SourceVersion:
-        return SourceVersion(self._version(row, needs_id=self._source_has_versions), _time(row[8]), row[9], row[10])
+        return SourceVersion(
+            self._version(row, needs_id=self._source_has_versions), _from_microseconds(row[8]), row[9], row[10]
+        )
 
 
-def _columns(version: Version) -> tuple[object, ...]:
-    identity = (version.place.key, version.version_id, version.size, version.etag, _number(version.modified))
+def _columns(version: ImportListingEntry) -> tuple[object, ...]:
+    identity = (version.place.key, version.version_id, version.size, version.etag, _to_microseconds(version.modified))
     return (*identity, version.is_marker, version.is_latest, version.owner)
 
 
 def _record(row: Sequence[Any]) -> CopyRecord:
     key, source_id, source_etag, modified, target_id, target_etag, created, attributes = row
-    source = (source_id, source_etag, _time(modified))
-    return CopyRecord(key, *source, target_id, target_etag, _time(created), Attributes.from_json(attributes))
+    source = (source_id, source_etag, _from_microseconds(modified))
+    return CopyRecord(
+        key, *source, target_id, target_etag, _from_microseconds(created), VersionAttributes.from_json(attributes)
+    )
 
 
-def _number(time: datetime) -> int:
+def _to_microseconds(time: datetime) -> int:
     return (time - _EPOCH) // TICK
 
 
-def _time(microseconds: int) -> datetime:
+def _from_microseconds(microseconds: int) -> datetime:
     return _EPOCH + microseconds * TICK

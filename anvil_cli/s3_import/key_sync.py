@@ -10,23 +10,29 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from email.utils import format_datetime
 
-from anvil.s3.errors import CommandFailed, NotThere, Refused
-from anvil_cli.s3_import.attributes import NAMES, Attributes, extends, read_attributes, write_attribute
-from anvil_cli.s3_import.context import Context
+from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
+from anvil_cli.s3_import.attributes import (
+    ATTRIBUTE_NAMES,
+    VersionAttributes,
+    extends_retention,
+    read_attributes,
+    write_attribute,
+)
+from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.encryption import uses_kms
 from anvil_cli.s3_import.journal import CopyRecord
-from anvil_cli.s3_import.listing import NULL, TICK, SourceVersion, Version
-from anvil_cli.s3_import.omissions import Omissions
-from anvil_cli.s3_import.report import ConflictError, Outcome
-from anvil_cli.s3_import.version_copy import Copier
-from anvil_cli.s3_import.version_reader import Reader
+from anvil_cli.s3_import.listing import NULL, TICK, ImportListingEntry, SourceVersion
+from anvil_cli.s3_import.omissions import OmissionReporter
+from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
+from anvil_cli.s3_import.version_copy import VersionCopier
+from anvil_cli.s3_import.version_reader import VersionReader
 from dataplane.contracts.guards import ImportedVersion
 from dataplane.contracts.values import NULL_VERSION
-from dataplane.metadata.versions.version_ids import created_of
+from dataplane.metadata.versions.version_ids import id_timestamp
 
 
 @dataclass(frozen=True, slots=True)
-class BucketFacts:
+class ImportBucketInfo:
     source_has_versions: bool
     source_has_lock: bool
     target_has_lock: bool
@@ -38,10 +44,10 @@ class BucketFacts:
 
 @dataclass(frozen=True, slots=True)
 class KeySync:
-    context: Context
-    facts: BucketFacts
-    copier: Copier
-    omissions: Omissions
+    context: ImportContext
+    facts: ImportBucketInfo
+    copier: VersionCopier
+    omissions: OmissionReporter
 
     def sync(self, key: str) -> None:
         """Import all versions of a key.
@@ -50,7 +56,7 @@ class KeySync:
         first, which is the cheapest order for the target.
         """
         journal = self.context.journal
-        latest = self._on_top(journal.latest_source(key))
+        latest = self._with_newest_time(journal.latest_source(key))
         has_latest = self._sync_version(latest, may_copy=True)
         for version in journal.source_versions(key):
             if version.listed.version_id != latest.listed.version_id:
@@ -61,10 +67,10 @@ class KeySync:
         if not has_latest or current is None or current.version_id == latest.target_id:
             return
         if not self._is_import(current) and not self._is_older(current, latest):
-            self.context.report.add(Outcome.KEPT, current, "it was written at the target and stays current")
+            self.context.report.add(ImportOutcome.KEPT, current, "it was written at the target and stays current")
 
-    def sync_deletions(self, key: str, obstacle: str) -> None:
-        """Delete the copies of deleted versions, or only report them with `obstacle` if that is not empty.
+    def sync_deletions(self, key: str, skip_reason: str) -> None:
+        """Delete the copies of deleted versions, or only report them with `skip_reason` if that is not empty.
 
         Go oldest first and stop deleting at a failure, so that no older version becomes current.
         """
@@ -73,22 +79,22 @@ class KeySync:
             copy = journal.target(key, record.target_id)
             if copy is None or not record.matches_target(copy):
                 journal.forget(record)
-            elif obstacle:
-                report.add(Outcome.GONE, copy, f"the copy is still at the target; {obstacle}")
+            elif skip_reason:
+                report.add(ImportOutcome.GONE, copy, f"the copy is still at the target; {skip_reason}")
             else:
-                obstacle = "an older version could not be deleted"
+                skip_reason = "an older version could not be deleted"
                 with report.attempt(copy):
                     self._delete(record, copy)
-                    obstacle = ""
+                    skip_reason = ""
 
-    def _on_top(self, latest: SourceVersion) -> SourceVersion:
+    def _with_newest_time(self, latest: SourceVersion) -> SourceVersion:
         """Give the latest version the newest timestamp of its key.
 
         AWS dates a multipart object by the start of its upload.
         """
         listed = replace(latest.listed, is_latest=True)
         newest = self.context.journal.newest_time(listed.place.key, listed.version_id)
-        if newest is None or newest < latest.created or created_of(latest.target_id) is not None:
+        if newest is None or newest < latest.created or id_timestamp(latest.target_id) is not None:
             return replace(latest, listed=listed)
         return replace(latest, listed=listed, created=newest + TICK)
 
@@ -108,7 +114,7 @@ class KeySync:
                 is_present = record.matches_source(listed)
                 self._update(version, record, copy)
             elif record is not None and record.matches_source(listed):
-                self.context.report.add(Outcome.KEPT, listed, "it was overwritten at the target after its import")
+                self.context.report.add(ImportOutcome.KEPT, listed, "it was overwritten at the target after its import")
             else:
                 self._compare(version, copy)
             is_present = True
@@ -120,67 +126,69 @@ class KeySync:
         # Earlier releases stored each null version under an id of its own, so a newer one is not missing but new.
         was_copied = record is not None and record.target_id in (version.target_id, version.derived_id)
         if was_copied and not self.context.options.restore_missing:
-            raise ConflictError("it was deleted at the target after its import; --restore-missing copies it again")
+            raise ImportConflict("it was deleted at the target after its import; --restore-missing copies it again")
         if not may_copy:
             raise CommandFailed("it is not copied until the key's latest version is, because it could become current")
         self._copy(version, None)
 
-    def _update(self, version: SourceVersion, record: CopyRecord, copy: Version) -> None:
+    def _update(self, version: SourceVersion, record: CopyRecord, copy: ImportListingEntry) -> None:
         """Apply the source's changes to a copy whose content is unchanged since its import."""
         listed = version.listed
         replacement = replace(version, created=max(version.created, record.created))
         if not record.matches_source(listed):
             if copy.version_id != NULL:
-                raise ConflictError("the source changed it in place; delete the copy and use --restore-missing")
+                raise ImportConflict("the source changed it in place; delete the copy and use --restore-missing")
             if self._target_attributes(copy) != record.attributes:
-                raise ConflictError("it was overwritten at the source, and its tags or lock changed at the target")
+                raise ImportConflict("it was overwritten at the source, and its tags or lock changed at the target")
             self._copy(replacement, copy)
             return
         wanted = self._source_attributes(listed)
         if wanted == record.attributes:
-            self.context.report.count(Outcome.THERE)
+            self.context.report.count(ImportOutcome.THERE)
         elif self._can_be_overwritten(copy) and self._target_attributes(copy) == record.attributes:
             self._copy(replacement, copy)  # PutObjectTagging has no condition, and could hit a newer object.
         else:
             self._merge_attributes(record, copy, wanted)
 
-    def _compare(self, version: SourceVersion, copy: Version) -> None:
+    def _compare(self, version: SourceVersion, copy: ImportListingEntry) -> None:
         """Handle a version at the target that the journal does not account for."""
         context, listed = self.context, version.listed
         if not self._has_same_content(listed, copy):
             if copy.version_id != NULL or not self._is_older(copy, version):
-                raise ConflictError(
+                raise ImportConflict(
                     f"the target has other content, written at {copy.modified:%FT%TZ}, which stays; to settle this, "
                     "delete the object on the side that is outdated"
                 )
             if not context.options.replace_older:
-                raise ConflictError(
+                raise ImportConflict(
                     "the target has content that no import wrote; --replace-older overwrites it if older"
                 )
             self._copy(version, copy)
             return
-        needs_kms = listed.size and uses_kms(Reader(context.source, listed).head())
-        if needs_kms and not uses_kms(Reader(context.target, copy).head()):
-            raise ConflictError("the source has SSE-KMS and the copy does not; delete the copy and import again")
+        needs_kms = listed.size and uses_kms(VersionReader(context.source, listed).head())
+        if needs_kms and not uses_kms(VersionReader(context.target, copy).head()):
+            raise ImportConflict("the source has SSE-KMS and the copy does not; delete the copy and import again")
         if copy.version_id != listed.version_id:
-            context.report.add(Outcome.CHANGED, listed, f"its version id is {copy.version_id}")
+            context.report.add(ImportOutcome.CHANGED, listed, f"its version id is {copy.version_id}")
         wanted, present = self._source_attributes(listed), self._target_attributes(copy)
         if copy.version_id == NULL and copy.observed.modified != version.created.replace(microsecond=0):
             # Its date differs, so no import wrote it and no import may replace it.
             if wanted != present:
-                raise ConflictError("the target has the same content with other tags or locks, which stay")
-            context.report.count(Outcome.THERE)
+                raise ImportConflict("the target has the same content with other tags or locks, which stay")
+            context.report.count(ImportOutcome.THERE)
             return
         created = version.created if copy.modified == version.created.replace(microsecond=0) else copy.modified
-        record = _record(version, copy.version_id, copy.etag, created, wanted if wanted == present else Attributes())
-        for name in NAMES:
-            can_extend = name == "retention" and extends(wanted.retention, present.retention)
+        record = _record(
+            version, copy.version_id, copy.etag, created, wanted if wanted == present else VersionAttributes()
+        )
+        for name in ATTRIBUTE_NAMES:
+            can_extend = name == "retention" and extends_retention(wanted.retention, present.retention)
             if getattr(present, name) and getattr(present, name) != getattr(wanted, name) and not can_extend:
-                raise ConflictError(_difference(name, wanted, present))
+                raise ImportConflict(_difference(name, wanted, present))
         context.journal.save(record)
         self._update(version, record, copy)
 
-    def _has_same_content(self, listed: Version, copy: Version) -> bool:
+    def _has_same_content(self, listed: ImportListingEntry, copy: ImportListingEntry) -> bool:
         if (listed.size, listed.is_marker) != (copy.size, copy.is_marker):
             return False
         if listed.etag == copy.etag:
@@ -188,30 +196,33 @@ class KeySync:
         if copy.version_id == NULL and copy.observed.modified != listed.observed.modified:
             return False
         # Encryption or other parts may have changed the ETag when it was imported.
-        return Reader(self.context.source, listed).digest() == Reader(self.context.target, copy, copy.etag).digest()
+        return (
+            VersionReader(self.context.source, listed).digest()
+            == VersionReader(self.context.target, copy, copy.etag).digest()
+        )
 
-    def _merge_attributes(self, record: CopyRecord, copy: Version, wanted: Attributes) -> None:
+    def _merge_attributes(self, record: CopyRecord, copy: ImportListingEntry, wanted: VersionAttributes) -> None:
         """Apply each attribute that changed at the source, unless it also changed at the target."""
         present, conflicts = self._target_attributes(copy), []
-        for name in NAMES:
+        for name in ATTRIBUTE_NAMES:
             value, earlier = getattr(wanted, name), getattr(record.attributes, name)
             if value not in (earlier, getattr(present, name)):
                 is_untouched = getattr(present, name) == earlier and not self._can_be_overwritten(copy)
-                if not (extends(value, present.retention) if name == "retention" else is_untouched):
+                if not (extends_retention(value, present.retention) if name == "retention" else is_untouched):
                     conflicts.append(_difference(name, wanted, present))
                     continue
                 write_attribute(self.context.target, copy, name, wanted)
             record = replace(record, attributes=replace(record.attributes, **{name: value}))
             self.context.journal.save(record)
         if conflicts:
-            raise ConflictError("; ".join(conflicts))
-        self.context.report.count(Outcome.THERE if wanted == present else Outcome.UPDATED)
+            raise ImportConflict("; ".join(conflicts))
+        self.context.report.count(ImportOutcome.THERE if wanted == present else ImportOutcome.UPDATED)
 
-    def _copy(self, version: SourceVersion, replaced: Version | None) -> None:
+    def _copy(self, version: SourceVersion, replaced: ImportListingEntry | None) -> None:
         report, listed = self.context.report, version.listed
         has_other_owner = bool(self.omissions.bucket_owner) and listed.owner not in ("", self.omissions.bucket_owner)
         if has_other_owner and self.facts.policy_allows_anyone and not listed.is_marker:
-            raise ConflictError(
+            raise ImportConflict(
                 f"it belongs to {listed.owner}, so the bucket policy opens it at the target but not at the source; "
                 "--skip acl copies it anyway"
             )
@@ -228,23 +239,23 @@ class KeySync:
         )
         try:
             copied = self.copier.copy(listed, imported, attributes)
-        except Refused as error:
+        except S3ResponseError as error:
             if error.http_status == 412:
-                raise ConflictError("the target has a newer version, or the key changed during the import") from error
+                raise ImportConflict("the target has a newer version, or the key changed during the import") from error
             if error.code == "AccessDenied":
                 hint = "check the target's bucket policy, and that its key has object:write and object:import"
                 raise CommandFailed(f"{error}; {hint}") from error
             raise
         self.context.journal.save(_record(version, version.target_id, copied.etag, version.created, attributes))
-        report.count(Outcome.COPIED)
+        report.count(ImportOutcome.COPIED)
         for detail in (*copied.changes, *_changed_identity(version)):
-            report.add(Outcome.CHANGED, listed, detail)
+            report.add(ImportOutcome.CHANGED, listed, detail)
         if has_other_owner and not listed.is_marker:
-            report.add(Outcome.CHANGED, listed, f"it belongs to the bucket's tenant instead of {listed.owner}")
+            report.add(ImportOutcome.CHANGED, listed, f"it belongs to the bucket's tenant instead of {listed.owner}")
         for detail in copied.left_out:
-            report.add(Outcome.LEFT_OUT, listed, detail)
+            report.add(ImportOutcome.LEFT_OUT, listed, detail)
 
-    def _hidden_by(self, version: SourceVersion, replaced: Version | None) -> Version | None:
+    def _hidden_by(self, version: SourceVersion, replaced: ImportListingEntry | None) -> ImportListingEntry | None:
         """Return the target's current version if the copy may take over from it."""
         current = self.context.journal.current_target(version.listed.place.key) if version.listed.is_latest else None
         if current is None or current == replaced or self._is_import(current):
@@ -252,59 +263,61 @@ class KeySync:
         if not self._is_older(current, version):
             return None  # The copy becomes a noncurrent version.
         if not self.context.options.replace_older:
-            raise ConflictError(
+            raise ImportConflict(
                 f"it would hide the older version {current.version_id}, which was written at the target; "
                 "--replace-older allows that"
             )
         return current
 
-    def _delete(self, record: CopyRecord, copy: Version) -> None:
+    def _delete(self, record: CopyRecord, copy: ImportListingEntry) -> None:
         context = self.context
         original = replace(copy, version_id=record.source_id, needs_id=self.facts.source_has_versions)
         try:
-            Reader(context.source, original).head()
-        except NotThere:
+            VersionReader(context.source, original).head()
+        except NotFoundError:
             pass
         else:
             raise CommandFailed("the source has it but did not list it, so the copy stays; run the import again")
         if self._target_attributes(copy) != record.attributes:
-            raise ConflictError("it was deleted at the source, but its tags or lock changed at the target")
+            raise ImportConflict("it was deleted at the source, but its tags or lock changed at the target")
         headers = {"x-amz-if-match-last-modified-time": format_datetime(copy.modified, usegmt=True)}
         if not copy.is_marker:
             headers["if-match"] = f'"{copy.etag}"'
         context.target.connection.ask("DELETE", f"/{copy.place}", {"versionId": copy.version_id}, headers=headers)
         context.journal.forget(record)
-        context.journal.forget_target(copy)
-        context.report.add(Outcome.DELETED, copy, "the source no longer has it")
+        context.journal.remove_target(copy)
+        context.report.add(ImportOutcome.DELETED, copy, "the source no longer has it")
 
-    def _is_import(self, copy: Version) -> bool:
+    def _is_import(self, copy: ImportListingEntry) -> bool:
         record = self.context.journal.record_of_target(copy)
         if record is not None and record.matches_target(copy):
             return True
         original = self.context.journal.source_of_target(copy)
         return original is not None and (copy.version_id != NULL or original.listed.observed == copy.observed)
 
-    def _is_older(self, copy: Version, version: SourceVersion) -> bool:
+    def _is_older(self, copy: ImportListingEntry, version: SourceVersion) -> bool:
         """Return whether the copy may be older. The target, which knows the exact time of a null version, decides."""
-        return (created_of(copy.version_id) or copy.modified) <= version.created
+        return (id_timestamp(copy.version_id) or copy.modified) <= version.created
 
-    def _can_be_overwritten(self, copy: Version) -> bool:
+    def _can_be_overwritten(self, copy: ImportListingEntry) -> bool:
         return copy.version_id == NULL and self.facts.target_overwrites_null
 
-    def _source_attributes(self, version: Version) -> Attributes:
+    def _source_attributes(self, version: ImportListingEntry) -> VersionAttributes:
         return read_attributes(self.context.source, version, has_object_lock=self.facts.source_has_lock)
 
-    def _target_attributes(self, copy: Version) -> Attributes:
+    def _target_attributes(self, copy: ImportListingEntry) -> VersionAttributes:
         return read_attributes(self.context.target, copy, has_object_lock=self.facts.target_has_lock)
 
 
-def _record(version: SourceVersion, target_id: str, etag: str, created: datetime, attributes: Attributes) -> CopyRecord:
+def _record(
+    version: SourceVersion, target_id: str, etag: str, created: datetime, attributes: VersionAttributes
+) -> CopyRecord:
     listed = version.listed
     source = (listed.version_id, listed.etag, listed.modified)
     return CopyRecord(listed.place.key, *source, target_id, etag, created, attributes)
 
 
-def _difference(name: str, wanted: Attributes, present: Attributes) -> str:
+def _difference(name: str, wanted: VersionAttributes, present: VersionAttributes) -> str:
     return f"the source has {wanted.describe(name)}, and the target keeps {present.describe(name)}"
 
 

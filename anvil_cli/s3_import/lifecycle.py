@@ -14,18 +14,18 @@ _ACTIONS: Final = ("Expiration", "NoncurrentVersionExpiration", "AbortIncomplete
 
 
 @dataclass(slots=True)
-class Rules:
+class LifecycleTranslation:
     rules: list[Element] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
     changed: list[str] = field(default_factory=list)
 
 
-def translate_rules(root: Element | None) -> Rules:
+def translate_rules(root: Element | None) -> LifecycleTranslation:
     """Translate a lifecycle configuration, recording what was changed or omitted.
 
     Unknown elements are preserved so that the target rejects the rule, because they might restrict what it deletes.
     """
-    result = Rules()
+    result = LifecycleTranslation()
     for rule in () if root is None else root.findall("Rule"):
         name = rule_name(rule)
         result.left_out += [f"{name}: {what}" for what in _remove_extensions(rule)]

@@ -9,22 +9,22 @@ from itertools import groupby
 from typing import Final
 
 from anvil.s3 import protocol
-from anvil.s3.errors import CommandFailed, Refused
-from anvil_cli.s3.client import Place, Store
-from dataplane.contracts.guards import Observed
-from dataplane.metadata.versions.version_ids import can_keep, created_of, derived_id
+from anvil.s3.errors import CommandFailed, S3ResponseError
+from anvil_cli.s3.client import ObjectPath, S3Client
+from dataplane.contracts.guards import ObservedVersion
+from dataplane.metadata.versions.version_ids import can_preserve_id, derived_id, id_timestamp
 
 NULL: Final = "null"
 TICK: Final = timedelta(microseconds=1)
-_MD5_OF_NOTHING: Final = "d41d8cd98f00b204e9800998ecf8427e"
+_EMPTY_MD5: Final = "d41d8cd98f00b204e9800998ecf8427e"
 """The ETag of an empty object, which SeaweedFS omits from listings."""
 
 
 @dataclass(frozen=True, slots=True)
-class Version:
+class ImportListingEntry:
     """An object version or delete marker in a listing."""
 
-    place: Place
+    place: ObjectPath
     version_id: str
     size: int
     etag: str
@@ -42,8 +42,8 @@ class Version:
         return str(self.place) if self.version_id == NULL else f"{self.place} (version {self.version_id})"
 
     @property
-    def observed(self) -> Observed:
-        return Observed(self.modified.replace(microsecond=0), self.etag)
+    def observed(self) -> ObservedVersion:
+        return ObservedVersion(self.modified.replace(microsecond=0), self.etag)
 
     def predates(self, bucket_created: datetime) -> bool:
         """Return whether the version is older than its bucket, which shows that it was imported."""
@@ -56,7 +56,7 @@ class Version:
 
 @dataclass(frozen=True, slots=True)
 class SourceVersion:
-    listed: Version
+    listed: ImportListingEntry
     created: datetime
     """The version's timestamp at the target. It also orders versions that the source lists with the same time."""
     target_id: str
@@ -64,14 +64,14 @@ class SourceVersion:
     """The id to use if the source's version id cannot be preserved. Earlier releases used it for every version."""
 
 
-def source_versions(store: Store, place: Place) -> Iterator[SourceVersion]:
+def source_versions(store: S3Client, place: ObjectPath) -> Iterator[SourceVersion]:
     """Yield each version under `place` with its id and timestamp at the target. May raise `CommandFailed`."""
     for _, group in groupby(list_versions(store, place), key=lambda each: (each.place.key, each.modified)):
         previous: datetime | None = None
         for position, version in enumerate(reversed(list(group))):  # Stores list the newest version first.
             derived = derived_id(version.modified + position * TICK, f"{version.place} {version.version_id}")
             created = _time_in_id(version) or (version.modified if previous is None else previous + TICK)
-            if version.version_id == NULL or can_keep(version.version_id, created):
+            if version.version_id == NULL or can_preserve_id(version.version_id, created):
                 yield SourceVersion(version, created, version.version_id, derived)
             else:
                 created = version.modified + position * TICK
@@ -79,13 +79,13 @@ def source_versions(store: Store, place: Place) -> Iterator[SourceVersion]:
             previous = created
 
 
-def _time_in_id(version: Version) -> datetime | None:
+def _time_in_id(version: ImportListingEntry) -> datetime | None:
     """Return the exact time of a version that comes from another Anvil."""
-    created = created_of(version.version_id)
+    created = id_timestamp(version.version_id)
     return created if created and created.replace(microsecond=0) == version.observed.modified else None
 
 
-def list_versions(store: Store, place: Place) -> Iterator[Version]:
+def list_versions(store: S3Client, place: ObjectPath) -> Iterator[ImportListingEntry]:
     """Yield all versions under `place`.
 
     Raise `CommandFailed` if the listing is incomplete, because the missing entries would look like deletions.
@@ -94,14 +94,14 @@ def list_versions(store: Store, place: Place) -> Iterator[Version]:
     while True:
         try:
             page = protocol.read_versions(store.connection.ask("GET", f"/{place.bucket}", query).body)
-        except Refused as error:
+        except S3ResponseError as error:
             if error.http_status != 501 or "key-marker" in query:
                 raise
             page = None
         if page is None or page.root_tag == "ListBucketResult":  # The store has no versioning.
             for each in store.objects(place):
                 modified = datetime.fromtimestamp(each.modified, UTC)
-                yield Version(Place(place.bucket, each.key), NULL, each.size, each.etag, modified)
+                yield ImportListingEntry(ObjectPath(place.bucket, each.key), NULL, each.size, each.etag, modified)
             return
         if page.root_tag != "ListVersionsResult":
             raise CommandFailed(f"the store answered a listing with <{page.root_tag}>: check its URL")
@@ -116,12 +116,12 @@ def list_versions(store: Store, place: Place) -> Iterator[Version]:
         query |= page.markers
 
 
-def _version(entry: protocol.Version, bucket: str) -> Version:
-    return Version(
-        Place(bucket, entry.key),
+def _version(entry: protocol.Version, bucket: str) -> ImportListingEntry:
+    return ImportListingEntry(
+        ObjectPath(bucket, entry.key),
         entry.id or NULL,
         0 if entry.is_marker else entry.size,
-        "" if entry.is_marker else entry.etag or ("" if entry.size else _MD5_OF_NOTHING),
+        "" if entry.is_marker else entry.etag or ("" if entry.size else _EMPTY_MD5),
         entry.modified,
         entry.is_marker,
         entry.is_latest,

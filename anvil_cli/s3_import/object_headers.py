@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from anvil.s3.connection import Reply
+from anvil.s3.connection import BufferedResponse
 from dataplane.contracts.values import STORAGE_CLASSES, ChecksumAlgorithm
 
 LINK: Final = "x-amz-meta-anvil-link"
@@ -12,7 +12,7 @@ _METADATA: Final = "x-amz-meta-"
 _EXTRACT: Final = "x-amz-meta-snowball-auto-extract"
 _CHECKSUM: Final = "x-amz-checksum-"
 _ALGORITHMS: Final = frozenset(algorithm.value.lower() for algorithm in ChecksumAlgorithm)
-_KEPT: Final = frozenset(
+_COPIED_HEADERS: Final = frozenset(
     (
         "content-type", "content-encoding", "content-language", "content-disposition", "cache-control", "expires",
         "x-amz-website-redirect-location",
@@ -20,7 +20,7 @@ _KEPT: Final = frozenset(
 )  # fmt: skip
 
 
-class Checksum(NamedTuple):
+class SourceChecksum(NamedTuple):
     algorithm: str
     """The name of the checksum algorithm, in lower case."""
     value: str
@@ -31,25 +31,27 @@ class Checksum(NamedTuple):
         return {_CHECKSUM + self.algorithm: self.value}
 
 
-def checksum_of(reply: Reply) -> Checksum | None:
+def checksum_of(reply: BufferedResponse) -> SourceChecksum | None:
     for name, value in reply.headers.items():
         algorithm = name.lower().removeprefix(_CHECKSUM)
         if name.lower().startswith(_CHECKSUM) and algorithm not in ("type", "mode", "algorithm"):
-            return Checksum(algorithm, value, "-" in value or reply.header(f"{_CHECKSUM}type") == "COMPOSITE")
+            return SourceChecksum(algorithm, value, "-" in value or reply.header(f"{_CHECKSUM}type") == "COMPOSITE")
     return None
 
 
-def is_supported(checksum: Checksum) -> bool:
+def is_supported(checksum: SourceChecksum) -> bool:
     return checksum.algorithm in _ALGORITHMS
 
 
-def stored_headers(reply: Reply, size: int, changes: list[str]) -> dict[str, str]:
+def stored_headers(reply: BufferedResponse, size: int, changes: list[str]) -> dict[str, str]:
     """Return the content headers, metadata and storage class, and add to `changes` what differs."""
     headers: dict[str, str] = {}
     for given, value in reply.headers.items():
         name = given.lower()
-        if name in _KEPT or name.startswith(_METADATA):
-            headers[name] = f"{headers[name]},{text_of(value)}" if name in headers else text_of(value)
+        if name in _COPIED_HEADERS or name.startswith(_METADATA):
+            headers[name] = (
+                f"{headers[name]},{decode_header_value(value)}" if name in headers else decode_header_value(value)
+            )
     # The target would act on these: unpack the object, or serve another object in its place.
     for name in (_EXTRACT,) if size else (_EXTRACT, LINK):
         if name in headers:
@@ -66,7 +68,7 @@ def stored_headers(reply: Reply, size: int, changes: list[str]) -> dict[str, str
     return headers
 
 
-def text_of(value: str) -> str:
+def decode_header_value(value: str) -> str:
     """Decode a header value. Python reads headers as Latin-1, and S3 sends UTF-8."""
     try:
         return value.encode("latin-1").decode()

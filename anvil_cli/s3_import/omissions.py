@@ -6,11 +6,11 @@ import json
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from anvil.s3.errors import Hopeless, Refused
-from anvil_cli.s3_import.context import Context
+from anvil.s3.errors import FatalError, S3ResponseError
+from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import read_xml
-from anvil_cli.s3_import.listing import Version
-from anvil_cli.s3_import.report import Outcome
+from anvil_cli.s3_import.listing import ImportListingEntry
+from anvil_cli.s3_import.report import ImportOutcome
 
 _NOT_COPIED: Final = {
     "notification": ("*/Event", "its receivers belong to the source"),
@@ -23,8 +23,8 @@ _NOT_COPIED: Final = {
 NAMES: Final = (*_NOT_COPIED, "acl", "quota")
 
 
-class Omissions:
-    def __init__(self, context: Context) -> None:
+class OmissionReporter:
+    def __init__(self, context: ImportContext) -> None:
         self._context = context
         self.bucket_owner = ""
         """The id of the source bucket's owner, or "" if object owners and ACLs need not be checked."""
@@ -48,11 +48,11 @@ class Omissions:
                 with context.report.attempt(context.setting_name(name)):
                     root = read_xml(context.source, context.path, name)
                     if root is not None and root.find(sign) is not None:
-                        context.report.add(Outcome.LEFT_OUT, context.setting_name(name), reason)
+                        context.report.add(ImportOutcome.LEFT_OUT, context.setting_name(name), reason)
         if "quota" not in context.options.skip and context.source_product.startswith("minio"):
             self._report_quota()
 
-    def report_acl(self, version: Version) -> None:
+    def report_acl(self, version: ImportListingEntry) -> None:
         context = self._context
         if self.bucket_owner and not version.is_marker:
             with context.report.attempt(f"{version}, ACL"):
@@ -68,19 +68,19 @@ class Omissions:
             if grantee and grantee not in (acl.findtext("Owner/ID"), self.bucket_owner)
         ]
         if grants:
-            self._context.report.add(Outcome.LEFT_OUT, name, f"the ACL grants {', '.join(grants)}")
+            self._context.report.add(ImportOutcome.LEFT_OUT, name, f"the ACL grants {', '.join(grants)}")
 
     def _report_quota(self) -> None:
         context, name = self._context, self._context.setting_name("quota")
         query = {"bucket": context.place.bucket}
         try:
             quota = json.loads(context.source.connection.ask("GET", "/minio/admin/v3/get-bucket-quota", query).body)
-        except Hopeless:
+        except FatalError:
             raise
-        except (Refused, ValueError) as error:
-            if not (isinstance(error, Refused) and error.http_status == 404):
-                context.report.add(Outcome.LEFT_OUT, name, f"it cannot be read ({error}); use --skip quota")
+        except (S3ResponseError, ValueError) as error:
+            if not (isinstance(error, S3ResponseError) and error.http_status == 404):
+                context.report.add(ImportOutcome.LEFT_OUT, name, f"it cannot be read ({error}); use --skip quota")
             return
         if size := quota.get("size") or quota.get("quota"):
             command = f"anvil admin buckets set-quota --bucket {context.place.bucket} --bytes {size}"
-            context.report.add(Outcome.LEFT_OUT, name, f"S3 cannot set a quota; run `{command}`")
+            context.report.add(ImportOutcome.LEFT_OUT, name, f"S3 cannot set a quota; run `{command}`")

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from anvil.s3.errors import CommandFailed
 
-Statement = dict[str, Any]
+RawStatement = dict[str, Any]
 
 _READ_ACTIONS: Final = ("s3:get", "s3:list")
 _WRITE_ACTIONS: Final = ("s3:put", "s3:delete", "s3:abort", "s3:replicate")
@@ -18,31 +18,31 @@ _IDENTITY_KEY: Final = re.compile(r"aws:(principal|userid|username|source(accoun
 
 
 @dataclass(slots=True)
-class Policy:
+class PolicyTranslation:
     head: dict[str, Any] = field(default_factory=dict)
     """The top-level fields of the policy, except for its statements."""
-    statements: list[Statement] = field(default_factory=list)
+    statements: list[RawStatement] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
 
     @property
-    def allows(self) -> list[Statement]:
+    def allows(self) -> list[RawStatement]:
         return [each for each in self.statements if each.get("Effect") == "Allow"]
 
     @property
-    def denies(self) -> list[Statement]:
+    def denies(self) -> list[RawStatement]:
         return [each for each in self.statements if each.get("Effect") != "Allow"]
 
     @property
     def denies_writes(self) -> bool:
         """Whether a Deny statement concerns only writes."""
-        return any(_only(each, _WRITE_ACTIONS) for each in self.denies)
+        return any(_has_only_actions(each, _WRITE_ACTIONS) for each in self.denies)
 
-    def without_writes(self) -> list[Statement]:
+    def without_writes(self) -> list[RawStatement]:
         """Return the statements that allow no write, and deny every read that the policy denies."""
-        denies = [each for each in self.denies if not _only(each, _WRITE_ACTIONS)]
-        return denies + [each for each in self.allows if _only(each, _READ_ACTIONS)]
+        denies = [each for each in self.denies if not _has_only_actions(each, _WRITE_ACTIONS)]
+        return denies + [each for each in self.allows if _has_only_actions(each, _READ_ACTIONS)]
 
-    def text(self, statements: list[Statement]) -> str | None:
+    def text(self, statements: list[RawStatement]) -> str | None:
         document = {**self.head, "Statement": statements}
         return json.dumps(document, ensure_ascii=False, separators=(",", ":")) if statements else None
 
@@ -57,16 +57,16 @@ class Policy:
         ]
 
 
-def translate_policy(text: str | None) -> Policy:
+def translate_policy(text: str | None) -> PolicyTranslation:
     """Parse a policy and omit its grants to named identities, whose names may mean other principals at the target."""
     if text is None or text.startswith("<"):  # A store without policies may list the bucket instead.
-        return Policy()
+        return PolicyTranslation()
     try:
         head = dict(json.loads(text))
         statements = [dict(each) for each in _values(head.pop("Statement", []))]
     except (ValueError, TypeError) as error:
         raise CommandFailed(f"the policy is not a valid document: {error}") from error
-    policy = Policy(head)
+    policy = PolicyTranslation(head)
     has_exemptions = any(each.get("Effect") != "Allow" and _depends_on_identity(each) for each in statements)
     for statement in statements:
         name = statement_name(statement)
@@ -83,21 +83,21 @@ def translate_policy(text: str | None) -> Policy:
     return policy
 
 
-def statement_name(statement: Statement) -> str:
+def statement_name(statement: RawStatement) -> str:
     return f"the statement {json.dumps(statement.get('Sid') or statement, ensure_ascii=False)}"
 
 
-def _depends_on_identity(statement: Statement) -> bool:
+def _depends_on_identity(statement: RawStatement) -> bool:
     """Return whether a statement has a NotPrincipal, or a condition key or variable that identifies the caller."""
     return "NotPrincipal" in statement or _IDENTITY_KEY.search(json.dumps(statement)) is not None
 
 
-def _only(statement: Statement, prefixes: tuple[str, ...]) -> bool:
+def _has_only_actions(statement: RawStatement, prefixes: tuple[str, ...]) -> bool:
     actions = _actions(statement)
     return bool(actions) and all(action.startswith(prefixes) for action in actions)
 
 
-def _actions(statement: Statement) -> list[str]:
+def _actions(statement: RawStatement) -> list[str]:
     return [str(action).lower() for action in _values(statement.get("Action"))]
 
 

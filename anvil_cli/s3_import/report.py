@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from anvil.s3.errors import CommandFailed, Hopeless
-from anvil_cli.names import shown
-from anvil_cli.output import Output
+from anvil.s3.errors import CommandFailed, FatalError
+from anvil_cli.names import escape_unprintable
+from anvil_cli.output import CommandOutput
 
 
-class Outcome(enum.Enum):
+class ImportOutcome(enum.Enum):
     """The result of importing an item. The value appears in the summary, and the lower-case name in JSON output."""
 
     COPIED = "copied"
@@ -33,50 +33,52 @@ class Outcome(enum.Enum):
     GONE = "deleted at the source"
 
 
-_ALWAYS_SHOWN: Final = (Outcome.COPIED, Outcome.THERE, Outcome.FAILED)
-_INCOMPLETE: Final = (Outcome.LEFT_OUT, Outcome.CONFLICT, Outcome.GONE)
+_ALWAYS_SHOWN: Final = (ImportOutcome.COPIED, ImportOutcome.THERE, ImportOutcome.FAILED)
+_INCOMPLETE: Final = (ImportOutcome.LEFT_OUT, ImportOutcome.CONFLICT, ImportOutcome.GONE)
 
 
-class ConflictError(CommandFailed):
+class ImportConflict(CommandFailed):
     """Making the target match the source would overwrite something that no import wrote."""
 
 
-class Report:
+class ImportReport:
     """A thread-safe report on the import of one bucket."""
 
-    def __init__(self, output: Output, bucket: str) -> None:
+    def __init__(self, output: CommandOutput, bucket: str) -> None:
         self.output = output
         self._bucket = bucket
-        self._counts: Counter[Outcome] = Counter()
+        self._counts: Counter[ImportOutcome] = Counter()
         self._lock = threading.Lock()
 
-    def count(self, outcome: Outcome) -> None:
+    def count(self, outcome: ImportOutcome) -> None:
         with self._lock:
             self._counts[outcome] += 1
 
-    def add(self, outcome: Outcome, name: object, detail: object) -> None:
+    def add(self, outcome: ImportOutcome, name: object, detail: object) -> None:
         """Count a finding and print it. `detail` may contain text from the source."""
         self.count(outcome)
-        if outcome is Outcome.FAILED:
-            self.output.failure(str(name), shown(str(detail)))
+        if outcome is ImportOutcome.FAILED:
+            self.output.failure(str(name), escape_unprintable(str(detail)))
         else:
-            self.output.left_out(shown(f"{name}: {outcome.value}: {detail}"), outcome in _INCOMPLETE)
+            self.output.left_out(escape_unprintable(f"{name}: {outcome.value}: {detail}"), outcome in _INCOMPLETE)
 
     @contextmanager
     def attempt(self, name: object) -> Iterator[None]:
         """Report a failure of the block and continue, unless it would affect every other request too."""
         try:
             yield
-        except Hopeless:
+        except FatalError:
             raise
         except CommandFailed as error:
             self.add_error(name, error)
 
     def add_error(self, name: object, error: CommandFailed) -> None:
-        self.add(Outcome.CONFLICT if isinstance(error, ConflictError) else Outcome.FAILED, name, error)
+        self.add(ImportOutcome.CONFLICT if isinstance(error, ImportConflict) else ImportOutcome.FAILED, name, error)
 
     def summarize(self) -> None:
         counts = self._counts
-        text = ", ".join(f"{counts[each]:,} {each.value}" for each in Outcome if counts[each] or each in _ALWAYS_SHOWN)
-        fields = {each.name.lower(): counts[each] for each in Outcome}
-        self.output.result(f"{shown(self._bucket)}: {text}", bucket=self._bucket, **fields)
+        text = ", ".join(
+            f"{counts[each]:,} {each.value}" for each in ImportOutcome if counts[each] or each in _ALWAYS_SHOWN
+        )
+        fields = {each.name.lower(): counts[each] for each in ImportOutcome}
+        self.output.result(f"{escape_unprintable(self._bucket)}: {text}", bucket=self._bucket, **fields)

@@ -8,15 +8,15 @@ from datetime import datetime
 from typing import Final, TypeVar
 from xml.etree.ElementTree import Element
 
-from anvil.s3.errors import Refused
-from anvil_cli.s3.client import Place, Store
-from anvil_cli.s3_import.context import Context
+from anvil.s3.errors import S3ResponseError
+from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import canonical, element, equivalent, parse, read_text, read_xml, write, xml_text
-from anvil_cli.s3_import.encryption import default_text
+from anvil_cli.s3_import.encryption import default_encryption_xml
 from anvil_cli.s3_import.journal import SettingRecord
 from anvil_cli.s3_import.lifecycle import lifecycle_text, rule_name, translate_rules
 from anvil_cli.s3_import.listing import list_versions
-from anvil_cli.s3_import.report import ConflictError, Outcome
+from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
 
 Part = TypeVar("Part")
 
@@ -28,13 +28,13 @@ _PROPAGATION_SECONDS: Final = 1.0
 """The time until all processes of the target apply a changed setting."""
 
 
-class Settings:
-    def __init__(self, context: Context, bucket_created: datetime) -> None:
+class SettingsSync:
+    def __init__(self, context: ImportContext, bucket_created: datetime) -> None:
         self._context = context
         self._bucket_created = bucket_created
         self._effective_at = 0.0
 
-    def read(self, store: Store, name: str) -> str | None:
+    def read(self, store: S3Client, name: str) -> str | None:
         """Return a setting in a form that is comparable across stores, or None if it is as in a new bucket."""
         if name == "policy":
             return read_text(store, self._context.path, name)
@@ -46,7 +46,7 @@ class Settings:
             return xml_text(element(root.tag, Status=status)) if status in ("Enabled", "Suspended") else None
         if name == "lifecycle":
             return lifecycle_text(translate_rules(root).rules)
-        return default_text(root) if name == "encryption" else xml_text(root)
+        return default_encryption_xml(root) if name == "encryption" else xml_text(root)
 
     def write(self, name: str, text: str | None) -> None:
         if name == "object-lock" and text is None:
@@ -74,13 +74,13 @@ class Settings:
         return is_new and equivalent(present, record.target)
 
     def require_only_imports(self, name: str, change: str) -> None:
-        """Raise `ConflictError` if the target bucket, also outside the prefix, has an object that no import wrote."""
+        """Raise `ImportConflict` if the target bucket, also outside the prefix, has an object that no import wrote."""
         context = self._context
-        for version in list_versions(context.target, Place(context.place.bucket)):
+        for version in list_versions(context.target, ObjectPath(context.place.bucket)):
             record = context.journal.record_of_target(version)
             is_import = record.matches_target(version) if record else version.predates(self._bucket_created)
             if not is_import and not version.is_marker:
-                raise ConflictError(
+                raise ImportConflict(
                     f"{change} would also apply to objects that no import wrote, such as {version.place}; "
                     f"set it at the target yourself, or use --skip {name}"
                 )
@@ -88,7 +88,7 @@ class Settings:
     def sync(self, name: str, wanted: str | None, apply: Callable[[], Sequence[str]] | None = None) -> bool:
         """Make the target's setting `wanted`. Return False if only the target changed it, whose setting then stays.
 
-        `apply` writes the setting and describes the parts that the target refused. Raises `ConflictError`.
+        `apply` writes the setting and describes the parts that the target refused. Raises `ImportConflict`.
         """
         context, label = self._context, self._context.setting_name(name)
         present, record = self.read(context.target, name), context.journal.setting(name)
@@ -96,11 +96,11 @@ class Settings:
             record = SettingRecord(wanted, present)
         elif not equivalent(present, record.target):
             if not equivalent(wanted, record.source):
-                raise ConflictError(
+                raise ImportConflict(
                     "the target has a setting of its own that differs from the source's; make them equal"
                     + ("" if name == "versioning" else f", or keep it with --skip {name}")
                 )
-            context.report.add(Outcome.KEPT, label, "it was set at the target")
+            context.report.add(ImportOutcome.KEPT, label, "it was set at the target")
             return False
         elif not equivalent(wanted, record.source):
             if apply is None:
@@ -109,7 +109,7 @@ class Settings:
             record = SettingRecord(wanted, self.read(context.target, name), refused)
         context.journal.save_setting(name, record)
         for detail in record.refused:
-            context.report.add(Outcome.LEFT_OUT, label, detail)
+            context.report.add(ImportOutcome.LEFT_OUT, label, detail)
         return True
 
     def write_parts(
@@ -130,11 +130,11 @@ class Settings:
                 refused.append(f"{describe(part)}: {error}")
         return refused
 
-    def try_write(self, name: str, text: str | None) -> Refused | None:
+    def try_write(self, name: str, text: str | None) -> S3ResponseError | None:
         """Write a setting, and return the error if the target rejects its content. Other errors are raised."""
         try:
             self.write(name, text)
-        except Refused as error:
+        except S3ResponseError as error:
             if error.http_status in (400, 501) or "BlockPublicPolicy" in str(error):
                 return error
             raise
@@ -151,14 +151,14 @@ class Settings:
 
             def apply() -> list[str]:
                 for detail in translated.changed:
-                    context.report.add(Outcome.CHANGED, label, detail)
+                    context.report.add(ImportOutcome.CHANGED, label, detail)
                 if self.try_write("lifecycle", wanted) is None:
                     return []
                 return self.write_parts("lifecycle", [], translated.rules, lifecycle_text, rule_name)
 
             if self.sync("lifecycle", wanted, apply):
                 for detail in translated.left_out:
-                    context.report.add(Outcome.LEFT_OUT, label, detail)
+                    context.report.add(ImportOutcome.LEFT_OUT, label, detail)
 
     def _without_new_rules(self, rules: list[Element]) -> list[Element]:
         """Withhold new rules if they would delete the target's own objects. Removed rules are removed anyway."""
@@ -171,7 +171,7 @@ class Settings:
         try:
             if len(known) < len(rules):
                 self.require_only_imports("lifecycle", "a new rule")
-        except ConflictError as error:
+        except ImportConflict as error:
             context.report.add_error(context.setting_name("lifecycle"), error)
             return known
         return rules

@@ -11,29 +11,36 @@ from functools import partial
 from itertools import takewhile
 from typing import Final
 
-from anvil.s3.connection import Body, Reply
-from anvil.s3.errors import CommandFailed, Hopeless, NotThere, Refused
+from anvil.s3.connection import Body, BufferedResponse
+from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError
 from anvil.s3.protocol import StoredPart, content_md5
-from anvil_cli.s3.client import Upload, described
-from anvil_cli.s3.part_plan import spans
-from anvil_cli.s3_import.attributes import Attributes
-from anvil_cli.s3_import.context import Context
-from anvil_cli.s3_import.encryption import SSE, Encryption, uses_kms
-from anvil_cli.s3_import.listing import Version, list_versions
-from anvil_cli.s3_import.object_headers import LINK, Checksum, checksum_of, is_supported, stored_headers, text_of
-from anvil_cli.s3_import.version_reader import BLOCK_BYTES, WITH_CHECKSUM, Part, Reader, part_count
+from anvil_cli.s3.client import UploadHandle, object_from_headers
+from anvil_cli.s3.part_plan import plan_parts
+from anvil_cli.s3_import.attributes import VersionAttributes
+from anvil_cli.s3_import.context import ImportContext
+from anvil_cli.s3_import.encryption import SSE, EncryptionMapper, uses_kms
+from anvil_cli.s3_import.listing import ImportListingEntry, list_versions
+from anvil_cli.s3_import.object_headers import (
+    LINK,
+    SourceChecksum,
+    checksum_of,
+    decode_header_value,
+    is_supported,
+    stored_headers,
+)
+from anvil_cli.s3_import.version_reader import BLOCK_BYTES, WITH_CHECKSUM, SourcePart, VersionReader, part_count
 from anvil_cli.transfers.download import is_md5
 from dataplane.contracts.guards import ImportedVersion
-from dataplane.metadata.versions.import_header import write_import
+from dataplane.metadata.versions.import_header import format_import_header
 from dataplane.objects.multipart import multipart_etag
 from dataplane.replication.rules import IMPORT_OF
 
-_LARGEST_PUT_BYTES: Final = 5 << 30
+_MAX_PUT_BYTES: Final = 5 << 30
 _DAMAGED: Final = "the bytes from the source do not match its ETag; run the import again, then check the source"
 
 
 @dataclass(slots=True)
-class Copied:
+class VersionCopyResult:
     etag: str = ""
     changes: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
@@ -41,33 +48,35 @@ class Copied:
 
 @dataclass(frozen=True, slots=True)
 class _Transfer:
-    reader: Reader
-    reply: Reply
+    reader: VersionReader
+    reply: BufferedResponse
     """The source's description of the version."""
     headers: dict[str, str]
     """The headers for PutObject or CreateMultipartUpload."""
     commit: dict[str, str]
     """The headers for the request that commits the version."""
-    result: Copied
+    result: VersionCopyResult
 
 
 @dataclass(frozen=True, slots=True)
-class Copier:
-    context: Context
-    encryption: Encryption
+class VersionCopier:
+    context: ImportContext
+    encryption: EncryptionMapper
 
-    def copy(self, version: Version, imported: ImportedVersion, attributes: Attributes) -> Copied:
+    def copy(
+        self, version: ImportListingEntry, imported: ImportedVersion, attributes: VersionAttributes
+    ) -> VersionCopyResult:
         """Copy one version to the target, or raise `CommandFailed`.
 
-        A `Refused` with status 412 means that the source or target has changed since it was listed.
+        A `S3ResponseError` with status 412 means that the source or target has changed since it was listed.
         """
-        target, commit, result = self.context.target, {IMPORT_OF: write_import(imported)}, Copied()
+        target, commit, result = self.context.target, {IMPORT_OF: format_import_header(imported)}, VersionCopyResult()
         if version.is_marker:
             target.connection.ask("DELETE", f"/{version.place}", headers=commit)
             return result
         reply, body = self._open(version)
         if self._is_link(version, reply):
-            headers = {LINK: text_of(reply.header(LINK))} | attributes.headers() | commit
+            headers = {LINK: decode_header_value(reply.header(LINK))} | attributes.headers() | commit
             result.etag = target.put(version.place, b"", 0, headers).header("etag").strip('"')
             return result
         _require_unchanged(version, reply)
@@ -75,38 +84,38 @@ class Copier:
             result.left_out.append(f"the source does not send {missing} of its metadata entries")
         headers = stored_headers(reply, version.size, result.changes) | attributes.headers()
         headers |= self.encryption.headers(version.place, reply, result.changes)
-        reader = Reader(self.context.source, version, reply.header("etag").strip('"'))
+        reader = VersionReader(self.context.source, version, reply.header("etag").strip('"'))
         transfer = _Transfer(reader, reply, headers, commit, result)
-        in_parts = part_count(version.etag) or version.size > _LARGEST_PUT_BYTES
+        in_parts = part_count(version.etag) or version.size > _MAX_PUT_BYTES
         result.etag = (self._put_parts(transfer) if in_parts else self._put_whole(transfer, body)).strip('"')
         if result.etag != version.etag:
             result.changes.append(f"its ETag is {result.etag} instead of {version.etag}")
         return result
 
-    def _open(self, version: Version) -> tuple[Reply, bytes | None]:
+    def _open(self, version: ImportListingEntry) -> tuple[BufferedResponse, bytes | None]:
         """Return the version's headers, and its content if that is one block."""
-        reader = Reader(self.context.source, version)
+        reader = VersionReader(self.context.source, version)
         try:
             if 0 < version.size <= BLOCK_BYTES and not part_count(version.etag):
                 return reader.get(version.size, WITH_CHECKSUM)
             return reader.head(), None if version.size else b""
-        except NotThere as error:
+        except NotFoundError as error:
             reason = "it was deleted during the import" + ("" if version.size else ", or is a link to a missing object")
             raise CommandFailed(f"the source lists it but cannot read it: {reason}") from error
-        except Hopeless:
+        except FatalError:
             raise
-        except Refused as error:
+        except S3ResponseError as error:
             hint = " (an SSE-C object cannot be imported)" if error.http_status == 400 else ""
             raise CommandFailed(f"the source refuses to read it: {error}{hint}") from error
 
-    def _is_link(self, version: Version, reply: Reply) -> bool:
+    def _is_link(self, version: ImportListingEntry, reply: BufferedResponse) -> bool:
         """Return whether the source treats the version as a link. Metadata alone does not show that."""
         if version.size or not reply.header(LINK):
             return False
         if self.context.source_product.startswith("anvil"):
             return True
         # A proxy may hide the Server header. A link then shows as a listed empty version that returns content.
-        is_followed = described(version.place.key, reply).size > 0
+        is_followed = object_from_headers(version.place.key, reply).size > 0
         listed = list_versions(self.context.source, version.place)
         same_key = takewhile(lambda each: each.place == version.place, listed)
         return is_followed and any((each.modified, each.size) == (version.modified, 0) for each in same_key)
@@ -129,7 +138,7 @@ class Copier:
     def _put_parts(self, transfer: _Transfer) -> str:
         target, workers, reader = self.context.target, self.context.workers, transfer.reader
         layout = reader.parts(workers)
-        parts = layout or [Part(span) for span in spans(reader.version.size)]
+        parts = layout or [SourcePart(span) for span in plan_parts(reader.version.size)]
         checksum = _usable_checksum(transfer, partial(_fits_parts, parts))
         headers, commit = dict(transfer.headers), dict(transfer.commit)
         if checksum is not None:
@@ -137,7 +146,7 @@ class Copier:
             headers["x-amz-checksum-type"] = "COMPOSITE" if checksum.is_composite else "FULL_OBJECT"
             commit |= checksum.header
         if checksum is None or not checksum.is_composite:
-            parts = [Part(part.span) for part in parts]
+            parts = [SourcePart(part.span) for part in parts]
         upload = target.start_upload(reader.version.place, headers)
         try:
             sent = workers.parts(partial(self._put_part, reader, upload), parts)
@@ -150,7 +159,7 @@ class Copier:
                 self._abort(upload)
             raise
 
-    def _put_part(self, reader: Reader, upload: Upload, part: Part) -> tuple[StoredPart, str]:
+    def _put_part(self, reader: VersionReader, upload: UploadHandle, part: SourcePart) -> tuple[StoredPart, str]:
         """Copy one part, and return the stored part and the MD5 of its content."""
         span, digest = part.span, hashlib.md5(usedforsecurity=False)
 
@@ -171,20 +180,20 @@ class Copier:
             raise CommandFailed(f"part {span.number} was damaged on its way to the target; run the import again")
         return StoredPart(span.number, span.length, etag, ""), digest.hexdigest()
 
-    def _abort(self, upload: Upload) -> None:
-        with suppress(NotThere):
+    def _abort(self, upload: UploadHandle) -> None:
+        with suppress(NotFoundError):
             self.context.target.abort_upload(upload)
 
 
-def _require_unchanged(version: Version, reply: Reply) -> None:
-    found = described(version.place.key, reply)
+def _require_unchanged(version: ImportListingEntry, reply: BufferedResponse) -> None:
+    found = object_from_headers(version.place.key, reply)
     # Some stores list an SSE-KMS object with a different ETag from the one they send with it.
     is_same = found.etag == version.etag or (uses_kms(reply) and found.modified == int(version.modified.timestamp()))
     if not is_same or found.size != version.size:
         raise CommandFailed("it was overwritten at the source during the import; run the import again")
 
 
-def _usable_checksum(transfer: _Transfer, fits: Callable[[Checksum], bool]) -> Checksum | None:
+def _usable_checksum(transfer: _Transfer, fits: Callable[[SourceChecksum], bool]) -> SourceChecksum | None:
     checksum = checksum_of(transfer.reply)
     if checksum is None or (is_supported(checksum) and fits(checksum)):
         return checksum
@@ -192,7 +201,7 @@ def _usable_checksum(transfer: _Transfer, fits: Callable[[Checksum], bool]) -> C
     return None
 
 
-def _fits_parts(parts: list[Part], checksum: Checksum) -> bool:
+def _fits_parts(parts: list[SourcePart], checksum: SourceChecksum) -> bool:
     if not checksum.is_composite:
         return checksum.algorithm.startswith("crc")  # Only CRCs can be combined from those of the parts.
     return all(part.checksum and "-" not in part.checksum.value for part in parts)

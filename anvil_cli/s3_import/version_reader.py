@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from http.client import HTTPResponse
 from typing import Final, NamedTuple
 
-from anvil.s3.connection import Reply
-from anvil.s3.errors import CommandFailed, Hopeless, Refused
-from anvil_cli.s3.client import Store
-from anvil_cli.s3.part_plan import MOST_PARTS, Span
-from anvil_cli.s3_import.listing import Version
-from anvil_cli.s3_import.object_headers import Checksum, checksum_of
-from anvil_cli.transfers.workers import Workers
+from anvil.s3.connection import BufferedResponse
+from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
+from anvil_cli.s3.client import S3Client
+from anvil_cli.s3.part_plan import MAX_PARTS, PartRange
+from anvil_cli.s3_import.listing import ImportListingEntry
+from anvil_cli.s3_import.object_headers import SourceChecksum, checksum_of
+from anvil_cli.transfers.workers import TransferPool
 
 BLOCK_BYTES: Final = 8 << 20
 """The maximum amount of content that a thread holds in memory."""
@@ -28,29 +28,29 @@ class _BodyNotNeededError(Exception):
     pass
 
 
-class Part(NamedTuple):
-    span: Span
-    checksum: Checksum | None = None
+class SourcePart(NamedTuple):
+    span: PartRange
+    checksum: SourceChecksum | None = None
 
 
 def part_count(etag: str) -> int:
     """Return the number of parts that an ETag states, or 0."""
     match = _MULTIPART_ETAG.fullmatch(etag)
-    return int(match[1]) if match and int(match[1]) <= MOST_PARTS else 0
+    return int(match[1]) if match and int(match[1]) <= MAX_PARTS else 0
 
 
 @dataclass(frozen=True, slots=True)
-class Reader:
-    store: Store
-    version: Version
+class VersionReader:
+    store: S3Client
+    version: ImportListingEntry
     etag: str = ""
     """The expected ETag. If it is set, requests fail once the version's content changes."""
 
-    def head(self, **query: str) -> Reply:
+    def head(self, **query: str) -> BufferedResponse:
         path, headers = f"/{self.version.place}", WITH_CHECKSUM | self._condition
         return self.store.connection.ask("HEAD", path, self.version.query | query, headers=headers)
 
-    def get(self, length: int, headers: Mapping[str, str]) -> tuple[Reply, bytes]:
+    def get(self, length: int, headers: Mapping[str, str]) -> tuple[BufferedResponse, bytes]:
         """Read at most one byte more than the expected `length`."""
         body = b""
 
@@ -64,7 +64,7 @@ class Reader:
 
     def blocks(self, start: int, length: int) -> Iterator[bytes]:
         for position in range(start, start + length, BLOCK_BYTES):
-            span = Span(0, position, min(BLOCK_BYTES, start + length - position))
+            span = PartRange(0, position, min(BLOCK_BYTES, start + length - position))
             _, block = self.get(span.length, {"range": span.range})
             if len(block) != span.length:
                 raise CommandFailed(f"the store sent {len(block):,} bytes for the range {span.range}")
@@ -76,23 +76,23 @@ class Reader:
             digest.update(block)
         return digest.digest()
 
-    def parts(self, workers: Workers) -> list[Part] | None:
+    def parts(self, workers: TransferPool) -> list[SourcePart] | None:
         """Return the parts of a multipart object, or None if the store does not report them."""
         try:
             found = workers.parts(self._part, range(1, part_count(self.etag) + 1))
-        except Hopeless:
+        except FatalError:
             raise
-        except Refused as error:
+        except S3ResponseError as error:
             if error.http_status not in (400, 416, 501):
                 raise
             return None
         parts, start = [], 0
         for number, (length, checksum) in enumerate(found, 1):
-            parts.append(Part(Span(number, start, length), checksum))
+            parts.append(SourcePart(PartRange(number, start, length), checksum))
             start += length
         return parts if parts and start == self.version.size else None
 
-    def _part(self, number: int) -> tuple[int, Checksum | None]:
+    def _part(self, number: int) -> tuple[int, SourceChecksum | None]:
         reply = self.head(partNumber=str(number))
         length = int(reply.header("content-length") or 0)
         if length == self.version.size and part_count(self.etag) > 1:  # SeaweedFS honors partNumber only in a GET.

@@ -13,7 +13,7 @@ _BLOCK_BYTES: Final = 256 << 10
 """The number of bytes copied at a time. The blocks of several concurrent parts fit in the CPU cache."""
 
 
-def written(reply: http.client.HTTPResponse, descriptor: int, position: int, length: int) -> Iterator[int]:
+def write_body(reply: http.client.HTTPResponse, descriptor: int, position: int, length: int) -> Iterator[int]:
     """Write up to `length` bytes of the body at `position`, yielding the size of each chunk."""
     end = position + length
     buffer = memoryview(bytearray(min(_BLOCK_BYTES, end - position)))

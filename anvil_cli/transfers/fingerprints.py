@@ -10,21 +10,21 @@ from typing import Final
 from anvil.s3.errors import CommandFailed
 from anvil.s3.routes import BLOCK_BYTES
 from anvil_cli.s3 import checksums
-from anvil_cli.s3.part_plan import Span
+from anvil_cli.s3.part_plan import PartRange
 
 _TIMESTAMP_GRANULARITY_SECONDS: Final = 2.0
 """Two writes this close together can leave the same timestamps; FAT's are the coarsest."""
 
 
-class Fingerprint:
+class FileFingerprint:
     """A file's status and checksums, for detecting changes. Create it before reading, then `record` what was read."""
 
     def __init__(self, path: str, status: os.stat_result) -> None:
         self._path = path
-        self._parts: Sequence[tuple[Span, str]] = ()
-        self._remember(status)
+        self._parts: Sequence[tuple[PartRange, str]] = ()
+        self._save_status(status)
 
-    def record(self, parts: Sequence[tuple[Span, str]]) -> None:
+    def record(self, parts: Sequence[tuple[PartRange, str]]) -> None:
         """Record the spans that were read, each with its CRC-32 in S3's notation."""
         self._parts = parts
 
@@ -33,26 +33,26 @@ class Fingerprint:
         status = os.stat(self._path)  # noqa: PTH116 - pathlib takes longer than the call
         if self._is_settled and _version(status) == self._version:
             return True
-        self._remember(status)
+        self._save_status(status)
         size = sum(span.length for span, _ in self._parts)
-        crc = checksums.for_uploads(size)
+        crc = checksums.upload_algorithm(size)
         with open(self._path, "rb", buffering=0) as file:
             descriptor = file.fileno()
             is_same = (
                 not os.pread(descriptor, 1, size)
                 and (not size or bool(os.pread(descriptor, 1, size - 1)))
-                and all(crc.text(crc.of(blocks(descriptor, span))) == text for span, text in self._parts)
+                and all(crc.text(crc.of(read_blocks(descriptor, span))) == text for span, text in self._parts)
                 and _version(os.fstat(descriptor)) == self._version
             )
         self._is_settled &= is_same
         return is_same
 
-    def _remember(self, status: os.stat_result) -> None:
+    def _save_status(self, status: os.stat_result) -> None:
         self._version = _version(status)
         self._is_settled = abs(time.time() - status.st_ctime) > _TIMESTAMP_GRANULARITY_SECONDS
 
 
-def blocks(descriptor: int, span: Span) -> Iterator[bytes]:
+def read_blocks(descriptor: int, span: PartRange) -> Iterator[bytes]:
     """Yield the bytes of a span of an open file."""
     position, end = span.start, span.start + span.length
     while position < end:

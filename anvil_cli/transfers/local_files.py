@@ -16,18 +16,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from anvil.s3.errors import CommandFailed
-from anvil_cli.names import file_steps, folded, shown
-from anvil_cli.patterns import Chosen
-from anvil_cli.tree_diff import Entry
+from anvil_cli.names import escape_unprintable, fold_name, path_components
+from anvil_cli.patterns import NameFilter
+from anvil_cli.tree_diff import TreeEntry
 
 if TYPE_CHECKING:
     from sqlite3 import Connection
 
-UNFINISHED: Final = ".anvil-part-"
+PARTIAL_PREFIX: Final = ".anvil-part-"
 """The name prefix of incomplete downloads."""
 
 
-class Gap(Enum):
+class SkipReason(Enum):
     """The reason why a directory entry was omitted from a listing."""
 
     UNREADABLE = auto()
@@ -37,38 +37,41 @@ class Gap(Enum):
     """A pipe, socket or device, which has no content to copy."""
 
 
-ReportGap = Callable[[str, Gap], None]
+SkipReporter = Callable[[str, SkipReason], None]
 
 
-def files_below(folder: str, chosen: Chosen, report: ReportGap, prefix: str = "") -> Iterator[Entry]:
+def walk_files(folder: str, name_filter: NameFilter, report: SkipReporter, prefix: str = "") -> Iterator[TreeEntry]:
     """Yield files and links to files. Excluded folders are not entered, and only gaps in the selection are reported."""
     try:
         with os.scandir(folder) as found:
             entries = sorted(found, key=lambda one: one.name + "/" * one.is_dir(follow_symlinks=False))
     except OSError as error:
-        report(f"{shown(folder)} cannot be read: {error.strerror}", Gap.UNREADABLE)
+        report(f"{escape_unprintable(folder)} cannot be read: {error.strerror}", SkipReason.UNREADABLE)
         return
     for entry in entries:
         name = prefix + entry.name
         if entry.is_dir(follow_symlinks=False):
-            if chosen.reaches_into(name):
-                yield from files_below(entry.path, chosen, report, f"{name}/")
+            if name_filter.may_match_below(name):
+                yield from walk_files(entry.path, name_filter, report, f"{name}/")
             continue
-        if entry.name.startswith(UNFINISHED):
+        if entry.name.startswith(PARTIAL_PREFIX):
             continue
         try:
             status = entry.stat()
         except OSError as error:
-            if chosen(name):
-                gap = Gap.LINK if entry.is_symlink() else Gap.UNREADABLE
-                report(f"{shown(entry.path)} cannot be read: {error.strerror}", gap)
+            if name_filter(name):
+                gap = SkipReason.LINK if entry.is_symlink() else SkipReason.UNREADABLE
+                report(f"{escape_unprintable(entry.path)} cannot be read: {error.strerror}", gap)
             continue
         if stat.S_ISREG(status.st_mode):
-            yield Entry(name, status.st_size, status.st_mtime, file_version(status), entry.is_symlink())
-        elif stat.S_ISDIR(status.st_mode) and chosen.reaches_into(name):
-            report(f"{shown(entry.path)} is left out: it is a link to a folder; copy it alone, or exclude it", Gap.LINK)
-        elif not stat.S_ISDIR(status.st_mode) and chosen(name):
-            report(f"{shown(entry.path)} is left out: it is a pipe, socket or device", Gap.SPECIAL)
+            yield TreeEntry(name, status.st_size, status.st_mtime, file_version(status), entry.is_symlink())
+        elif stat.S_ISDIR(status.st_mode) and name_filter.may_match_below(name):
+            report(
+                f"{escape_unprintable(entry.path)} is left out: it is a link to a folder; copy it alone, or exclude it",
+                SkipReason.LINK,
+            )
+        elif not stat.S_ISDIR(status.st_mode) and name_filter(name):
+            report(f"{escape_unprintable(entry.path)} is left out: it is a pipe, socket or device", SkipReason.SPECIAL)
 
 
 def file_version(status: os.stat_result) -> str:
@@ -81,7 +84,7 @@ def is_absent(folder: str, name: str) -> bool:
     A link or special file on the way could stand for it, so it does not count as absent. Raises `OSError`.
     """
     try:
-        steps = file_steps(name.removesuffix("/"))
+        steps = path_components(name.removesuffix("/"))
     except CommandFailed:  # No file can have this name.
         return True
     path = Path(folder)
@@ -99,7 +102,7 @@ def is_absent(folder: str, name: str) -> bool:
 def remove_empty_folders(root: str, name: str) -> None:
     """Remove the folder `name` below `root` and the folders in it, as far as they hold no files."""
     with suppress(CommandFailed, OSError):
-        top = Path(root).resolve().joinpath(*file_steps(name))
+        top = Path(root).resolve().joinpath(*path_components(name))
         if top.resolve() == top:  # Never delete through a link.
             for folder, _, _ in os.walk(top, topdown=False):
                 Path(folder).rmdir()
@@ -118,21 +121,23 @@ def sync_to_disk(path: str) -> None:
             os.close(descriptor)
 
 
-class Destination:
+class DownloadFolder:
     """A download folder. It prevents keys and symbolic links from directing writes outside the folder."""
 
-    def __init__(self, root: str, *, makes: bool = True, folds: bool | None = None, follows_links: bool = True) -> None:
+    def __init__(
+        self, root: str, *, creates_folders: bool = True, ignores_case: bool | None = None, follows_links: bool = True
+    ) -> None:
         """Use `root` as the download folder.
 
-        `makes` enables the creation of folders. `folds` specifies whether the file system is case-insensitive, and None
-        detects it. `follows_links` allows writing through a link to another folder below the root, in which case two
-        names can refer to the same file.
+        `creates_folders` enables the creation of folders. `ignores_case` specifies whether the file system is
+        case-insensitive, and None detects it. `follows_links` allows writing through a link to another folder below the
+        root, in which case two names can refer to the same file.
         """
         self._follows_links = follows_links
         self._root = Path(root)
-        self._checked_folder = lru_cache(maxsize=10_000)(self._made)
-        self._makes = makes
-        self._folds = folds if makes else False
+        self._checked_folder = lru_cache(maxsize=10_000)(self._prepare_folder)
+        self._creates_folders = creates_folders
+        self._ignores_case = ignores_case if creates_folders else False
         self._lock = threading.Lock()
 
     def path(self, name: str) -> str:
@@ -140,7 +145,7 @@ class Destination:
 
         A name that ends in a slash denotes a folder. Raises `CommandFailed` if the name cannot be used.
         """
-        *folders, last = file_steps(name.removesuffix("/"))
+        *folders, last = path_components(name.removesuffix("/"))
         if name.endswith("/"):
             return str(self._checked_folder((*folders, last)))
         folder = str(self._checked_folder(tuple(folders)))
@@ -150,17 +155,21 @@ class Destination:
     def _take(self, name: str) -> None:
         """Reserve a name. Raises `CommandFailed` if it collides with another on a case-insensitive file system."""
         with self._lock:
-            if self._folds is None:
-                self._folds = _folds_names(self._root)
-            if not self._folds:
+            if self._ignores_case is None:
+                self._ignores_case = _is_case_insensitive(self._root)
+            if not self._ignores_case:
                 return
-            self._taken.execute("INSERT OR IGNORE INTO names VALUES (?, ?)", (folded(name), name))
-            [other] = self._taken.execute("SELECT name FROM names WHERE folded = ?", (folded(name),)).fetchone()
+            self._reserved_names.execute("INSERT OR IGNORE INTO names VALUES (?, ?)", (fold_name(name), name))
+            [other] = self._reserved_names.execute(
+                "SELECT name FROM names WHERE folded = ?", (fold_name(name),)
+            ).fetchone()
             if other != name:
-                raise CommandFailed(f"this disk takes its name for that of {shown(other)}: copy it alone, with another")
+                raise CommandFailed(
+                    f"this disk takes its name for that of {escape_unprintable(other)}: copy it alone, with another"
+                )
 
     @cached_property
-    def _taken(self) -> Connection:
+    def _reserved_names(self) -> Connection:
         """The names that were handed out, in a temporary database so that memory does not grow with them."""
         import sqlite3  # noqa: PLC0415 - only disks that ignore case need it
 
@@ -169,21 +178,25 @@ class Destination:
         database.execute("CREATE TABLE names (folded PRIMARY KEY, name) WITHOUT ROWID")
         return database
 
-    def _made(self, folders: tuple[str, ...]) -> Path:
+    def _prepare_folder(self, folders: tuple[str, ...]) -> Path:
         folder = self._root.joinpath(*folders)
         if not folder.resolve().is_relative_to(self._root.resolve()):
-            raise CommandFailed(f"{shown(str(folder))} is a link out of the target folder")
+            raise CommandFailed(f"{escape_unprintable(str(folder))} is a link out of the target folder")
         if not self._follows_links and folder.resolve() != self._root.resolve().joinpath(*folders):
-            raise CommandFailed(f"{shown(str(folder))} is behind a link, so another object could get the same file")
-        if not self._makes:
+            raise CommandFailed(
+                f"{escape_unprintable(str(folder))} is behind a link, so another object could get the same file"
+            )
+        if not self._creates_folders:
             return folder
         try:
             folder.mkdir(parents=True, exist_ok=True)
         except (FileExistsError, NotADirectoryError) as error:
-            raise CommandFailed(f"{shown(str(folder))} must be a folder, but a file has this name") from error
+            raise CommandFailed(
+                f"{escape_unprintable(str(folder))} must be a folder, but a file has this name"
+            ) from error
         return folder
 
 
-def _folds_names(folder: Path) -> bool:
-    with tempfile.NamedTemporaryFile(dir=folder, prefix=UNFINISHED) as file:
+def _is_case_insensitive(folder: Path) -> bool:
+    with tempfile.NamedTemporaryFile(dir=folder, prefix=PARTIAL_PREFIX) as file:
         return Path(file.name).with_name(Path(file.name).name.upper()).exists()

@@ -13,10 +13,10 @@ from anvil.s3.errors import CommandFailed
 
 
 @contextmanager
-def locked_file(path: Path, refusal: str, mode: int = 0o600) -> Iterator[BinaryIO]:
+def locked_file(path: Path, busy_message: str, mode: int = 0o600) -> Iterator[BinaryIO]:
     """Open or create a file without following a symbolic link, and lock it.
 
-    Raises `CommandFailed` with the message `refusal` if another process holds the lock.
+    Raises `CommandFailed` with the message `busy_message` if another process holds the lock.
     """
     while True:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
@@ -24,7 +24,7 @@ def locked_file(path: Path, refusal: str, mode: int = 0o600) -> Iterator[BinaryI
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError as error:
-                raise CommandFailed(refusal) from error
+                raise CommandFailed(busy_message) from error
             except OSError:
                 pass  # Some network drives do not support locks.
             if _is_at(descriptor, path):

@@ -8,60 +8,68 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote, urlencode
 
-from anvil.s3.connection import Reply
-from anvil.s3.errors import CommandFailed, Hopeless, Refused
+from anvil.s3.connection import BufferedResponse
+from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
 from anvil.s3.protocol import StoredPart
-from anvil_cli.s3.client import LINK_HEADER, Place, Store, StoredObject, Upload
-from anvil_cli.s3.part_plan import SMALL_BYTES, Span, spans
+from anvil_cli.s3.client import LINK_HEADER, ObjectPath, S3Client, StoredObject, UploadHandle
+from anvil_cli.s3.part_plan import SMALL_BYTES, PartRange, plan_parts
 from anvil_cli.transfers.download import Downloader, read_span
-from anvil_cli.transfers.upload import IN_PARTS, Advance, Uploader, Written
+from anvil_cli.transfers.upload import MULTIPART_HEADERS, ProgressCallback, Uploader, UploadResult
 
-LARGEST_COPY_BYTES: Final = 5 << 30
+MAX_COPY_BYTES: Final = 5 << 30
 """The maximum object size that S3 copies in one request."""
-_KEPT: Final = frozenset(
+_COPIED_HEADERS: Final = frozenset(
     (
         *("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"),
         "x-amz-website-redirect-location",
     )
 )
 _KMS_HEADERS: Final = ("x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id")
-_UNPACKING: Final = ("x-amz-meta-snowball-auto-extract", "x-amz-meta-minio-snowball-")
+_EXTRACT_PREFIXES: Final = ("x-amz-meta-snowball-auto-extract", "x-amz-meta-minio-snowball-")
 """Prefixes of metadata that Anvil and MinIO take as a command when it comes with an upload."""
 _WITHOUT_TAGS: Final = "add --no-tags to copy it without them"
 
 
 @dataclass(frozen=True, slots=True)
-class Relay:
-    source: Store
+class ObjectCopier:
+    source: S3Client
     uploader: Uploader
-    advance: Advance
+    advance: ProgressCallback
     notice: Callable[[str], None]
     content_type: str = ""
     """The content type to use instead of the source's, if set."""
     copies_tags: bool = True
     moves: bool = False
 
-    def copy(self, place: Place, found: StoredObject, target: Place, description: Reply | None = None) -> Written:
+    def copy(
+        self, place: ObjectPath, found: StoredObject, target: ObjectPath, description: BufferedResponse | None = None
+    ) -> UploadResult:
         """Copy the object only if it still has the ETag of `found`. `description` is its reply to HEAD, if known."""
         # Endpoints compare by URL, region and credential: the target's credential must also read the source.
         is_one_account = self.source.connection.endpoint == self.uploader.store.connection.endpoint
         if is_one_account and (found.size or not place.key.endswith("/")):  # SeaweedFS cannot copy a folder marker.
             try:
                 return self._copy(place, found, target, description, is_server_side=True)
-            except Refused as error:
+            except S3ResponseError as error:
                 # SeaweedFS also fails the condition for an unchanged multipart object. GET checks it correctly.
                 if error.http_status != 412:
                     raise
         return self._copy(place, found, target, description, is_server_side=False)
 
     def _copy(
-        self, place: Place, found: StoredObject, target: Place, description: Reply | None, *, is_server_side: bool
-    ) -> Written:
+        self,
+        place: ObjectPath,
+        found: StoredObject,
+        target: ObjectPath,
+        description: BufferedResponse | None,
+        *,
+        is_server_side: bool,
+    ) -> UploadResult:
         store = self.uploader.store
-        is_one_request = is_server_side and found.size <= LARGEST_COPY_BYTES
+        is_one_request = is_server_side and found.size <= MAX_COPY_BYTES
         if description is None and (not is_one_request or self.content_type):
             description = self.source.head(place)[1]
-        headers = self._storage(place, target, description) if description is not None and self.moves else {}
+        headers = self._storage_headers(place, target, description) if description is not None and self.moves else {}
         if is_one_request:
             if not self.copies_tags:
                 headers["x-amz-tagging-directive"] = "REPLACE"
@@ -69,7 +77,7 @@ class Relay:
                 headers |= {**self._attributes(description), "x-amz-metadata-directive": "REPLACE"}
             etag = store.copy(place, target, found.etag, headers)
             self.advance(found.size)
-            return Written(found.size, etag)
+            return UploadResult(found.size, etag)
         assert description is not None
         headers |= self._attributes(description)
         if tags := self._tags(place, description):
@@ -78,39 +86,45 @@ class Relay:
             body = Downloader(self.source, self.uploader.workers).small(place, found)
             written = self.uploader.whole(body, target, headers, self.advance)
         else:
-            checksum = {} if is_server_side else IN_PARTS  # MinIO cannot add a checksum to a part that it copies.
-            written = self._in_parts(place, found, store.start_upload(target, headers | checksum), is_server_side)
+            checksum = (
+                {} if is_server_side else MULTIPART_HEADERS
+            )  # MinIO cannot add a checksum to a part that it copies.
+            written = self._copy_multipart(place, found, store.start_upload(target, headers | checksum), is_server_side)
         if tags:
             self._require_tags(target, tags)
         return written
 
-    def _in_parts(self, place: Place, found: StoredObject, upload: Upload, is_server_side: bool) -> Written:
-        def send(span: Span) -> StoredPart:
+    def _copy_multipart(
+        self, place: ObjectPath, found: StoredObject, upload: UploadHandle, is_server_side: bool
+    ) -> UploadResult:
+        def send(span: PartRange) -> StoredPart:
             if is_server_side:
                 part = self.uploader.store.copy_part(place, upload, span, found.etag)
             elif span.length <= SMALL_BYTES:
                 part = self.uploader.part(upload, span.number, read_span(self.source, place, found, span))
             else:
-                return self._through_file(place, found, upload, span)
+                return self._copy_part_via_file(place, found, upload, span)
             self.advance(span.length)
             return part
 
         try:
-            return self.uploader.complete(upload, self.uploader.workers.parts(send, spans(found.size)))
+            return self.uploader.complete(upload, self.uploader.workers.parts(send, plan_parts(found.size)))
         except BaseException:
             self.uploader.abort(upload)
             raise
 
-    def _through_file(self, place: Place, found: StoredObject, upload: Upload, span: Span) -> StoredPart:
+    def _copy_part_via_file(
+        self, place: ObjectPath, found: StoredObject, upload: UploadHandle, span: PartRange
+    ) -> StoredPart:
         """Relay one part of a very large object, which can have up to 5 GiB, without holding it in memory."""
         end = span.start + span.length
         with tempfile.TemporaryFile() as file:
             for start in range(span.start, end, SMALL_BYTES):
-                file.write(read_span(self.source, place, found, Span(1, start, min(SMALL_BYTES, end - start))))
+                file.write(read_span(self.source, place, found, PartRange(1, start, min(SMALL_BYTES, end - start))))
             file.flush()
             return self.uploader.file_part(upload, file.fileno(), span._replace(start=0), self.advance)
 
-    def _storage(self, place: Place, target: Place, description: Reply) -> dict[str, str]:
+    def _storage_headers(self, place: ObjectPath, target: ObjectPath, description: BufferedResponse) -> dict[str, str]:
         """Return the headers that keep the storage class and KMS key of an object that is moved within its bucket."""
         has_kms_key = description.header(_KMS_HEADERS[0]).startswith("aws:kms")
         names = ("x-amz-storage-class", *(_KMS_HEADERS if has_kms_key else ()))
@@ -120,32 +134,32 @@ class Relay:
             self.notice("its KMS key is not kept: the default encryption of the target bucket applies")
         return {}
 
-    def _attributes(self, description: Reply) -> dict[str, str]:
+    def _attributes(self, description: BufferedResponse) -> dict[str, str]:
         """Return the headers that give a copy the attributes of its source, without metadata that is a command."""
         headers = {}
         for spelled, value in description.headers.items():
             name = spelled.lower()
             if name == LINK_HEADER:
                 self.notice(f"copied as an ordinary object, without the metadata anvil-link = {value!r}")
-            elif name.startswith(_UNPACKING):
+            elif name.startswith(_EXTRACT_PREFIXES):
                 self.notice(f"copied without the metadata {name.removeprefix('x-amz-meta-')}, which would unpack it")
-            elif name in _KEPT or name.startswith("x-amz-meta-"):
-                headers[name] = _as_sent(value)
+            elif name in _COPIED_HEADERS or name.startswith("x-amz-meta-"):
+                headers[name] = _decode_header(value)
         if self.content_type:
             headers["content-type"] = self.content_type
         return headers
 
-    def _tags(self, place: Place, description: Reply) -> dict[str, str]:
+    def _tags(self, place: ObjectPath, description: BufferedResponse) -> dict[str, str]:
         if not self.copies_tags or description.header("x-amz-tagging-count") in ("", "0"):
             return {}
         try:
             return self.source.tags(place)
-        except Hopeless:
+        except FatalError:
             raise
-        except Refused as error:
+        except S3ResponseError as error:
             raise CommandFailed(f"its tags cannot be read ({error}): {_WITHOUT_TAGS}") from error
 
-    def _require_tags(self, target: Place, tags: Mapping[str, str]) -> None:
+    def _require_tags(self, target: ObjectPath, tags: Mapping[str, str]) -> None:
         """Raise `CommandFailed` if the target did not store the tags.
 
         Garage accepts tags and drops them. If reading them is denied, they are assumed to be stored.
@@ -153,13 +167,13 @@ class Relay:
         try:
             if self.uploader.store.tags(target) == tags:
                 return
-        except Refused as error:
+        except S3ResponseError as error:
             if error.http_status == 403:
                 return
         raise CommandFailed(f"the content was copied, but the target did not keep the tags: {_WITHOUT_TAGS}")
 
 
-def _as_sent(value: str) -> str:
+def _decode_header(value: str) -> str:
     """Decode a UTF-8 header value for forwarding. Headers are read as Latin-1 but written as UTF-8."""
     try:
         return value.encode("latin-1").decode()

@@ -12,29 +12,29 @@ from dataclasses import dataclass
 from time import monotonic
 from typing import Final
 
-WORTH_FROM: Final = 200
+PIPELINE_THRESHOLD: Final = 200
 """The number of downloads given to the thread pool, which connects in parallel, before the pipeline is used."""
 SLOW_SECONDS: Final = 0.002
 """The processing time above which a file counts as slow, excluding the wait for the response."""
-_SLOW_AHEAD: Final = 50
+_MAX_SLOW_EXCESS: Final = 50
 """The excess of slow files over fast ones at which the thread pool takes over, for example on a network drive."""
 
-Asked = AbstractContextManager[None]
+PendingResponse = AbstractContextManager[None]
 """A request sent in advance. Entering the context waits until the response starts to arrive."""
 
 
 @dataclass(frozen=True, slots=True)
-class Foreseen:
+class PrefetchedTask:
     """A task whose request can optionally be sent before the task starts."""
 
-    ask: Callable[[], Asked]
+    ask: Callable[[], PendingResponse]
     task: Callable[[], None]
 
     def __call__(self) -> None:
         self.task()
 
 
-class Pipeline:
+class DownloadPipeline:
     """A queue of downloads whose requests have already been sent.
 
     The thread that produces tasks calls `takes`. The thread that runs them calls the other methods.
@@ -43,30 +43,30 @@ class Pipeline:
     def __init__(self, depth: int) -> None:
         """Create a pipeline with between `depth` and twice `depth` requests in flight."""
         self._depth = depth
-        self._asked: deque[tuple[Asked, Foreseen, float]] = deque()
+        self._pending: deque[tuple[PendingResponse, PrefetchedTask, float]] = deque()
         self._offered = 0
         self._slow = 0
 
     def takes(self) -> bool:
         """Return whether the next task should run in the pipeline instead of the thread pool."""
         self._offered += 1
-        return self._offered > WORTH_FROM and self._slow < _SLOW_AHEAD
+        return self._offered > PIPELINE_THRESHOLD and self._slow < _MAX_SLOW_EXCESS
 
-    def add(self, foreseen: Foreseen) -> None:
-        if len(self._asked) == 2 * self._depth:
+    def add(self, foreseen: PrefetchedTask) -> None:
+        if len(self._pending) == 2 * self._depth:
             for _ in range(self._depth):  # Finish a batch, so that the next requests reach the store together.
                 self._finish_one()
         began = monotonic()
-        self._asked.append((foreseen.ask(), foreseen, monotonic() - began))
+        self._pending.append((foreseen.ask(), foreseen, monotonic() - began))
 
     def finish(self) -> None:
-        while self._asked:
+        while self._pending:
             self._finish_one()
 
     def _finish_one(self) -> None:
-        asked, foreseen, seconds = self._asked.popleft()
-        with asked:
+        response, task, seconds = self._pending.popleft()
+        with response:
             began = monotonic()
-            foreseen()
+            task()
         is_slow = seconds + monotonic() - began > SLOW_SECONDS
         self._slow = max(0, self._slow + (1 if is_slow else -1))

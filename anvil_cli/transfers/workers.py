@@ -10,18 +10,18 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Final, TypeVar
 
-from anvil_cli.transfers.pipeline import Foreseen, Pipeline
+from anvil_cli.transfers.pipeline import DownloadPipeline, PrefetchedTask
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
-_WAITING_FOR_EACH: Final = 16
+_QUEUE_PER_THREAD: Final = 16
 """The maximum number of queued tasks per thread."""
-_WAITING_FOR_PIPELINE: Final = 2_000
+_PIPELINE_QUEUE_SIZE: Final = 2_000
 """The maximum number of tasks queued for the pipeline. Half of them keep it busy while a listing page is fetched."""
 
 
-class Workers:
+class TransferPool:
     def __init__(self, count: int) -> None:
         self._count = count
         self._files = ThreadPoolExecutor(count, "files")
@@ -58,21 +58,21 @@ class Workers:
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
         """Run file tasks concurrently. Each task reports its own result, and an exception aborts the whole run."""
-        pipeline = Pipeline(self._count)
-        given_up = threading.Event()
-        backlog = _Backlog(self._files, self._count, self._count * _WAITING_FOR_EACH, given_up)
-        piped = _Backlog(self._piped, 1, _WAITING_FOR_PIPELINE, given_up, when_empty=pipeline.finish)
+        pipeline = DownloadPipeline(self._count)
+        aborted = threading.Event()
+        backlog = _Backlog(self._files, self._count, self._count * _QUEUE_PER_THREAD, aborted)
+        piped = _Backlog(self._piped, 1, _PIPELINE_QUEUE_SIZE, aborted, when_empty=pipeline.finish)
         try:
             try:
                 for task in tasks:
-                    if isinstance(task, Foreseen) and pipeline.takes():
+                    if isinstance(task, PrefetchedTask) and pipeline.takes():
                         piped.add(partial(pipeline.add, task))
                     else:
                         backlog.add(task)
-                    if given_up.is_set():
+                    if aborted.is_set():
                         break
             except BaseException:
-                given_up.set()
+                aborted.set()
                 raise
             finally:
                 backlog.close()
@@ -80,7 +80,7 @@ class Workers:
             for thread in as_completed([*backlog.threads, *piped.threads]):
                 thread.result()
         finally:
-            given_up.set()
+            aborted.set()
 
 
 class _Backlog:
@@ -94,16 +94,16 @@ class _Backlog:
         self,
         pool: ThreadPoolExecutor,
         count: int,
-        most: int,
-        given_up: threading.Event,
+        capacity: int,
+        aborted: threading.Event,
         *,
         when_empty: Callable[[], None] = lambda: None,
     ) -> None:
-        """Create a queue of up to `most` tasks for `count` threads. No task starts after `given_up` is set."""
+        """Create a queue of up to `capacity` tasks for `count` threads. No task starts after `aborted` is set."""
         self._pool = pool
         self._count = count
-        self._most = most
-        self._given_up = given_up
+        self._capacity = capacity
+        self._given_up = aborted
         self._when_empty = when_empty
         self._tasks: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._has_room = threading.Event()
@@ -114,10 +114,10 @@ class _Backlog:
         if len(self.threads) < self._count:
             self.threads.append(self._pool.submit(self._work))
         self._tasks.put(task)
-        if self._tasks.qsize() >= self._most:
+        if self._tasks.qsize() >= self._capacity:
             self._has_room.clear()
             # Either may have changed before the event was cleared.
-            if not self._is_short() and not self._given_up.is_set():
+            if not self._is_half_empty() and not self._given_up.is_set():
                 self._has_room.wait()
 
     def close(self) -> None:
@@ -128,7 +128,7 @@ class _Backlog:
         """Run tasks until the queue is closed and empty, or the run is aborted."""
         try:
             while (task := self._next()) is not None and not self._given_up.is_set():
-                if not self._has_room.is_set() and self._is_short():
+                if not self._has_room.is_set() and self._is_half_empty():
                     self._has_room.set()
                 task()
             if not self._given_up.is_set():
@@ -144,5 +144,5 @@ class _Backlog:
             self._when_empty()
         return self._tasks.get()
 
-    def _is_short(self) -> bool:
-        return self._tasks.qsize() <= self._most // 2
+    def _is_half_empty(self) -> bool:
+        return self._tasks.qsize() <= self._capacity // 2

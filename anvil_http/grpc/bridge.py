@@ -16,11 +16,18 @@ import grpc.aio
 from grpc._cython import cygrpc  # type: ignore[attr-defined]
 
 from anvil_http.errors import ClientGone
-from anvil_http.grpc.calls import HEAD, DirectCall, Servicers, end_call, known_method, method_of
-from anvil_http.grpc.messages import PartialMessages, RequestMessages
+from anvil_http.grpc.calls import (
+    RESPONSE_HEADERS,
+    DirectCall,
+    ServicerRegistry,
+    cached_method,
+    end_call,
+    resolve_method,
+)
+from anvil_http.grpc.messages import PartialMessageBudget, RequestMessages
 from anvil_http.http2 import grpc_wire
-from anvil_http.http2.streams import Stream
-from anvil_http.limits import Limits
+from anvil_http.http2.streams import Http2Stream
+from anvil_http.limits import ListenerLimits
 
 logger = logging.getLogger(__name__)
 
@@ -32,7 +39,7 @@ _HEALTH_SERVICE = b"/grpc.health.v1.Health/"
 The bridge enforces this, because grpc.aio leaves a call without a message open forever.
 """
 _END_OF_REPLIES: Any = grpc.aio.EOF  # type: ignore[attr-defined]
-_WATCHES = frozenset(
+_WATCH_METHODS = frozenset(
     {
         b"/grpc.health.v1.Health/Watch",
         b"/anvil.v1.WatchService/Watch",
@@ -46,33 +53,33 @@ _WATCHES = frozenset(
 class GrpcBridge:
     """The `StreamHandler` that serves gRPC calls."""
 
-    def __init__(self, channel: grpc.aio.Channel, servicers: Servicers, limits: Limits) -> None:
+    def __init__(self, channel: grpc.aio.Channel, servicers: ServicerRegistry, limits: ListenerLimits) -> None:
         self._channel = channel
         self._servicers = servicers
         self._limits = limits
-        self._calls: set[_Call | DirectCall] = set()
+        self._calls: set[_ProxiedCall | DirectCall] = set()
         """The in-flight calls, excluding watches."""
-        self._watches: set[_Call | DirectCall] = set()
-        self._partial = PartialMessages(limits.grpc_partial_bytes)
+        self._watches: set[_ProxiedCall | DirectCall] = set()
+        self._partial = PartialMessageBudget(limits.grpc_partial_bytes)
 
-    def wants(self, stream: Stream) -> bool:
+    def wants(self, stream: Http2Stream) -> bool:
         head = stream.head
-        return known_method(head) is not None or grpc_wire.is_call(head.method, head.query, head.content_type)
+        return cached_method(head) is not None or grpc_wire.is_call(head.method, head.query, head.content_type)
 
-    async def handle(self, stream: Stream) -> None:
+    async def handle(self, stream: Http2Stream) -> None:
         head = stream.head
-        method = known_method(head)
-        if method is None and not grpc_wire.speaks_proto(head.content_type):
+        method = cached_method(head)
+        if method is None and not grpc_wire.is_protobuf(head.content_type):
             stream.send_head([(b":status", b"415"), (b"content-length", b"0")], end=True)
             return
-        calls, most = self._calls, self._limits.grpc_calls
-        if head.raw_path in _WATCHES:
-            calls, most = self._watches, self._limits.grpc_watches
-            stream.lasts()
+        calls, limit = self._calls, self._limits.grpc_calls
+        if head.raw_path in _WATCH_METHODS:
+            calls, limit = self._watches, self._limits.grpc_watches
+            stream.mark_long_lived()
         try:
-            if len(calls) >= most:
-                raise grpc_wire.GrpcRefusal(
-                    grpc_wire.RESOURCE_EXHAUSTED, f"{most} calls are in flight; try again later"
+            if len(calls) >= limit:
+                raise grpc_wire.GrpcStatusError(
+                    grpc_wire.RESOURCE_EXHAUSTED, f"{limit} calls are in flight; try again later"
                 )
             if method is None:
                 call = await self._call(stream)
@@ -83,7 +90,7 @@ class GrpcBridge:
                 await call.run()
             finally:
                 calls.discard(call)
-        except grpc_wire.GrpcRefusal as refusal:
+        except grpc_wire.GrpcStatusError as refusal:
             with contextlib.suppress(ClientGone):
                 await end_call(stream, grpc_wire.status_trailers(refusal.code, refusal.details))
         except ClientGone:
@@ -93,29 +100,31 @@ class GrpcBridge:
             with contextlib.suppress(ClientGone):
                 await end_call(stream, grpc_wire.status_trailers(grpc_wire.INTERNAL, "internal error"))
 
-    async def _call(self, stream: Stream) -> _Call | DirectCall:
+    async def _call(self, stream: Http2Stream) -> _ProxiedCall | DirectCall:
         handler = await self._servicers.find(stream.head.raw_path.decode("latin-1"))
         if handler is None:
-            return _Call(stream, self._channel, self._limits, self._partial)
-        return DirectCall(stream, method_of(stream, handler), self._limits, self._partial)
+            return _ProxiedCall(stream, self._channel, self._limits, self._partial)
+        return DirectCall(stream, resolve_method(stream, handler), self._limits, self._partial)
 
     def end_watches(self) -> None:
         """End all watches with UNAVAILABLE, so that their clients reconnect to another node."""
         for call in list(self._watches):
-            call.refuse(grpc_wire.GrpcRefusal(grpc_wire.UNAVAILABLE, "the node is draining"))
+            call.refuse(grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, "the node is draining"))
 
 
-class _Call:
+class _ProxiedCall:
     """A call proxied to grpcio's server.
 
     One task forwards requests and another forwards responses; the first to detect the end cancels the other.
     """
 
-    def __init__(self, stream: Stream, channel: grpc.aio.Channel, limits: Limits, partial: PartialMessages) -> None:
+    def __init__(
+        self, stream: Http2Stream, channel: grpc.aio.Channel, limits: ListenerLimits, partial: PartialMessageBudget
+    ) -> None:
         self._stream = stream
         self._limits = limits
         self._partial = partial
-        self._refusal: grpc_wire.GrpcRefusal | None = None
+        self._refusal: grpc_wire.GrpcStatusError | None = None
         head = stream.head
         identity: Any = None
         method: Any = channel.stream_stream(head.raw_path.decode("latin-1"), identity, identity)
@@ -125,21 +134,21 @@ class _Call:
         )
 
     async def run(self) -> None:
-        requests = asyncio.ensure_future(self._move_requests())
+        requests = asyncio.ensure_future(self._forward_requests())
         try:
-            await self._move_replies()
+            await self._forward_responses()
         finally:
             requests.cancel()
             self._call.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await requests
 
-    def refuse(self, refusal: grpc_wire.GrpcRefusal) -> None:
+    def refuse(self, refusal: grpc_wire.GrpcStatusError) -> None:
         """Cancel the call and end it with the status of `refusal`."""
         self._refusal = refusal
         self._call.cancel()
 
-    async def _move_requests(self) -> None:
+    async def _forward_requests(self) -> None:
         stream, call = self._stream, self._call
         try:
             await call.wait_for_connection()
@@ -150,7 +159,7 @@ class _Call:
                     await self._forward(message)
             await call.done_writing()
             await stream.wait_gone()
-        except grpc_wire.GrpcRefusal as refusal:
+        except grpc_wire.GrpcStatusError as refusal:
             self.refuse(refusal)
         except (ClientGone, asyncio.CancelledError):
             call.cancel()
@@ -163,22 +172,24 @@ class _Call:
     async def _forward(self, message: grpc_wire.Message) -> None:
         # Avoid `call.write()`, which replaces the server's status with INTERNAL if the server responds before reading
         # everything (https://github.com/grpc/grpc/issues/36066).
-        await self._call._cython_call.send_serialized_message(bytes(grpc_wire.whole(message)))
+        await self._call._cython_call.send_serialized_message(bytes(grpc_wire.join_message(message)))
 
     async def _expect_status(self) -> None:
         """Wait for the server's status after a failed write, and end the call with UNAVAILABLE if none arrives."""
         try:
             await asyncio.wait_for(asyncio.shield(self._call.code()), STATUS_SECONDS)
         except TimeoutError:
-            self._refusal = grpc_wire.GrpcRefusal(grpc_wire.UNAVAILABLE, "the gRPC server of this node is not running")
+            self._refusal = grpc_wire.GrpcStatusError(
+                grpc_wire.UNAVAILABLE, "the gRPC server of this node is not running"
+            )
             self._call.cancel()
 
-    async def _move_replies(self) -> None:
+    async def _forward_responses(self) -> None:
         stream, call = self._stream, self._call
         try:
             initial = await call.initial_metadata()
             if not call.done():
-                stream.send_head([*HEAD, *grpc_wire.encode_metadata(initial)])
+                stream.send_head([*RESPONSE_HEADERS, *grpc_wire.encode_metadata(initial)])
             while (message := await call.read()) is not _END_OF_REPLIES:
                 await stream.write(grpc_wire.frame_message(message))
             code, details, trailing = await call.code(), await call.details(), await call.trailing_metadata()

@@ -19,39 +19,39 @@ import grpc
 import grpc.aio
 
 from anvil_http.errors import ClientGone
-from anvil_http.grpc.messages import PartialMessages, RequestMessages
+from anvil_http.grpc.messages import PartialMessageBudget, RequestMessages
 from anvil_http.http2 import grpc_wire
-from anvil_http.http2.hpack_encoder import literals
+from anvil_http.http2.hpack_encoder import encode_literals
 from anvil_http.http2.request_head import REQUEST_ID, RequestHead
-from anvil_http.http2.streams import COPIED_BYTES, Stream
-from anvil_http.limits import Limits
-from dataplane.native.zero_copy import LongMessage, takes_pieces
+from anvil_http.http2.streams import COPY_THRESHOLD_BYTES, Http2Stream
+from anvil_http.limits import ListenerLimits
+from dataplane.native.zero_copy import ZeroCopyMessage, accepts_buffers
 
 logger = logging.getLogger(__name__)
 
-HEAD: Final = [(b":status", b"200"), (b"content-type", b"application/grpc")]
-_HEAD: Final = literals(HEAD)
-_SUCCEEDED: Final = literals(grpc_wire.status_trailers(0, ""))
+RESPONSE_HEADERS: Final = [(b":status", b"200"), (b"content-type", b"application/grpc")]
+_ENCODED_HEADERS: Final = encode_literals(RESPONSE_HEADERS)
+_OK_TRAILERS: Final = encode_literals(grpc_wire.status_trailers(0, ""))
 _REQUEST_ID: Final = REQUEST_ID.decode()
 _ACCEPTED_ENCODING: Final = (b"grpc-accept-encoding", b"identity")
-_OF_PROXIES: Final = (b"x-forwarded-for", b"x-forwarded-proto", b"forwarded", b"via")
+_PROXY_HEADERS: Final = (b"x-forwarded-for", b"x-forwarded-proto", b"forwarded", b"via")
 _METHOD: Final = "gRPC method"
 
 
 @dataclass(frozen=True, slots=True)
-class _Details:
+class _CallDetails:
     """An implementation of `grpc.HandlerCallDetails`, used to look up handlers and interceptors."""
 
     method: str
     invocation_metadata: Sequence[tuple[str, str | bytes]] = ()
 
 
-class Servicers:
+class ServicerRegistry:
     """A registry of servicers that replaces `grpc.aio.Server` in the generated `add_..._to_server` functions."""
 
     def __init__(self, interceptors: Sequence[grpc.aio.ServerInterceptor[Any, Any]]) -> None:
         self._services: list[Any] = []
-        self._found: dict[str, Any] = {}
+        self._handlers: dict[str, Any] = {}
         self._take: Any = self._look_up
         for interceptor in reversed(interceptors):
             self._take = functools.partial(interceptor.intercept_service, self._take)
@@ -64,11 +64,11 @@ class Servicers:
 
     async def find(self, path: str) -> Any:
         """Return the method's `grpc.RpcMethodHandler`, wrapped in all interceptors, or None if it is unknown."""
-        handler = self._found.get(path)
+        handler = self._handlers.get(path)
         if handler is None:
-            handler = await self._take(_Details(path))
+            handler = await self._take(_CallDetails(path))
             if handler is not None:
-                self._found[path] = handler
+                self._handlers[path] = handler
         return handler
 
     async def _look_up(self, details: Any) -> Any:
@@ -76,16 +76,16 @@ class Servicers:
         return next((handler for handler in found if handler is not None), None)
 
 
-async def end_call(stream: Stream, trailers: grpc_wire.Headers) -> None:
-    if stream.reply_ended and not stream.gone:
+async def end_call(stream: Http2Stream, trailers: grpc_wire.Headers) -> None:
+    if stream.response_ended and not stream.gone:
         return  # The deadline passed while the response was being sent.
-    if stream.reply_begun:
+    if stream.response_started:
         await stream.send_trailers(trailers)
     else:
-        stream.send_head([*HEAD, _ACCEPTED_ENCODING, *trailers], end=True)
+        stream.send_head([*RESPONSE_HEADERS, _ACCEPTED_ENCODING, *trailers], end=True)
 
 
-class Context:
+class DirectCallContext:
     """The subset of `grpc.aio.ServicerContext` that the servicers and interceptors use."""
 
     def __init__(self, call: DirectCall, metadata: Sequence[tuple[str, str | bytes]], kept: dict[str, Any]) -> None:
@@ -134,7 +134,7 @@ class Context:
         raise grpc.aio.AbortError("Locally aborted.")
 
 
-class _Requests:
+class _RequestIterator:
     """An async iterator over the decoded request messages of a call."""
 
     def __init__(
@@ -144,13 +144,13 @@ class _Requests:
         self._decode = decode
         self._call = call
 
-    def __aiter__(self) -> _Requests:
+    def __aiter__(self) -> _RequestIterator:
         return self
 
     async def __anext__(self) -> Any:
         try:
             message = await self._messages.next()
-        except grpc_wire.GrpcRefusal as refusal:
+        except grpc_wire.GrpcStatusError as refusal:
             self._call.end(refusal)
         except ClientGone:
             raise asyncio.CancelledError from None
@@ -159,10 +159,10 @@ class _Requests:
         return message if self._decode is None else self._decode(message)
 
 
-class Method(NamedTuple):
+class GrpcMethod(NamedTuple):
     """The handler and parsed metadata that are shared by calls with identical request headers."""
 
-    behaviour: Callable[[Any, Context], Any]
+    behavior: Callable[[Any, DirectCallContext], Any]
     decode: Callable[[grpc_wire.Message], Any] | None
     encode: Callable[[Any], bytes] | None
     many: bool
@@ -176,22 +176,22 @@ class Method(NamedTuple):
     metadata: tuple[tuple[str, str | bytes], ...]
 
 
-def known_method(head: RequestHead) -> Method | None:
+def cached_method(head: RequestHead) -> GrpcMethod | None:
     """Return the method cached by an earlier call with the same headers on this connection, if any."""
     return head.kept.get(_METHOD)
 
 
-def method_of(stream: Stream, handler: Any) -> Method:
+def resolve_method(stream: Http2Stream, handler: Any) -> GrpcMethod:
     head = stream.head
     metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme))
-    method = head.kept[_METHOD] = Method(
-        behaviour=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
+    method = head.kept[_METHOD] = GrpcMethod(
+        behavior=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
         decode=handler.request_deserializer,
         encode=handler.response_serializer,
         many=handler.request_streaming,
         streams=handler.response_streaming,
-        in_pieces=takes_pieces(handler.request_deserializer),
-        proxied=any(name in _OF_PROXIES for name, _ in head.headers),
+        in_pieces=accepts_buffers(handler.request_deserializer),
+        proxied=any(name in _PROXY_HEADERS for name, _ in head.headers),
         timeout_seconds=grpc_wire.find_timeout(head.headers),
         metadata=metadata,
     )
@@ -201,13 +201,15 @@ def method_of(stream: Stream, handler: Any) -> Method:
 class DirectCall:
     """A gRPC call that runs in its stream's task. `run` returns once it has responded or the client has gone."""
 
-    def __init__(self, stream: Stream, method: Method, limits: Limits, partial: PartialMessages) -> None:
+    def __init__(
+        self, stream: Http2Stream, method: GrpcMethod, limits: ListenerLimits, partial: PartialMessageBudget
+    ) -> None:
         self._stream = stream
         self._method = method
         metadata = method.metadata
         self._limits = limits
         self._messages = RequestMessages(stream, limits, partial, in_pieces=method.in_pieces)
-        self._refusal: grpc_wire.GrpcRefusal | None = None
+        self._refusal: grpc_wire.GrpcStatusError | None = None
         self._last: tuple[bytes, bytes | memoryview] | None = None
         """The final message, as a short prefix and a payload, which is held back to be sent with the trailers."""
         self._cancelled = False
@@ -216,15 +218,15 @@ class DirectCall:
         self._metadata = metadata
 
     async def run(self) -> None:
-        self._stream.when_lost = self._cancel
+        self._stream.on_lost = self._cancel
         try:
             if self._method.timeout_seconds is None:
-                await self._answer()
+                await self._respond()
             else:
                 async with asyncio.timeout(self._method.timeout_seconds):
-                    await self._answer()
+                    await self._respond()
         except TimeoutError:
-            raise grpc_wire.GrpcRefusal(grpc_wire.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
+            raise grpc_wire.GrpcStatusError(grpc_wire.DEADLINE_EXCEEDED, "Deadline Exceeded") from None
         except asyncio.CancelledError:
             if self._cancelled:
                 self._stream.task.uncancel()
@@ -233,7 +235,7 @@ class DirectCall:
             if not self._stream.gone:
                 raise
         finally:
-            self._stream.when_lost = None
+            self._stream.on_lost = None
 
     def _cancel(self) -> None:
         """Cancel the call's task, unless that task ended the stream itself and is about to finish."""
@@ -241,12 +243,12 @@ class DirectCall:
             self._cancelled = True
             self._stream.task.cancel()
 
-    def refuse(self, refusal: grpc_wire.GrpcRefusal) -> None:
+    def refuse(self, refusal: grpc_wire.GrpcStatusError) -> None:
         """Cancel the call and end it with the status of `refusal`."""
         self._refusal = refusal
         self._cancel()
 
-    def end(self, refusal: grpc_wire.GrpcRefusal) -> NoReturn:
+    def end(self, refusal: grpc_wire.GrpcStatusError) -> NoReturn:
         """End the call with the status of `refusal` from within its servicer.
 
         This raises CancelledError, because the servicer would handle an ordinary exception as its own.
@@ -256,14 +258,18 @@ class DirectCall:
 
     # Response
 
-    async def _answer(self) -> None:
+    async def _respond(self) -> None:
         stream = self._stream
         # The call does not refer to its context. Without a reference cycle, buffers are freed as soon as the servicer
         # finishes.
-        context = Context(self, self._metadata, stream.head.kept)
+        context = DirectCallContext(self, self._metadata, stream.head.kept)
         try:
-            asked = _Requests(self._messages, self._method.decode, self) if self._method.many else await self._request()
-            replies = self._method.behaviour(asked, context)
+            request = (
+                _RequestIterator(self._messages, self._method.decode, self)
+                if self._method.many
+                else await self._request()
+            )
+            replies = self._method.behavior(request, context)
             if not self._method.streams:
                 self._last = self._encoded(await replies)
             elif isinstance(replies, CoroutineType):  # The servicer uses context.write().
@@ -272,7 +278,7 @@ class DirectCall:
                 await self._send_all(replies)
         except grpc.aio.AbortError:
             pass
-        except (ClientGone, grpc_wire.GrpcRefusal):
+        except (ClientGone, grpc_wire.GrpcStatusError):
             raise
         except Exception as error:
             logger.exception("A gRPC method failed", extra={"method": stream.head.raw_path.decode("latin-1")})
@@ -284,10 +290,12 @@ class DirectCall:
         if self._last is not None and code in (None, grpc.StatusCode.OK):
             if not self._method.proxied:
                 stream.served()
-            if not context.details() and stream.answer(_HEAD, *self._last, _SUCCEEDED + literals(trailing)):
+            if not context.details() and stream.answer(
+                _ENCODED_HEADERS, *self._last, _OK_TRAILERS + encode_literals(trailing)
+            ):
                 return
-            if not stream.reply_begun:
-                stream.send_head(_HEAD)
+            if not stream.response_started:
+                stream.send_head(_ENCODED_HEADERS)
             await stream.write_with_head(*self._last)
         status = grpc_wire.status_trailers((code or grpc.StatusCode.OK).value[0], context.details())
         await end_call(stream, [*status, *trailing])
@@ -303,7 +311,7 @@ class DirectCall:
                 await self.send(reply)
 
     def send_head(self, metadata: Iterable[tuple[str, str | bytes]]) -> None:
-        self._stream.send_head([*HEAD, *grpc_wire.encode_metadata(metadata)])
+        self._stream.send_head([*RESPONSE_HEADERS, *grpc_wire.encode_metadata(metadata)])
 
     async def send(self, reply: Any, *, last: bool = False) -> None:
         """Send a response message, waiting while the client is not reading.
@@ -316,27 +324,27 @@ class DirectCall:
             self._last = head, data
             return
         try:
-            if not stream.reply_begun:
-                stream.send_head(_HEAD)
+            if not stream.response_started:
+                stream.send_head(_ENCODED_HEADERS)
             await stream.write_with_head(head, data)
         except ClientGone:
             raise asyncio.CancelledError from None
 
     def _encoded(self, reply: Any) -> tuple[bytes, bytes | memoryview]:
         """Serialize and frame a message as two buffers. The second is a large message's uncopied payload, or empty."""
-        if isinstance(reply, LongMessage):
+        if isinstance(reply, ZeroCopyMessage):
             head, data = reply
         else:
             encode = self._method.encode
             head, data = reply if encode is None else encode(reply), b""
-        size, most = len(head) + len(data), self._limits.grpc_message_bytes
-        if size > most:
+        size, limit = len(head) + len(data), self._limits.grpc_message_bytes
+        if size > limit:
             self.end(
-                grpc_wire.GrpcRefusal(
-                    grpc_wire.RESOURCE_EXHAUSTED, f"the reply has {size} bytes, at most {most} are allowed"
+                grpc_wire.GrpcStatusError(
+                    grpc_wire.RESOURCE_EXHAUSTED, f"the reply has {size} bytes, at most {limit} are allowed"
                 )
             )
-        prefix = grpc_wire.message_head(size)
-        if size < COPIED_BYTES:
+        prefix = grpc_wire.message_prefix(size)
+        if size < COPY_THRESHOLD_BYTES:
             return prefix + head + data, b""
         return (prefix + head, data) if data else (prefix, head)

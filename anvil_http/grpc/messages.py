@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from anvil_http.http2 import grpc_wire
-from anvil_http.http2.streams import Stream
-from anvil_http.limits import Limits
+from anvil_http.http2.streams import Http2Stream
+from anvil_http.limits import ListenerLimits
 
 
-class PartialMessages:
+class PartialMessageBudget:
     """Limits the total memory that partly received messages use across all calls."""
 
     def __init__(self, limit_bytes: int) -> None:
@@ -17,7 +17,7 @@ class PartialMessages:
     def change(self, count: int) -> None:
         self._held_bytes += count
         if count > 0 and self._held_bytes > self._limit_bytes:
-            raise grpc_wire.GrpcRefusal(
+            raise grpc_wire.GrpcStatusError(
                 grpc_wire.RESOURCE_EXHAUSTED, "too many large messages at once; try again later"
             )
 
@@ -30,7 +30,9 @@ class RequestMessages:
 
     __slots__ = ("_held_bytes", "_in_pieces", "_limit_bytes", "_partial", "_reader", "_ready", "_stream")
 
-    def __init__(self, stream: Stream, limits: Limits, partial: PartialMessages, *, in_pieces: bool = False) -> None:
+    def __init__(
+        self, stream: Http2Stream, limits: ListenerLimits, partial: PartialMessageBudget, *, in_pieces: bool = False
+    ) -> None:
         """Create a reader. If `in_pieces` is set, a large message may be returned as a tuple of buffers."""
         self._in_pieces = in_pieces
         self._stream = stream
@@ -43,7 +45,7 @@ class RequestMessages:
         self._held_bytes = 0
 
     async def next(self) -> grpc_wire.Message | None:
-        """Return the next message, or None at the end of the request. May raise `GrpcRefusal` or `ClientGone`."""
+        """Return the next message, or None at the end of the request. May raise `GrpcStatusError` or `ClientGone`."""
         while not self._ready:
             pieces = await self._stream.read_pieces()
             reader = self._reader
@@ -52,7 +54,10 @@ class RequestMessages:
                     reader.finish()
                 return None
             if reader is None:
-                if len(pieces) == 1 and (only := grpc_wire.only_message(pieces[0], self._limit_bytes)) is not None:
+                if (
+                    len(pieces) == 1
+                    and (only := grpc_wire.parse_single_message(pieces[0], self._limit_bytes)) is not None
+                ):
                     return only
                 declared = grpc_wire.declares_compression(self._stream.head.headers)
                 reader = self._reader = grpc_wire.MessageReader(self._limit_bytes, compression_declared=declared)
@@ -63,13 +68,13 @@ class RequestMessages:
                 change, self._held_bytes = reader.held_bytes - self._held_bytes, reader.held_bytes
                 self._partial.change(change)
         message = self._ready.pop()
-        return message if self._in_pieces else grpc_wire.whole(message)
+        return message if self._in_pieces else grpc_wire.join_message(message)
 
     async def single(self) -> grpc_wire.Message:
         """Return the request of a method that takes exactly one message, once the client has ended its stream."""
         message = await self.next()
         if message is None:
-            raise grpc_wire.GrpcRefusal(grpc_wire.UNIMPLEMENTED, "this method takes one message, but none was sent")
+            raise grpc_wire.GrpcStatusError(grpc_wire.UNIMPLEMENTED, "this method takes one message, but none was sent")
         if self._stream.at_end and not self._ready and not self._held_bytes:
             return message
         # The client decides how long this takes, so the message counts against the shared memory limit meanwhile.
@@ -77,7 +82,7 @@ class RequestMessages:
         try:
             self._partial.change(size)
             if await self.next() is not None:
-                raise grpc_wire.GrpcRefusal(
+                raise grpc_wire.GrpcStatusError(
                     grpc_wire.UNIMPLEMENTED, "this method takes one message, but more were sent"
                 )
         finally:

@@ -18,8 +18,8 @@ from grpc_health.v1.health import SERVICE_NAME as HEALTH_NAME
 from grpc_reflection.v1alpha import reflection
 
 from anvil_http.grpc.bridge import GrpcBridge
-from anvil_http.grpc.calls import Servicers
-from anvil_http.limits import Limits
+from anvil_http.grpc.calls import ServicerRegistry
+from anvil_http.limits import ListenerLimits
 
 logger = logging.getLogger(__name__)
 
@@ -29,8 +29,8 @@ _OVERHEAD_BYTES = 64
 WATCH_GRACE_SECONDS = 0.25
 
 
-class Service(Protocol):
-    """A gRPC service to register. `name` is fully qualified, as in `package.Service`."""
+class GrpcService(Protocol):
+    """A gRPC service to register. `name` is fully qualified, as in `package.GrpcService`."""
 
     @property
     def name(self) -> str: ...
@@ -86,27 +86,27 @@ def _listen(server: grpc.aio.Server, socket_path: Path) -> None:
 
 async def start_grpc(
     socket_path: Path,
-    services: Sequence[Service],
+    services: Sequence[GrpcService],
     interceptors: Sequence[grpc.aio.ServerInterceptor[Any, Any]] = (),
-    limits: Limits | None = None,
+    limits: ListenerLimits | None = None,
 ) -> GrpcServer:
     """Start the gRPC server.
 
     Call this in uvicorn's event loop, with `socket_path` in a directory that only this user can access.
     """
-    limits = limits or Limits()
+    limits = limits or ListenerLimits()
     if len(bytes(socket_path)) > UNIX_PATH_BYTES:
         raise ValueError(
             f"the path of the gRPC socket, {socket_path}, has {len(bytes(socket_path))} bytes; the kernel allows "
             f"{UNIX_PATH_BYTES}: choose a shorter directory"
         )
-    most = limits.grpc_message_bytes + _OVERHEAD_BYTES
-    sizes = [("grpc.max_receive_message_length", most), ("grpc.max_send_message_length", most)]
+    max_bytes = limits.grpc_message_bytes + _OVERHEAD_BYTES
+    sizes = [("grpc.max_receive_message_length", max_bytes), ("grpc.max_send_message_length", max_bytes)]
     heads = [("grpc.max_metadata_size", limits.header_bytes), ("grpc.absolute_max_metadata_size", limits.header_bytes)]
     server = grpc.aio.server(interceptors=list(interceptors), options=[*sizes, *heads, ("grpc.so_reuseport", 0)])
     health = HealthServicer()
     health_pb2_grpc.add_HealthServicer_to_server(health, server)
-    servicers = Servicers(interceptors)
+    servicers = ServicerRegistry(interceptors)
     for service in services:
         service.add_to(cast("grpc.aio.Server", servicers))
     names = [service.name for service in services]

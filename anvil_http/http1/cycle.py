@@ -15,7 +15,7 @@ from typing import Any, cast
 from uvicorn._types import ASGI3Application, ASGIReceiveEvent, ASGISendEvent
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, RequestResponseCycle
 
-from anvil_http.abort import cut
+from anvil_http.abort import abort_connection
 from anvil_http.errors import ClientGone
 
 logger = logging.getLogger(__name__)
@@ -105,7 +105,7 @@ class Http1Cycle(RequestResponseCycle):
         try:
             await app(self.scope, self.receive, self.send)
         except asyncio.CancelledError:
-            cut(self.transport)
+            abort_connection(self.transport)
             raise
         except Exception as error:
             if self._client_gone:

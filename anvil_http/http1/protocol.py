@@ -1,6 +1,6 @@
 """Extends uvicorn's httptools HTTP/1.1 protocol with timeouts and with limits on headers and unread bodies.
 
-It also works around llhttp's quirks, such as skipping the body of a request with an `Upgrade` header.
+It also works around llhttp's quirks, such as skipping the body of a request with an `UpgradeHandler` header.
 """
 
 from __future__ import annotations
@@ -16,24 +16,24 @@ from uvicorn.protocols.http.flow_control import service_unavailable
 from uvicorn.protocols.http.httptools_impl import STATUS_LINE, HttpToolsProtocol
 from uvicorn.server import ServerState
 
-from anvil_http.abort import cut, was_reset
-from anvil_http.connection_stats import Census
+from anvil_http.abort import abort_connection, was_reset
+from anvil_http.connection_stats import ConnectionStats
 from anvil_http.http1.cycle import Http1Cycle
-from anvil_http.http1.upgrades import SWITCHING, Successor, Upgrade
+from anvil_http.http1.upgrades import SWITCHING_PROTOCOLS, UpgradeHandler, UpgradeProtocol
 from anvil_http.http2.request_head import is_valid_host
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 
 logger = logging.getLogger(__name__)
 
 
-_HEEDED = frozenset((b"host", b"content-length", b"expect", b"transfer-encoding"))
+_INTERPRETED_HEADERS = frozenset((b"host", b"content-length", b"expect", b"transfer-encoding"))
 """The headers that the listener itself interprets."""
 RAW_BODY_BYTES = 64 * 1024
 """The remaining body size at or above which the body bypasses the parser."""
 _REASONS = {408: "timeout", 414: "too-large", 431: "too-large"}
 
 
-class _Refusal(Exception):
+class _RequestRejected(Exception):
     """An error that aborts parsing from within a callback and rejects the request with `status`."""
 
     def __init__(self, status: int, message: str) -> None:
@@ -45,7 +45,7 @@ class Http1Protocol(HttpToolsProtocol):
     """The protocol for one HTTP/1.1 connection.
 
     A connection is idle, reading headers (`_head_since`), serving a request, lingering (`_linger_until`) or ignoring
-    all input (`_deaf`).
+    all input (`_ignoring_input`).
     """
 
     cycle: Http1Cycle | None  # type: ignore[assignment]
@@ -57,21 +57,21 @@ class Http1Protocol(HttpToolsProtocol):
         app_state: dict[str, Any],
         _loop: asyncio.AbstractEventLoop | None = None,
         *,
-        limits: Limits,
-        census: Census,
+        limits: ListenerLimits,
+        census: ConnectionStats,
         refusal: Any = None,
-        upgrade: Upgrade | None = None,
+        upgrade: UpgradeHandler | None = None,
     ) -> None:
         """Create the protocol for a new connection.
 
         `refusal` is given if the connection exceeds the limit, and serves one request instead of the application.
-        `upgrade` is called for each request with an `Upgrade` header, and may take over the connection.
+        `upgrade` is called for each request with an `UpgradeHandler` header, and may take over the connection.
         """
         super().__init__(config, server_state, app_state, _loop)
         self.limits = limits
-        self._refusal = refusal
+        self._overload_app = refusal
         self._upgrade = upgrade
-        self._successor: Successor | None = None
+        self._successor: UpgradeProtocol | None = None
         self._census = census
         self._tick_timer: asyncio.TimerHandle | None = None
         self._received_at = self._drained_at = self.loop.time()
@@ -85,13 +85,13 @@ class Http1Protocol(HttpToolsProtocol):
         """Whether the current request has a chunked body that has not ended yet."""
         self._framing_bytes = 0
         """Bytes of chunk extensions and trailers received since the last byte of the body."""
-        self._most_headers, self._most_head_bytes = limits.header_count, limits.header_bytes
+        self._most_headers, self._max_head_bytes = limits.header_count, limits.header_bytes
         self._body_length = self._body_bytes = 0
         """The declared length of the body, and the number of bytes received so far."""
         self._raw_body_left = 0
         self._linger_bytes = 0
         self._linger_until: float | None = None
-        self._deaf = False
+        self._ignoring_input = False
         self._draining = False
 
     # Connection
@@ -181,19 +181,19 @@ class Http1Protocol(HttpToolsProtocol):
     def _abort(self, reason: str) -> None:
         self._census.refused("timeout")
         logger.info("connection aborted: %s", reason, extra={"peer": self.client})
-        cut(self.transport)
+        abort_connection(self.transport)
 
     # Input
 
     def data_received(self, data: bytes) -> None:
         self._received_at = self.loop.time()
-        while data and not self._deaf:
+        while data and not self._ignoring_input:
             data = self._feed_raw_body(data) if self._raw_body_left else self._feed(data)
         if data:
             self._drop(len(data))
 
     def _feed(self, data: bytes) -> bytes:
-        """Parse `data` and return the unparsed remainder, which is empty except after an `Upgrade` request."""
+        """Parse `data` and return the unparsed remainder, which is empty except after an `UpgradeHandler` request."""
         in_head = self._head_since is not None
         cycle, body_bytes = self.cycle, self._body_bytes
         try:
@@ -203,19 +203,19 @@ class Http1Protocol(HttpToolsProtocol):
             if in_head and self._head_since is not None:
                 self._count_head_bytes(len(data))
             if self._head_since is None and self._body_length - self._body_bytes >= RAW_BODY_BYTES:
-                self._take_body()
+                self._bypass_parser()
         except httptools.HttpParserUpgrade as upgrade:
             rest = data[upgrade.args[0] :]
             if self._successor is not None:
-                self._hand_over(self._successor, rest)
+                self._switch_protocol(self._successor, rest)
                 return b""
             self._after_upgrade()
             return rest
-        except _Refusal as refusal:
+        except _RequestRejected as refusal:
             self._refuse(refusal.status, str(refusal))
         except httptools.HttpParserError as error:
             cause = error.__context__
-            if isinstance(cause, _Refusal):
+            if isinstance(cause, _RequestRejected):
                 self._refuse(cause.status, str(cause))
             else:
                 self._refuse(400, "This is not a well-formed HTTP/1.1 request.")
@@ -224,22 +224,24 @@ class Http1Protocol(HttpToolsProtocol):
     def _count_framing(self, count: int) -> None:
         """Bound what the parser buffers between chunks. A count of 0 means that the body has advanced."""
         self._framing_bytes = self._framing_bytes + count if count else 0
-        if self._framing_bytes > self._most_head_bytes:
-            raise _Refusal(431, f"Trailers and chunk extensions may have at most {self._most_head_bytes} bytes.")
+        if self._framing_bytes > self._max_head_bytes:
+            raise _RequestRejected(431, f"Trailers and chunk extensions may have at most {self._max_head_bytes} bytes.")
 
-    def _hand_over(self, successor: Successor, received: bytes) -> None:
+    def _switch_protocol(self, successor: UpgradeProtocol, received: bytes) -> None:
         """Send the 101 response and transfer the connection to the upgraded protocol."""
         self._census.left("http1")
         if self._tick_timer is not None:
             self._tick_timer.cancel()
         self.connections.discard(self)
-        self.transport.write(SWITCHING + b"".join(b"%b: %b\r\n" % header for header in successor.headers) + b"\r\n")
+        self.transport.write(
+            SWITCHING_PROTOCOLS + b"".join(b"%b: %b\r\n" % header for header in successor.headers) + b"\r\n"
+        )
         successor.take_over(self.transport, received, self.connections)
         if self._draining:
             successor.shutdown()
 
     def _after_upgrade(self) -> None:
-        """Ignore an unsupported `Upgrade` (RFC 9110, 7.8), and arrange to read the body that llhttp skipped."""
+        """Ignore an unsupported `UpgradeHandler` (RFC 9110, 7.8), and arrange to read the body that llhttp skipped."""
         self.parser = httptools.HttpRequestParser(self)
         length = next((value for name, value in self.headers if name == b"content-length"), b"0")
         if self._chunked or not length.isdigit():
@@ -249,7 +251,7 @@ class Http1Protocol(HttpToolsProtocol):
         if not self._raw_body_left:
             self._finish_body()
 
-    def _take_body(self) -> None:
+    def _bypass_parser(self) -> None:
         """Bypass the parser for the rest of a large body, because it would copy every byte."""
         if not self._chunked:
             self.parser = httptools.HttpRequestParser(self)
@@ -267,7 +269,7 @@ class Http1Protocol(HttpToolsProtocol):
     def _refuse(self, status: int, message: str) -> None:
         """Send an error response and close the connection. If a response is in progress, close after it instead."""
         self._census.refused(_REASONS.get(status, "malformed"))
-        self._deaf = True
+        self._ignoring_input = True
         self._head_since = None
         cycle = self.cycle
         if self.transport.is_closing():
@@ -289,7 +291,7 @@ class Http1Protocol(HttpToolsProtocol):
         """Count discarded input, and close a lingering connection once it exceeds the limit."""
         self._linger_bytes -= count
         if self._linger_bytes < 0 and self._linger_until is not None:
-            self._deaf = True
+            self._ignoring_input = True
             self.transport.close()
 
     # Parser callbacks
@@ -309,21 +311,21 @@ class Http1Protocol(HttpToolsProtocol):
             return  # A trailer must not be merged into the headers (RFC 9112, 7.1.2), and nothing here reads one.
         name = name.lower()
         self._head_bytes += len(name) + len(value) + 4
-        if self._head_bytes + len(self.url) > self._most_head_bytes:
+        if self._head_bytes + len(self.url) > self._max_head_bytes:
             self._count_head_bytes(0)
-        if name in _HEEDED:
+        if name in _INTERPRETED_HEADERS:
             value = value.rstrip(b" \t")  # The parser strips only the leading white space.
-            self._heed(name, value.lower())
+            self._interpret_header(name, value.lower())
         headers = self.headers
         headers.append((name, value))
         if len(headers) > self._most_headers:
-            raise _Refusal(431, f"A request may have at most {self._most_headers} headers.")
+            raise _RequestRejected(431, f"A request may have at most {self._most_headers} headers.")
 
-    def _heed(self, name: bytes, value: bytes) -> None:
+    def _interpret_header(self, name: bytes, value: bytes) -> None:
         if name == b"host":
             self._host_count += 1
             if value != self._valid_host and not is_valid_host(value):
-                raise _Refusal(400, "The Host header must be a host name or address with an optional port.")
+                raise _RequestRejected(400, "The Host header must be a host name or address with an optional port.")
             self._valid_host = value
         elif name == b"content-length":
             self._body_length = int(value) if value.isdigit() and len(value) < 20 else 0
@@ -333,29 +335,31 @@ class Http1Protocol(HttpToolsProtocol):
             self._chunked = True
         else:
             # The parser also accepts `gzip, chunked`, which would store the compressed bytes as the object.
-            raise _Refusal(501, "The only transfer coding served is chunked.")
+            raise _RequestRejected(501, "The only transfer coding served is chunked.")
 
     def _count_head_bytes(self, count: int) -> None:
         self._head_bytes += count
         if self._head_bytes + len(self.url) > self.limits.header_bytes:
             status = 431 if self.headers else 414
-            raise _Refusal(status, f"The head of a request may have at most {self.limits.header_bytes} bytes.")
+            raise _RequestRejected(status, f"The head of a request may have at most {self.limits.header_bytes} bytes.")
 
     def on_headers_complete(self) -> None:
         self._head_since = None
         method = self.parser.get_method().decode("ascii")
         version = self.parser.get_http_version()
         if self._host_count != 1 and (self._host_count or version != "1.0"):
-            raise _Refusal(400, f"A request needs exactly one Host header, this one has {self._host_count}.")
+            raise _RequestRejected(400, f"A request needs exactly one Host header, this one has {self._host_count}.")
         if self._chunked and version != "1.1":
-            raise _Refusal(400, f"HTTP/{version} has no Transfer-Encoding. Send Content-Length, or use HTTP/1.1.")
+            raise _RequestRejected(
+                400, f"HTTP/{version} has no Transfer-Encoding. Send Content-Length, or use HTTP/1.1."
+            )
         if method == "CONNECT":
-            raise _Refusal(405, "This server is not a proxy.")
+            raise _RequestRejected(405, "This server is not a proxy.")
         if len(self.url) > self.limits.header_bytes:
-            raise _Refusal(414, f"The head of a request may have at most {self.limits.header_bytes} bytes.")
+            raise _RequestRejected(414, f"The head of a request may have at most {self.limits.header_bytes} bytes.")
         self.scope = cast(Any, self._scope(method, version))
         existing = self.cycle
-        if self._upgrade is not None and self.parser.should_upgrade() and not self._refusal:
+        if self._upgrade is not None and self.parser.should_upgrade() and not self._overload_app:
             if existing is None or existing.response_complete:
                 self._successor = self._upgrade(self.scope)
             if self._successor is not None:
@@ -370,12 +374,14 @@ class Http1Protocol(HttpToolsProtocol):
             default_headers=self.server_state.default_headers,
             message_event=asyncio.Event(),
             expect_100_continue=self.expect_100_continue and version != "1.0",
-            keep_alive=version != "1.0" and self.parser.should_keep_alive() and not (self._refusal or self._draining),
+            keep_alive=version != "1.0"
+            and self.parser.should_keep_alive()
+            and not (self._overload_app or self._draining),
             on_response=self.on_response_complete,
         )
         limit = self.limit_concurrency
-        crowded = limit is not None and (len(self.connections) >= limit or len(self.tasks) >= limit)
-        app = self._refusal or (service_unavailable if crowded else self.app)
+        overloaded = limit is not None and (len(self.connections) >= limit or len(self.tasks) >= limit)
+        app = self._overload_app or (service_unavailable if overloaded else self.app)
         if existing is None or existing.response_complete:
             self._start_asgi_task(cycle, app)
         else:
@@ -387,7 +393,7 @@ class Http1Protocol(HttpToolsProtocol):
         if raw_path[:1] != b"/" and raw_path != b"*":
             raw_path = httptools.parse_url(self.url).path or b"/"
             if raw_path[:1] != b"/":
-                raise _Refusal(400, "The target of a request is a path, a URL or *.")
+                raise _RequestRejected(400, "The target of a request is a path, a URL or *.")
         path = unquote_to_bytes(raw_path) if b"%" in raw_path else raw_path
         return {
             "type": "http",
@@ -414,7 +420,9 @@ class Http1Protocol(HttpToolsProtocol):
             self._drop(len(body))
             return
         cycle.feed(body)
-        if cycle.buffered_bytes > (self.limits.request_buffer_bytes if cycle.asked else self.limits.unasked_bytes):
+        if cycle.buffered_bytes > (
+            self.limits.request_buffer_bytes if cycle.asked else self.limits.initial_buffer_bytes
+        ):
             self.flow.pause_reading()
 
     def on_message_complete(self) -> None:

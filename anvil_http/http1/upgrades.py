@@ -6,10 +6,10 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
-SWITCHING: Final = b"HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\n"
+SWITCHING_PROTOCOLS: Final = b"HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\n"
 
 
-class Successor(Protocol):
+class UpgradeProtocol(Protocol):
     """The protocol that serves a connection after an upgrade."""
 
     @property
@@ -29,5 +29,5 @@ class Successor(Protocol):
         ...
 
 
-Upgrade = Callable[[Mapping[str, Any]], Successor | None]
+UpgradeHandler = Callable[[Mapping[str, Any]], UpgradeProtocol | None]
 """A function that returns the successor protocol for an ASGI scope, or None to serve the request normally."""

@@ -12,21 +12,21 @@ from h2.errors import ErrorCodes
 from starlette.types import ASGIApp, Message, Scope
 
 from anvil_http.errors import ClientGone
-from anvil_http.http2.streams import Stream
+from anvil_http.http2.streams import Http2Stream
 
 logger = logging.getLogger(__name__)
 
 
-_NOT_IN_HTTP2 = frozenset((b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"))
+_CONNECTION_HEADERS = frozenset((b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"))
 _FORBIDDEN_BYTES = re.compile(rb"[\0\r\n]").search
 
 
-def reply_block(status: int, headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
+def response_headers(status: int, headers: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
     """Build an HTTP/2 response header list, with lower-case names and without connection-specific headers."""
     block = [(b":status", b"%d" % status)]
     for name, value in headers:
         lowered = name.lower()
-        if lowered not in _NOT_IN_HTTP2:
+        if lowered not in _CONNECTION_HEADERS:
             block.append((lowered, value))
     if _FORBIDDEN_BYTES(b"".join([part for field in block for part in field])):
         raise RuntimeError("a reply header holds CR, LF or NUL")
@@ -36,7 +36,7 @@ def reply_block(status: int, headers: Iterable[tuple[bytes, bytes]]) -> list[tup
 class AsgiExchange:
     """One ASGI request and its response. As in uvicorn, `default_headers` precede the application's headers."""
 
-    def __init__(self, stream: Stream, scope: Scope, default_headers: list[tuple[bytes, bytes]]) -> None:
+    def __init__(self, stream: Http2Stream, scope: Scope, default_headers: list[tuple[bytes, bytes]]) -> None:
         self._stream = stream
         self._scope = scope
         self._default_headers = default_headers
@@ -44,7 +44,7 @@ class AsgiExchange:
         self._end_delivered = False
         self._head: list[tuple[bytes, bytes]] | None = None
         self._started = False
-        self._left_bytes: int | None = None
+        self._remaining_bytes: int | None = None
         """The number of bytes declared by Content-Length that have not been sent yet."""
         self._without_body = False
 
@@ -58,24 +58,24 @@ class AsgiExchange:
                 return
             logger.exception("Unhandled exception in the application", extra={"method": stream.head.method})
         else:
-            if stream.reply_ended or stream.unsent_ends or stream.gone:
+            if stream.response_ended or stream.unsent_ends or stream.gone:
                 return
             logger.error("the application returned without completing its response")
         self._fail()
 
     def _fail(self) -> None:
         stream = self._stream
-        if stream.reply_begun or stream.gone:
+        if stream.response_started or stream.gone:
             stream.abandon(ErrorCodes.INTERNAL_ERROR)
         else:
-            stream.send_head(reply_block(500, [*self._default_headers, (b"content-length", b"0")]), end=True)
+            stream.send_head(response_headers(500, [*self._default_headers, (b"content-length", b"0")]), end=True)
 
     async def receive(self) -> Message:
         stream = self._stream
         if self._continue_due and not stream.at_end:
             stream.send_continue()
         self._continue_due = False
-        if self._end_delivered or stream.reply_ended:
+        if self._end_delivered or stream.response_ended:
             await stream.wait_gone()
             return {"type": "http.disconnect"}
         try:
@@ -104,8 +104,8 @@ class AsgiExchange:
         headers = [*self._default_headers, *message.get("headers", ())]
         self._without_body = self._stream.head.method == "HEAD" or status in (204, 304)
         length = next((value for name, value in headers if name.lower() == b"content-length"), None)
-        self._left_bytes = None if length is None or self._without_body else int(length)
-        self._head = reply_block(status, headers)
+        self._remaining_bytes = None if length is None or self._without_body else int(length)
+        self._head = response_headers(status, headers)
         self._started = True
         self._continue_due = False
 
@@ -113,11 +113,11 @@ class AsgiExchange:
         stream = self._stream
         if self._without_body:
             body = b""
-        if self._left_bytes is not None:
-            self._left_bytes -= len(body)
-            if self._left_bytes < 0:
+        if self._remaining_bytes is not None:
+            self._remaining_bytes -= len(body)
+            if self._remaining_bytes < 0:
                 raise RuntimeError("the reply's body is longer than its content-length")
-            if self._left_bytes and not more_body:
+            if self._remaining_bytes and not more_body:
                 raise RuntimeError("the reply's body is shorter than its content-length")
         if self._head is not None:
             head, self._head = self._head, None
@@ -128,7 +128,7 @@ class AsgiExchange:
         await stream.write(body, end=not more_body)
 
 
-def request_scope(stream: Stream, client: Any, server: Any, state: dict[str, Any], root_path: str) -> Scope:
+def request_scope(stream: Http2Stream, client: Any, server: Any, state: dict[str, Any], root_path: str) -> Scope:
     head = stream.head
     path = unquote_to_bytes(head.raw_path) if b"%" in head.raw_path else head.raw_path
     return {

@@ -43,14 +43,14 @@ from anvil_http.http2.request_head import (
     Headers,
     MalformedRequest,
     RequestHead,
-    oversized,
+    oversized_error,
     parse_request_head,
 )
-from anvil_http.limits import MIB, Limits
+from anvil_http.limits import MIB, ListenerLimits
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 """The connection preface that every HTTP/2 client sends first (RFC 9113, 3.4)."""
-LARGEST_WINDOW = 2**31 - 1
+MAX_WINDOW = 2**31 - 1
 DEFAULT_WINDOW: Final = 65535
 DEFAULT_FRAME_BYTES: Final = 16384
 CONNECTION_WINDOW_BYTES = 16 * MIB
@@ -60,9 +60,9 @@ It is replenished on receipt, so it bounds only data in transit, and must be lar
 """
 LAST_STREAM_UNKNOWN = 2**31 - 1
 """The last stream id in the first GOAWAY of a graceful shutdown, which admits requests in transit (RFC 9113, 6.8)."""
-RESETS_REMEMBERED: Final = 1024
+MAX_TRACKED_RESETS: Final = 1024
 """The number of streams to remember after resetting them mid-request, so that frames in transit are not errors."""
-HEADS_REMEMBERED: Final = 16
+MAX_CACHED_HEADS: Final = 16
 
 HEADER_TABLE_SIZE, ENABLE_PUSH, MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, MAX_HEADER_LIST_SIZE = (
     range(1, 7)
@@ -93,11 +93,11 @@ class StreamReset(NamedTuple):
     stream_id: int
 
 
-class PingAnswered(NamedTuple):
+class PingAckReceived(NamedTuple):
     data: bytes
 
 
-class PeerLeaves(NamedTuple):
+class GoAwayReceived(NamedTuple):
     """The peer sent GOAWAY."""
 
     code: int
@@ -107,7 +107,7 @@ class LateHeaders(NamedTuple):
     """The peer sent headers on a stream that the server has already reset."""
 
 
-Event = RequestReceived | TrailersReceived | StreamReset | PingAnswered | PeerLeaves | LateHeaders
+Http2Event = RequestReceived | TrailersReceived | StreamReset | PingAckReceived | GoAwayReceived | LateHeaders
 
 
 def frame(kind: int, flags: int, stream_id: int, payload: bytes = b"") -> bytes:
@@ -115,7 +115,7 @@ def frame(kind: int, flags: int, stream_id: int, payload: bytes = b"") -> bytes:
     return _frame_header(size >> 8, size & 0xFF, kind, flags, stream_id) + payload
 
 
-def _number(value: int) -> bytes:
+def _uint32(value: int) -> bytes:
     return value.to_bytes(4)
 
 
@@ -139,13 +139,13 @@ class ServerConnection:
     Methods that process input raise `FrameError` if the connection must be closed.
     """
 
-    def __init__(self, limits: Limits) -> None:
+    def __init__(self, limits: ListenerLimits) -> None:
         self._encoder = LiteralEncoder()
         self._limits = limits
         self._decoder = HeaderDecoder(limits.header_block_bytes)
-        self._first_window = min(limits.unasked_bytes, limits.stream_window_bytes)
+        self._initial_window = min(limits.initial_buffer_bytes, limits.stream_window_bytes)
         self._advertised = {
-            INITIAL_WINDOW_SIZE: self._first_window,
+            INITIAL_WINDOW_SIZE: self._initial_window,
             MAX_FRAME_SIZE: limits.max_frame_bytes,
             MAX_HEADER_LIST_SIZE: limits.header_bytes,
             ENABLE_PUSH: 0,
@@ -171,7 +171,7 @@ class ServerConnection:
         The windows apply immediately, because anything the peer may send before reading them also fits.
         """
         self._advertise(self._advertised)
-        self._output += frame(WINDOW_UPDATE, 0, 0, _number(CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW))
+        self._output += frame(WINDOW_UPDATE, 0, 0, _uint32(CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW))
 
     def _advertise(self, settings: Mapping[int, int]) -> None:
         payload = b"".join([_setting.pack(code, value) for code, value in settings.items()])
@@ -185,8 +185,8 @@ class ServerConnection:
 
         The peer also adds the difference to open streams (RFC 9113, 6.9.2).
         """
-        if (more := window_bytes - self._first_window) > 0:
-            self._first_window = window_bytes
+        if (more := window_bytes - self._initial_window) > 0:
+            self._initial_window = window_bytes
             for stream in self.streams.values():
                 stream.window.grow(more)
             self._advertise({INITIAL_WINDOW_SIZE: window_bytes})
@@ -203,7 +203,7 @@ class ServerConnection:
         return output
 
     def go_away(self, code: int, last_stream: int, reason: str = "") -> None:
-        self._output += frame(GOAWAY, 0, 0, _number(last_stream) + _number(code) + reason.encode()[:256])
+        self._output += frame(GOAWAY, 0, 0, _uint32(last_stream) + _uint32(code) + reason.encode()[:256])
 
     def ping(self, data: bytes) -> None:
         """Send a PING with eight bytes of `data`."""
@@ -211,7 +211,7 @@ class ServerConnection:
 
     # Receiving
 
-    def receive(self, kind: int, flags: int, stream_id: int, raw: bytes | memoryview) -> Event | None:
+    def receive(self, kind: int, flags: int, stream_id: int, raw: bytes | memoryview) -> Http2Event | None:
         """Process a complete frame, including its header, and return any resulting event.
 
         DATA and WINDOW_UPDATE have their own methods.
@@ -231,12 +231,12 @@ class ServerConnection:
             if len(payload) != 8:
                 raise FrameError(ErrorCodes.FRAME_SIZE_ERROR, f"PING of {len(payload)} bytes")
             if flags & ACK:
-                return PingAnswered(payload)
+                return PingAckReceived(payload)
             self._output += frame(PING, ACK, 0, payload)
         elif kind == GOAWAY:
             if len(payload) < 8:
                 raise FrameError(ErrorCodes.FRAME_SIZE_ERROR, f"GOAWAY of {len(payload)} bytes")
-            return PeerLeaves(int.from_bytes(payload[4:8]))
+            return GoAwayReceived(int.from_bytes(payload[4:8]))
         else:
             raise FrameError(ErrorCodes.PROTOCOL_ERROR, f"a frame of type {kind} from a client")
         return None
@@ -259,7 +259,7 @@ class ServerConnection:
 
     def _change_windows(self, value: int) -> None:
         change = value - self._peer_window
-        if value > LARGEST_WINDOW or any(each.outbound + change > LARGEST_WINDOW for each in self.streams.values()):
+        if value > MAX_WINDOW or any(each.outbound + change > MAX_WINDOW for each in self.streams.values()):
             raise FrameError(ErrorCodes.FLOW_CONTROL_ERROR, f"INITIAL_WINDOW_SIZE is {value}")
         self._peer_window = value
         for stream in self.streams.values():
@@ -273,7 +273,7 @@ class ServerConnection:
             return None
         return StreamReset(stream_id)
 
-    def _header_frame(self, kind: int, flags: int, stream_id: int, raw: bytes | memoryview) -> Event | None:
+    def _header_frame(self, kind: int, flags: int, stream_id: int, raw: bytes | memoryview) -> Http2Event | None:
         if not stream_id:
             raise FrameError(ErrorCodes.PROTOCOL_ERROR, "HEADERS on stream 0")
         if kind == HEADERS:
@@ -292,14 +292,14 @@ class ServerConnection:
         self._block.clear()
         return self._headers_received(*self._block_begin, block)
 
-    def _headers_received(self, flags: int, stream_id: int, block: bytes) -> Event:
+    def _headers_received(self, flags: int, stream_id: int, block: bytes) -> Http2Event:
         """Process a complete header block. Even an unwanted block is decoded, to keep the HPACK table in sync."""
         ended = flags & END_STREAM != 0
         if stream_id > self.highest_inbound_stream_id:
             if not stream_id & 1:
                 raise FrameError(ErrorCodes.PROTOCOL_ERROR, f"a request on stream {stream_id}, which is a server's")
             self.highest_inbound_stream_id = stream_id
-            self.streams[stream_id] = _OpenStream(self._peer_window, self._first_window, not ended)
+            self.streams[stream_id] = _OpenStream(self._peer_window, self._initial_window, not ended)
             return RequestReceived(stream_id, self._head_of(block), ended)
         headers = self._decode(block)
         stream = self.streams.get(stream_id)
@@ -311,7 +311,7 @@ class ServerConnection:
         if not stream.receiving or not ended:  # Trailers must end the request (RFC 9113, 8.1).
             self.reset(stream_id, ErrorCodes.PROTOCOL_ERROR if stream.receiving else ErrorCodes.STREAM_CLOSED)
             return StreamReset(stream_id)
-        self.data_ends(stream_id)
+        self.end_data(stream_id)
         return TrailersReceived(stream_id, headers)
 
     def _head_of(self, block: bytes) -> RequestHead | MalformedRequest:
@@ -332,9 +332,9 @@ class ServerConnection:
             return error
         limits = self._limits
         if self._decoder.list_bytes > limits.header_bytes or len(head.headers) + bool(request_id) > limits.header_count:
-            return oversized(head, limits)
+            return oversized_error(head, limits)
         if cached is None:
-            if len(self._heads) >= HEADS_REMEMBERED:
+            if len(self._heads) >= MAX_CACHED_HEADS:
                 self._heads.clear()
             self._heads[key] = head
         return head._replace(request_id=request_id) if request_id else head
@@ -353,13 +353,13 @@ class ServerConnection:
             if not increment:
                 raise FrameError(ErrorCodes.PROTOCOL_ERROR, "WINDOW_UPDATE by 0")
             self.outbound_flow_control_window += increment
-            if self.outbound_flow_control_window > LARGEST_WINDOW:
+            if self.outbound_flow_control_window > MAX_WINDOW:
                 raise FrameError(ErrorCodes.FLOW_CONTROL_ERROR, "the connection's window exceeds 2^31-1")
             return True
         stream = self.streams.get(stream_id)
         if stream is None:
             self.check_not_idle(stream_id)
-        elif not increment or stream.outbound + increment > LARGEST_WINDOW:
+        elif not increment or stream.outbound + increment > MAX_WINDOW:
             self.reset(stream_id, ErrorCodes.FLOW_CONTROL_ERROR if increment else ErrorCodes.PROTOCOL_ERROR)
             return False
         else:
@@ -374,12 +374,12 @@ class ServerConnection:
         if stream_id % 2 == 0 or stream_id > self.highest_inbound_stream_id:
             raise FrameError(ErrorCodes.PROTOCOL_ERROR, f"a frame on stream {stream_id}, which was never opened")
 
-    def data_begins(self, stream_id: int, length: int) -> bool:
+    def begin_data(self, stream_id: int, length: int) -> bool:
         """Charge a DATA frame to the receive windows. Return False if the stream rejects it and it must be dropped."""
         if not self._window.take(length):
             raise FrameError(ErrorCodes.FLOW_CONTROL_ERROR, "more DATA than the connection's window allows")
-        if increment := self._window.give_back(length):
-            self._output += frame(WINDOW_UPDATE, 0, 0, _number(increment))
+        if increment := self._window.release(length):
+            self._output += frame(WINDOW_UPDATE, 0, 0, _uint32(increment))
         stream = self.streams.get(stream_id)
         if stream is None:
             self.check_not_idle(stream_id)
@@ -391,7 +391,7 @@ class ServerConnection:
             return False
         return True
 
-    def data_ends(self, stream_id: int) -> None:
+    def end_data(self, stream_id: int) -> None:
         """Record that the peer has sent END_STREAM."""
         stream = self.streams[stream_id]
         stream.receiving = False
@@ -401,14 +401,14 @@ class ServerConnection:
     def consumed(self, stream_id: int, count: int) -> None:
         """Record that `count` body bytes were consumed, and send a WINDOW_UPDATE once enough have accumulated."""
         stream = self.streams.get(stream_id)
-        if stream is not None and stream.receiving and (increment := stream.window.give_back(count)):
-            self._output += frame(WINDOW_UPDATE, 0, stream_id, _number(increment))
+        if stream is not None and stream.receiving and (increment := stream.window.release(count)):
+            self._output += frame(WINDOW_UPDATE, 0, stream_id, _uint32(increment))
 
     def widen(self, stream_id: int, window_bytes: int) -> None:
         """Enlarge a stream's receive window to `window_bytes`, now that its body is being read."""
         stream = self.streams.get(stream_id)
         if stream is not None and stream.receiving and (increment := stream.window.widen(window_bytes)):
-            self._output += frame(WINDOW_UPDATE, 0, stream_id, _number(increment))
+            self._output += frame(WINDOW_UPDATE, 0, stream_id, _uint32(increment))
 
     def unused_window(self, stream_id: int) -> int:
         """Return the remaining receive window of a stream, or of the connection if `stream_id` is 0."""
@@ -436,14 +436,14 @@ class ServerConnection:
         """
         stream = self._sendable(stream_id)
         block = self._encoder.encode(headers)
-        most = self.max_outbound_frame_size
+        max_size = self.max_outbound_frame_size
         kind, flags = HEADERS, END_STREAM if end else 0
-        while len(block) > most:
-            self._output += frame(kind, flags, stream_id, block[:most])
-            block, kind, flags = block[most:], CONTINUATION, 0
+        while len(block) > max_size:
+            self._output += frame(kind, flags, stream_id, block[:max_size])
+            block, kind, flags = block[max_size:], CONTINUATION, 0
         self._output += frame(kind, flags | END_HEADERS, stream_id, block)
         if end:
-            self._sending_ends(stream_id, stream)
+            self._end_sending(stream_id, stream)
 
     def send_informational(self, stream_id: int, status: bytes) -> None:
         self.send_block(stream_id, [(b":status", status)], end=False)
@@ -460,7 +460,7 @@ class ServerConnection:
         self._output += data
         return True
 
-    def frame_for(self, stream_id: int, size: int) -> bytes:
+    def reserve_frame(self, stream_id: int, size: int) -> bytes:
         """Reserve send window for one DATA frame and return its header.
 
         The caller must send the frame immediately. Return b"" if the frame does not fit or buffered output must be sent
@@ -480,8 +480,8 @@ class ServerConnection:
         """
         stream = self._sendable(stream_id)
         size = len(data)
-        room = min(stream.outbound, self.outbound_flow_control_window)
-        if size > room or len(headers) + size + len(trailers) >= DEFAULT_FRAME_BYTES:
+        window = min(stream.outbound, self.outbound_flow_control_window)
+        if size > window or len(headers) + size + len(trailers) >= DEFAULT_FRAME_BYTES:
             return False
         self.outbound_flow_control_window -= size
         headers = self._encoder.encode(headers)
@@ -492,7 +492,7 @@ class ServerConnection:
                 _short_frame_header(len(trailers), HEADERS, END_HEADERS | END_STREAM, stream_id), trailers,
             )
         )  # fmt: skip
-        self._sending_ends(stream_id, stream)
+        self._end_sending(stream_id, stream)
         return True
 
     def write_data(self, stream_id: int, data: memoryview, buffers: Buffers, *, end: bool, head: bytes = b"") -> None:
@@ -506,26 +506,26 @@ class ServerConnection:
         size = len(data)
         stream.outbound -= size + len(head)
         self.outbound_flow_control_window -= size + len(head)
-        most = self.max_outbound_frame_size
+        max_size = self.max_outbound_frame_size
         position = 0
         if head:
-            position = min(size, most - len(head))
+            position = min(size, max_size - len(head))
             first = position + len(head)
             buffers.append(_frame_header(first >> 8, first & 0xFF, DATA, 0, stream_id) + head)
             buffers.append(data[:position])
-        while size - position > most:
-            buffers.append(_frame_header(most >> 8, most & 0xFF, DATA, 0, stream_id))
-            buffers.append(data[position : position + most])
-            position += most
+        while size - position > max_size:
+            buffers.append(_frame_header(max_size >> 8, max_size & 0xFF, DATA, 0, stream_id))
+            buffers.append(data[position : position + max_size])
+            position += max_size
         rest = size - position
         if rest or end:
             buffers.append(_frame_header(rest >> 8, rest & 0xFF, DATA, END_STREAM if end else 0, stream_id))
             if rest:
                 buffers.append(data[position:] if position else data)
         if end:
-            self._sending_ends(stream_id, stream)
+            self._end_sending(stream_id, stream)
 
-    def _sending_ends(self, stream_id: int, stream: _OpenStream) -> None:
+    def _end_sending(self, stream_id: int, stream: _OpenStream) -> None:
         stream.sending = False
         if not stream.receiving:
             del self.streams[stream_id]
@@ -536,10 +536,10 @@ class ServerConnection:
         if stream is None:
             return
         if stream.receiving:
-            if len(self._given_up) >= RESETS_REMEMBERED:
+            if len(self._given_up) >= MAX_TRACKED_RESETS:
                 del self._given_up[next(iter(self._given_up))]
             self._given_up[stream_id] = None
-        self._output += frame(RST_STREAM, 0, stream_id, _number(code))
+        self._output += frame(RST_STREAM, 0, stream_id, _uint32(code))
 
     def is_closed(self, stream_id: int) -> bool:
         return stream_id not in self.streams

@@ -9,7 +9,7 @@ from __future__ import annotations
 from h2.errors import ErrorCodes
 
 from anvil_http.errors import FrameError
-from anvil_http.limits import KIB, Limits
+from anvil_http.limits import KIB, ListenerLimits
 from dataplane.runtime.token_bucket import TokenBucket
 
 
@@ -19,7 +19,7 @@ class FloodGuard:
     Each method raises `FrameError` with ENHANCE_YOUR_CALM when its limit is exceeded.
     """
 
-    def __init__(self, limits: Limits, now_seconds: float) -> None:
+    def __init__(self, limits: ListenerLimits, now_seconds: float) -> None:
         self._control = TokenBucket.with_capacity(limits.control_burst, limits.control_per_second, now_seconds)
         self._updates = TokenBucket.with_capacity(
             limits.window_update_burst, limits.window_update_per_second, now_seconds

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from h2.errors import ErrorCodes
 
 from anvil_http.errors import FrameError
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)
 END_STREAM = 0x1
@@ -29,7 +29,7 @@ Every implementation accepts this size, and none needs more.
 
 _unpack_header = struct.Struct(">HBBBI").unpack_from
 
-Piece = tuple[int, int, int, bytes | memoryview, int, bool]
+FrameChunk = tuple[int, int, int, bytes | memoryview, int, bool]
 """A frame or part of one: type, flags, stream id, bytes, frame length, and whether the frame is now complete.
 
 The length is -1 on all but a frame's first piece. DATA is delivered in pieces as it arrives, without padding. PRIORITY
@@ -40,18 +40,18 @@ and unknown frames are delivered without their unused bytes. All other frames ar
 class FrameSplitter:
     """An incremental frame parser for the input after the preface. `feed` raises `FrameError` on a violation."""
 
-    def __init__(self, limits: Limits) -> None:
+    def __init__(self, limits: ListenerLimits) -> None:
         self._limits = limits
         self._partial = bytearray()
         self._needed = HEADER_BYTES
-        self._left = 0
+        self._remaining_bytes = 0
         """The number of bytes remaining in the current DATA frame or skipped frame."""
         self._head = (0, 0, 0)
         self._opened = -1
         self._block_stream = 0
         self._block_bytes = 0
         self._continuations = 0
-        self._begun = False
+        self._has_settings = False
         self.frames = 0
         """The number of frames started so far."""
 
@@ -62,16 +62,23 @@ class FrameSplitter:
             return True
         return bool(self._partial) and (self._needed == HEADER_BYTES or self._head[0] != DATA)
 
-    def feed(self, data: bytes) -> Iterator[Piece]:
+    def feed(self, data: bytes) -> Iterator[FrameChunk]:
         view = memoryview(data)
         position, end = 0, len(data)
         while position < end:
-            if self._left:
-                taken = min(self._left, end - position)
-                self._left -= taken
+            if self._remaining_bytes:
+                taken = min(self._remaining_bytes, end - position)
+                self._remaining_bytes -= taken
                 kind, flags, stream = self._head
                 if kind == DATA:
-                    yield kind, flags, stream, view[position : position + taken], self._opened, not self._left
+                    yield (
+                        kind,
+                        flags,
+                        stream,
+                        view[position : position + taken],
+                        self._opened,
+                        not self._remaining_bytes,
+                    )
                     self._opened = -1
                 position += taken
             elif self._partial or end - position < HEADER_BYTES:
@@ -85,7 +92,7 @@ class FrameSplitter:
                 kind, flags, stream = self._head
                 stop = position + HEADER_BYTES + length
                 if kind == DATA and length and not flags & PADDED:
-                    self._left, self._opened = max(0, stop - end), -1
+                    self._remaining_bytes, self._opened = max(0, stop - end), -1
                     if position + HEADER_BYTES < end:
                         yield kind, flags, stream, view[position + HEADER_BYTES : stop], length, stop <= end
                     else:
@@ -94,21 +101,21 @@ class FrameSplitter:
                 elif kind == HEADERS and stop <= end:
                     yield kind, flags, stream, data[position:stop], length, True
                     position = stop
-                elif self._streams(length):
+                elif self._is_streamable(length):
                     position += HEADER_BYTES
                     yield from self._open(length)
                 elif stop <= end:
-                    yield self._whole(data[position:stop])
+                    yield self._complete_frame(data[position:stop])
                     position = stop
                 else:
                     self._partial += view[position:]
                     self._needed = HEADER_BYTES + length
                     position = end
 
-    def _partial_complete(self) -> Iterator[Piece]:
+    def _partial_complete(self) -> Iterator[FrameChunk]:
         if self._needed == HEADER_BYTES:
             length = self._begin(self._partial, 0)
-            if self._streams(length):
+            if self._is_streamable(length):
                 self._partial.clear()
                 yield from self._open(length)
                 return
@@ -118,7 +125,7 @@ class FrameSplitter:
         raw = bytes(self._partial)
         self._partial.clear()
         self._needed = HEADER_BYTES
-        yield self._whole(raw)
+        yield self._complete_frame(raw)
 
     def _begin(self, data: bytes | bytearray, position: int) -> int:
         """Validate the frame header at `position`, store it in `_head` and return the payload length."""
@@ -127,9 +134,9 @@ class FrameSplitter:
         stream &= 0x7FFFFFFF
         self._head = (kind, flags, stream)
         self.frames += 1
-        if not self._begun and (kind != SETTINGS or flags & ACK):
+        if not self._has_settings and (kind != SETTINGS or flags & ACK):
             raise FrameError(ErrorCodes.PROTOCOL_ERROR, "the first frame must be SETTINGS")
-        self._begun = True
+        self._has_settings = True
         if length > self._limits.max_frame_bytes:
             raise FrameError(
                 ErrorCodes.FRAME_SIZE_ERROR,
@@ -165,7 +172,7 @@ class FrameSplitter:
                 f"a header block of {self._block_bytes} bytes in {self._continuations + 1} frames",
             )
 
-    def _streams(self, length: int) -> bool:
+    def _is_streamable(self, length: int) -> bool:
         """Return whether the current frame can be passed on before it is complete.
 
         Padded DATA must be buffered whole.
@@ -173,14 +180,14 @@ class FrameSplitter:
         kind, flags, _ = self._head
         return kind == PRIORITY or kind > CONTINUATION or (kind == DATA and not (flags & PADDED and length))
 
-    def _open(self, length: int) -> Iterator[Piece]:
-        self._left = self._opened = length
+    def _open(self, length: int) -> Iterator[FrameChunk]:
+        self._remaining_bytes = self._opened = length
         if self._head[0] == DATA and length:
             return
         kind, flags, stream = self._head
         yield kind, flags, stream, b"", length, True
 
-    def _whole(self, raw: bytes) -> Piece:
+    def _complete_frame(self, raw: bytes) -> FrameChunk:
         kind, flags, stream = self._head
         length = len(raw) - HEADER_BYTES
         if kind != DATA:

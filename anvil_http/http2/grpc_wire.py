@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from functools import lru_cache
 from urllib.parse import quote, unquote_to_bytes
 
-from anvil_http.http2.receive_buffer import may_be_kept
+from anvil_http.http2.receive_buffer import should_retain
 from dataplane.native import client_metadata as client
 
 Metadata = list[tuple[str, str | bytes]]
@@ -21,17 +21,17 @@ UNIMPLEMENTED, INTERNAL, UNAVAILABLE = 12, 13, 14
 _NOT_METADATA = frozenset(
     (b"te", b"content-type", b"content-length", b"host", b"user-agent", b"accept-encoding", b"expect", b"connection")
 )
-_KEPT_RESERVED = frozenset((b"grpc-status-details-bin",))
-_OF_THE_LISTENER = client.PREFIX.encode()
+_ALLOWED_RESERVED = frozenset((b"grpc-status-details-bin",))
+_LISTENER_PREFIX = client.PREFIX.encode()
 _TIMEOUT_UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9}
 _TIMEOUT_DIGITS = 8
 PREFIX_BYTES = 5
-LONG_BYTES = 16 * 1024
+LARGE_MESSAGE_BYTES = 16 * 1024
 """The size below which a message is copied out of its receive buffer."""
 _MESSAGE_SAFE = "".join(map(chr, range(0x20, 0x7F))).replace("%", "")
 
 
-class GrpcRefusal(Exception):
+class GrpcStatusError(Exception):
     """The listener ends the call with this status, without involving the servicer."""
 
     def __init__(self, code: int, details: str) -> None:
@@ -53,14 +53,14 @@ def is_call(method: str, query: bytes, content_type: bytes) -> bool:
     return method == "POST" and not query and is_grpc(content_type)
 
 
-def speaks_proto(content_type: bytes) -> bool:
+def is_protobuf(content_type: bytes) -> bool:
     return content_type[16:].partition(b";")[0] in (b"", b"+proto")
 
 
 def timeout_seconds(value: bytes) -> float:
     digits, unit = value[:-1], value[-1:]
     if not digits.isdigit() or len(digits) > _TIMEOUT_DIGITS or unit not in _TIMEOUT_UNITS:
-        raise GrpcRefusal(INTERNAL, f"grpc-timeout {value!r} is not a number of at most 8 digits and a unit")
+        raise GrpcStatusError(INTERNAL, f"grpc-timeout {value!r} is not a number of at most 8 digits and a unit")
     return int(digits) * _TIMEOUT_UNITS[unit]
 
 
@@ -74,28 +74,28 @@ def declares_compression(headers: Headers) -> bool:
     return any(name == b"grpc-encoding" and value != b"identity" for name, value in headers)
 
 
-_KEPT_NAME_BYTES = 64
+_MAX_CACHED_NAME_BYTES = 64
 
 
 @lru_cache(512)
 def _key_of(name: bytes) -> str:
     """Return the metadata key for a header name, or "" if HTTP, gRPC or the listener reserves the name."""
-    if name in _NOT_METADATA or (name.startswith(b"grpc-") and name not in _KEPT_RESERVED):
+    if name in _NOT_METADATA or (name.startswith(b"grpc-") and name not in _ALLOWED_RESERVED):
         return ""
-    return "" if name.startswith(_OF_THE_LISTENER) else name.decode("ascii")
+    return "" if name.startswith(_LISTENER_PREFIX) else name.decode("ascii")
 
 
 def decode_metadata(headers: Headers) -> Metadata:
     """Decode the client's custom metadata, omitting HTTP headers and those reserved by gRPC."""
     metadata: Metadata = []
     for name, value in headers:
-        key = _key_of(name) if len(name) <= _KEPT_NAME_BYTES else _key_of.__wrapped__(name)
+        key = _key_of(name) if len(name) <= _MAX_CACHED_NAME_BYTES else _key_of.__wrapped__(name)
         if not key:
             continue
         if key.endswith("-bin"):
             metadata.extend((key, _decode_binary(key, part)) for part in value.split(b","))
         elif not value.isascii() or not (text := value.decode("ascii")).isprintable():
-            raise GrpcRefusal(INTERNAL, f"the value of metadata {key!r} is not printable ASCII")
+            raise GrpcStatusError(INTERNAL, f"the value of metadata {key!r} is not printable ASCII")
         else:
             metadata.append((key, text))
     return metadata
@@ -104,8 +104,8 @@ def decode_metadata(headers: Headers) -> Metadata:
 def client_metadata(headers: Headers, address: str, scheme: str) -> Metadata:
     """Return metadata with the client's address, scheme and user agent, which a servicer cannot otherwise see."""
     agent = next((value for name, value in headers if name == b"user-agent"), b"")
-    said = {client.ADDRESS: address, client.SCHEME: scheme, client.AGENT: agent.decode("latin-1")}
-    return [(name, value) for name, value in said.items() if value.isascii() and value.isprintable() and value]
+    values = {client.ADDRESS: address, client.SCHEME: scheme, client.AGENT: agent.decode("latin-1")}
+    return [(name, value) for name, value in values.items() if value.isascii() and value.isprintable() and value]
 
 
 def call_metadata(headers: Headers, address: str, scheme: str) -> Metadata:
@@ -118,14 +118,14 @@ def _decode_binary(key: str, value: bytes) -> bytes:
     try:
         return base64.b64decode(text + b"=" * (-len(text) % 4), validate=True)
     except binascii.Error as error:
-        raise GrpcRefusal(INTERNAL, f"the value of metadata {key!r} is not base64") from error
+        raise GrpcStatusError(INTERNAL, f"the value of metadata {key!r} is not base64") from error
 
 
 @lru_cache(512)
 def _name_of(key: str) -> bytes:
     """Return the header name for a metadata key, or b"" if gRPC reserves it."""
     name = key.encode("ascii").lower()
-    return b"" if name.startswith(b"grpc-") and name not in _KEPT_RESERVED else name
+    return b"" if name.startswith(b"grpc-") and name not in _ALLOWED_RESERVED else name
 
 
 def encode_metadata(metadata: Iterable[tuple[str, str | bytes]]) -> Headers:
@@ -150,29 +150,29 @@ def decode_status_message(value: bytes) -> str:
     return unquote_to_bytes(value).decode("utf-8", "replace")
 
 
-def message_head(size: int) -> bytes:
+def message_prefix(size: int) -> bytes:
     return b"\0" + size.to_bytes(4)
 
 
 def frame_message(message: bytes) -> bytes:
-    return message_head(len(message)) + message
+    return message_prefix(len(message)) + message
 
 
 Message = bytes | memoryview | tuple[memoryview, ...]
 """A serialized message. A large one consists of one or more views of the receive buffers, to avoid copying."""
 
 
-def whole(message: Message) -> bytes | memoryview:
+def join_message(message: Message) -> bytes | memoryview:
     return b"".join(message) if isinstance(message, tuple) else message
 
 
-def only_message(body: memoryview | bytearray, limit_bytes: int) -> bytes | memoryview | None:
+def parse_single_message(body: memoryview | bytearray, limit_bytes: int) -> bytes | memoryview | None:
     """Return the message if `body` is exactly one message, or None if it must be parsed by `MessageReader`."""
     length = len(body) - PREFIX_BYTES
     if not 0 <= length <= limit_bytes or int.from_bytes(body[:PREFIX_BYTES]) != length:
         return None
     message = memoryview(body)[PREFIX_BYTES:]
-    return message if length >= LONG_BYTES else bytes(message)
+    return message if length >= LARGE_MESSAGE_BYTES else bytes(message)
 
 
 class MessageReader:
@@ -196,7 +196,7 @@ class MessageReader:
             self._hold(view)
             if self._size < self._needed_bytes:
                 return []
-            if self._needed_bytes < LONG_BYTES:
+            if self._needed_bytes < LARGE_MESSAGE_BYTES:
                 view = memoryview(b"".join(self._held))
             else:
                 view = memoryview(self._held[-1])[len(self._held[-1]) - self._size + self._needed_bytes :]
@@ -208,14 +208,14 @@ class MessageReader:
                 raise self._flag_error(view[position])
             length = int.from_bytes(view[position + 1 : position + PREFIX_BYTES])
             if length > self._limit_bytes:
-                raise GrpcRefusal(
+                raise GrpcStatusError(
                     RESOURCE_EXHAUSTED, f"a message of {length} bytes, at most {self._limit_bytes} are allowed"
                 )
             self._needed_bytes = PREFIX_BYTES + length
             if end - position < self._needed_bytes:
                 break
             message = view[position + PREFIX_BYTES : position + self._needed_bytes]
-            messages.append(message if length >= LONG_BYTES else bytes(message))
+            messages.append(message if length >= LARGE_MESSAGE_BYTES else bytes(message))
             position += self._needed_bytes
         else:
             self._needed_bytes = PREFIX_BYTES
@@ -224,13 +224,13 @@ class MessageReader:
             self._hold(view[position:])
         return messages
 
-    def _flag_error(self, flag: int) -> GrpcRefusal:
+    def _flag_error(self, flag: int) -> GrpcStatusError:
         """Return the status that gRPC's compression specification gives a message with this flag."""
         if flag != 1:
-            return GrpcRefusal(INTERNAL, f"the compressed flag of a message is {flag}; it must be 0 or 1")
+            return GrpcStatusError(INTERNAL, f"the compressed flag of a message is {flag}; it must be 0 or 1")
         if self._compression_declared:
-            return GrpcRefusal(UNIMPLEMENTED, "compressed messages are not supported; use the identity encoding")
-        return GrpcRefusal(INTERNAL, "a message has the compressed flag, but grpc-encoding names no compression")
+            return GrpcStatusError(UNIMPLEMENTED, "compressed messages are not supported; use the identity encoding")
+        return GrpcStatusError(INTERNAL, "a message has the compressed flag, but grpc-encoding names no compression")
 
     def _held_message(self) -> tuple[memoryview, ...]:
         """Return the first buffered message, which must be complete and have a validated length."""
@@ -247,7 +247,7 @@ class MessageReader:
         """Buffer a piece of a message. Small pieces are merged, because their overhead would exceed their size."""
         self._size += len(piece)
         last = self._held[-1] if self._held else None
-        if may_be_kept(piece):
+        if should_retain(piece):
             if not isinstance(last, memoryview) or last.obj is not piece.obj:
                 self.held_bytes += len(piece.obj)  # type: ignore[arg-type]
             self._held.append(piece)
@@ -260,4 +260,4 @@ class MessageReader:
 
     def finish(self) -> None:
         if self._size:
-            raise GrpcRefusal(INTERNAL, f"the request ends inside a message, after {self._size} bytes of it")
+            raise GrpcStatusError(INTERNAL, f"the request ends inside a message, after {self._size} bytes of it")

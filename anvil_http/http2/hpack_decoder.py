@@ -14,7 +14,7 @@ from hpack.huffman_constants import REQUEST_CODES, REQUEST_CODES_LENGTH
 ENTRY_OVERHEAD_BYTES = 32
 """The size that RFC 7541 adds to the name and value of each entry."""
 _EOS = 256
-_LONGEST_INTEGER_SHIFT = 21
+_MAX_INTEGER_SHIFT = 21
 """The shift that limits an encoded integer to five octets, which is enough for any header."""
 
 _Row = list[tuple[int, bytes] | None]
@@ -91,7 +91,7 @@ def _integer(data: bytes, position: int, mask: int) -> tuple[int, int]:
     position += 1
     if value < mask:
         return value, position
-    for shift in range(0, _LONGEST_INTEGER_SHIFT + 1, 7):
+    for shift in range(0, _MAX_INTEGER_SHIFT + 1, 7):
         octet = data[position]
         position += 1
         value += (octet & 0x7F) << shift

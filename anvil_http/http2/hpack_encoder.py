@@ -17,7 +17,7 @@ _NO_TABLE = b"\x20"
 
 
 _SHORT: Final = [bytes((count,)) for count in range(0x7F)]
-_USUAL: Final = ((b"content-type", b"application/grpc"), (b"grpc-status", b"0"))
+_COMMON_FIELDS: Final = ((b"content-type", b"application/grpc"), (b"grpc-status", b"0"))
 """Common response fields that are not in the static table, and are encoded in advance."""
 
 
@@ -46,7 +46,7 @@ def _static_prefixes() -> tuple[dict[bytes, bytes], dict[tuple[bytes, bytes], by
         names.setdefault(name, bytes((index,)) if index < 0x0F else bytes((0x0F, index - 0x0F)))
         if value:
             pairs[name, value] = bytes((0x80 | index,))
-    for name, value in _USUAL:
+    for name, value in _COMMON_FIELDS:
         pairs[name, value] = (names.get(name) or _new_name(name)) + _length(len(value)) + value
     return names, pairs
 
@@ -54,7 +54,7 @@ def _static_prefixes() -> tuple[dict[bytes, bytes], dict[tuple[bytes, bytes], by
 _NAMES, _PAIRS = _static_prefixes()
 
 
-def literals(headers: Iterable[tuple[bytes, bytes]]) -> bytes:
+def encode_literals(headers: Iterable[tuple[bytes, bytes]]) -> bytes:
     """Encode headers without reference to the dynamic table, so that the result is valid in any header block."""
     parts: list[bytes] = []
     for name, value in headers:
@@ -80,8 +80,8 @@ class LiteralEncoder:
         self._announced = False
 
     def encode(self, headers: Iterable[tuple[bytes, bytes]] | bytes, huffman: bool = False) -> bytes:
-        """Return the header block for `headers`, which may already be encoded with `literals`."""
-        block = headers if isinstance(headers, bytes) else literals(headers)
+        """Return the header block for `headers`, which may already be encoded with `encode_literals`."""
+        block = headers if isinstance(headers, bytes) else encode_literals(headers)
         if self._announced:
             return block
         self._announced = True

@@ -10,17 +10,17 @@ from typing import Final
 SMALL_BYTES = 4096
 PINNED_RATIO = 4
 """The maximum ratio of the memory that a view retains to its own size."""
-SMALLEST_UPDATE_BYTES: Final = 1024
+MIN_UPDATE_BYTES: Final = 1024
 """The amount of consumed data above which an exhausted window is worth a WINDOW_UPDATE."""
 
 
-def may_be_kept(piece: memoryview) -> bool:
+def should_retain(piece: memoryview) -> bool:
     """Return whether a view is large enough to retain instead of copying it."""
     size = len(piece)
     return size >= SMALL_BYTES and size * PINNED_RATIO >= len(piece.obj)  # type: ignore[arg-type]
 
 
-class Inbox:
+class StreamReceiveBuffer:
     """A buffer for a stream's unread body.
 
     It uses at most about `PINNED_RATIO` times `size` in memory, regardless of the peer's frame sizes.
@@ -35,7 +35,7 @@ class Inbox:
     def put(self, piece: memoryview) -> None:
         size = len(piece)
         self.size += size
-        if may_be_kept(piece):
+        if should_retain(piece):
             self._pieces.append(piece)
         elif self._pieces and isinstance(self._pieces[-1], bytearray):
             self._pieces[-1] += piece
@@ -61,38 +61,38 @@ class StreamWindow:
     peer, which costs both sides more than reading some data.
     """
 
-    __slots__ = ("_consumed_bytes", "_most_bytes", "left_bytes")
+    __slots__ = ("_consumed_bytes", "_max_bytes", "left_bytes")
 
-    def __init__(self, most_bytes: int) -> None:
-        self._most_bytes = most_bytes
+    def __init__(self, max_bytes: int) -> None:
+        self._max_bytes = max_bytes
         self._consumed_bytes = 0
-        self.left_bytes = most_bytes
+        self.left_bytes = max_bytes
 
     def take(self, count: int) -> bool:
         """Deduct `count` received bytes, and return False if they exceed the window."""
         self.left_bytes -= count
         return self.left_bytes >= 0
 
-    def give_back(self, count: int) -> int:
+    def release(self, count: int) -> int:
         """Record `count` consumed bytes, and return the window increment to send now, or 0."""
         self._consumed_bytes += count
-        consumed, most = self._consumed_bytes, self._most_bytes
+        consumed, limit = self._consumed_bytes, self._max_bytes
         if self.left_bytes:
-            if consumed < most // 2 or self.left_bytes > most // 4:
+            if consumed < limit // 2 or self.left_bytes > limit // 4:
                 return 0
-        elif consumed <= min(SMALLEST_UPDATE_BYTES, most // 4):
+        elif consumed <= min(MIN_UPDATE_BYTES, limit // 4):
             return 0
-        increment = min(consumed, most - self.left_bytes)
+        increment = min(consumed, limit - self.left_bytes)
         self._consumed_bytes = 0
         self.left_bytes += increment
         return increment
 
-    def widen(self, most_bytes: int) -> int:
-        """Enlarge the window to `most_bytes` and return the increment to send. The window never shrinks."""
-        increment = max(0, most_bytes - self._most_bytes)
+    def widen(self, max_bytes: int) -> int:
+        """Enlarge the window to `max_bytes` and return the increment to send. The window never shrinks."""
+        increment = max(0, max_bytes - self._max_bytes)
         self.grow(increment)
         return increment
 
     def grow(self, count: int) -> None:
-        self._most_bytes += count
+        self._max_bytes += count
         self.left_bytes += count

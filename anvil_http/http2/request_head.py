@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from hpack.table import HeaderTable
 
 from anvil_http.http2.grpc_wire import is_call
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 
 is_valid_host = re.compile(rb"(?:\[[\w.~%:-]+\]|[\w.~%!$&'()*+,;=-]*)(?::[0-9]*)?").fullmatch
 """Match `uri-host [ ":" port ]` (RFC 9110, 7.2)."""
@@ -21,7 +21,7 @@ _TOKEN = re.compile(rb"[!#$%&'*+\-.^_`|~0-9a-z]+").fullmatch
 _METHOD = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Za-z]+").fullmatch
 _FORBIDDEN_BYTES = re.compile(rb"[\0\r\n]").search
 _TARGET = re.compile(rb"[\x21-\x7e\x80-\xff]+").fullmatch
-_USUAL_NAMES: Final = frozenset(name for name, _ in HeaderTable.STATIC_TABLE if name[:1] != b":") | {
+_COMMON_NAMES: Final = frozenset(name for name, _ in HeaderTable.STATIC_TABLE if name[:1] != b":") | {
     b"te", b"x-request-id", b"grpc-accept-encoding", b"x-amz-date", b"x-amz-content-sha256"
 }  # fmt: skip
 """Common header names, which need no validation."""
@@ -103,7 +103,7 @@ def parse_request_head(block: Sequence[tuple[bytes, bytes]]) -> RequestHead:
     )
 
 
-def oversized(head: RequestHead, limits: Limits) -> OversizedRequest:
+def oversized_error(head: RequestHead, limits: ListenerLimits) -> OversizedRequest:
     """Return the error for a head that exceeds the limit on its size or on the number of headers."""
     message = f"The head of a request may have at most {limits.header_bytes} bytes and {limits.header_count} headers."
     status = 414 if len(head.raw_path) + len(head.query) > limits.header_bytes else 431
@@ -140,7 +140,7 @@ def _check_fields(headers: Headers) -> dict[bytes, bytes]:
     special: dict[bytes, bytes] = {}
     cookies = 0
     for name, value in headers:
-        if name in _CONNECTION_NAMES or (name not in _USUAL_NAMES and not _TOKEN(name)):
+        if name in _CONNECTION_NAMES or (name not in _COMMON_NAMES and not _TOKEN(name)):
             raise MalformedRequest(f"the header name {name!r} is not allowed in HTTP/2")
         if value[:1] in (b" ", b"\t") or value[-1:] in (b" ", b"\t"):
             raise MalformedRequest(f"the value of {name!r} begins or ends with white space")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from h2.errors import ErrorCodes
 
 from anvil_http.errors import ClientGone
-from anvil_http.http2.receive_buffer import Inbox
+from anvil_http.http2.receive_buffer import StreamReceiveBuffer
 from anvil_http.http2.request_head import RequestHead
 
 if TYPE_CHECKING:
@@ -21,41 +21,41 @@ if TYPE_CHECKING:
 
 Headers = Sequence[tuple[bytes, bytes]] | bytes
 """A header list, or a block already encoded with `literals`."""
-_NOTHING = memoryview(b"")
-COPIED_BYTES = 16 * 1024
+_EMPTY = memoryview(b"")
+COPY_THRESHOLD_BYTES = 16 * 1024
 """The size below which copying a payload is cheaper than sending its prefix in a separate frame."""
 
 
-class Stream:
+class Http2Stream:
     def __init__(self, owner: Http2Protocol, stream_id: int, head: RequestHead) -> None:
         self.id = stream_id
         self.head = head
         self._owner = owner
         self._connection = owner.connection
-        self._inbox = Inbox()
+        self._receive_buffer = StreamReceiveBuffer()
         self._received_bytes = 0
-        self._asked = False
+        self._read_started = False
         self._changed: asyncio.Event | None = None
         """The event that wakes readers. It is created lazily, because most requests arrive before they are read."""
         self._waiting = 0
         self._drain_waiter: asyncio.Future[None] | None = None
         self._drop_bytes = 0
-        self.unsent = _NOTHING
-        self._behind = _NOTHING
+        self.unsent = _EMPTY
+        self._next_unsent = _EMPTY
         """The data to send immediately after `unsent`."""
         self.unsent_ends = False
         self.queued = False
         self.request_ended = False
-        self.reply_begun = False
-        self.reply_ended = False
+        self.response_started = False
+        self.response_ended = False
         self.gone = False
         """Whether the stream was reset by either side or the connection was lost."""
-        self.when_lost: Callable[[], object] | None = None
+        self.on_lost: Callable[[], object] | None = None
         """A callback for when the stream is reset or lost, for handlers that do not wait for that."""
         self.task: asyncio.Task[None]
         """The task that runs the stream's handler."""
         self.handler_done = False
-        self.moved_seconds = owner.now()
+        self.last_activity_seconds = owner.now()
         """The time at which data was last transferred, or at which the server began to wait for it."""
 
     @property
@@ -72,14 +72,14 @@ class Stream:
     def data(self, piece: memoryview) -> None:
         """Accept a piece of the request body that has already been charged to the receive windows."""
         self._received_bytes += len(piece)
-        self.moved_seconds = self._owner.now()
+        self.last_activity_seconds = self._owner.now()
         expected = self.head.content_length
         if expected is not None and self._received_bytes > expected:
             self._malformed()
-        elif self.reply_ended:
+        elif self.response_ended:
             self._drop(len(piece))
         else:
-            self._inbox.put(piece)
+            self._receive_buffer.put(piece)
             if self._waiting:
                 self._wake()
 
@@ -108,15 +108,15 @@ class Stream:
             self.stop_request()
         else:
             self._connection.consumed(self.id, count)
-            self._owner.outlet.touch()
+            self._owner.write_scheduler.touch()
 
-    def lasts(self) -> None:
+    def mark_long_lived(self) -> None:
         """Mark the stream as long-lived, so that it does not reduce the number of streams the client may open."""
-        self._owner.allow_another()
+        self._owner.raise_stream_limit()
 
     def served(self) -> None:
         """Record a successful request on an unproxied connection. After a large one, enlarge the initial window."""
-        if self._received_bytes > self._owner.limits.unasked_bytes:
+        if self._received_bytes > self._owner.limits.initial_buffer_bytes:
             self._owner.expect_uploads()
 
     def stop_request(self) -> None:
@@ -134,14 +134,14 @@ class Stream:
 
     async def read_pieces(self) -> Sequence[memoryview | bytearray]:
         """Wait for body data and return it without copying. The returned buffers are never modified afterwards."""
-        if not self._asked and not self.request_ended:
-            self._ask()
+        if not self._read_started and not self.request_ended:
+            self._start_reading()
         while True:
             if self.gone:
                 raise ClientGone("the client cancelled the request")
-            if self._inbox.size:
-                count = self._inbox.size
-                pieces = self._inbox.take()
+            if self._receive_buffer.size:
+                count = self._receive_buffer.size
+                pieces = self._receive_buffer.take()
                 if not self.request_ended:
                     self._connection.consumed(self.id, count)
                     self._send_control()
@@ -150,31 +150,31 @@ class Stream:
                 return ()
             await self._wait()
 
-    def _ask(self) -> None:
+    def _start_reading(self) -> None:
         """Enlarge the receive window on the first read, unless the body fits in the initial window."""
-        self._asked = True
+        self._read_started = True
         limits, expected = self._owner.limits, self.head.content_length
-        if expected is None or expected > limits.unasked_bytes:
+        if expected is None or expected > limits.initial_buffer_bytes:
             self._connection.widen(self.id, limits.stream_window_bytes)
             self._send_control()
 
     def _send_control(self) -> None:
         """Flush pending window updates immediately, so that the peer can send while the handler is working."""
         if self._connection.has_output:
-            self._owner.outlet.flush()
+            self._owner.write_scheduler.flush()
 
     @property
     def at_end(self) -> bool:
         """Whether the request body has been read completely."""
-        return self.request_ended and not self._inbox.size
+        return self.request_ended and not self._receive_buffer.size
 
     async def wait_gone(self) -> None:
         """Wait until the stream is reset, the connection is lost or the response is complete."""
-        while not self.gone and not self.reply_ended:
+        while not self.gone and not self.response_ended:
             await self._wait()
 
     async def _wait(self) -> None:
-        self.moved_seconds = self._owner.now()
+        self.last_activity_seconds = self._owner.now()
         changed = self._changed = self._changed or asyncio.Event()
         changed.clear()
         self._waiting += 1
@@ -190,20 +190,20 @@ class Stream:
     # Response
 
     def send_continue(self) -> None:
-        if not self.gone and not self.reply_begun:
+        if not self.gone and not self.response_started:
             self._connection.send_informational(self.id, b"100")
-            self._owner.outlet.touch()
+            self._owner.write_scheduler.touch()
 
     def send_head(self, headers: Headers, *, end: bool = False) -> None:
         """Send the response headers, which must begin with `:status` and have lower-case names."""
         self._check_open()
         self._connection.send_block(self.id, headers, end=end)
-        self.reply_begun = True
+        self.response_started = True
         if end:
             self._reply_complete()
-            self._owner.reply_leaves()
+            self._owner.flush_response()
         else:
-            self._owner.outlet.touch()
+            self._owner.write_scheduler.touch()
 
     async def write(self, data: bytes | memoryview, *, end: bool = False) -> None:
         """Queue a piece of the response body, after waiting for the previous piece to be written.
@@ -216,10 +216,10 @@ class Stream:
         if data:
             self.unsent = memoryview(data).cast("B") if isinstance(data, memoryview) else memoryview(data)
             self.unsent_ends = end
-            self.moved_seconds = self._owner.now()
-            self._owner.outlet.enqueue(self)
+            self.last_activity_seconds = self._owner.now()
+            self._owner.write_scheduler.enqueue(self)
         elif end:
-            self._owner.outlet.end(self)
+            self._owner.write_scheduler.end(self)
             self._reply_complete()
 
     async def write_with_head(self, head: bytes, data: bytes | memoryview) -> None:
@@ -228,15 +228,15 @@ class Stream:
         Wait until a large payload has been written, because further data would only sit in memory and drop out of the
         CPU cache.
         """
-        outlet, free = self._owner.outlet, not self.unsent and not self.reply_ended
-        if len(data) < COPIED_BYTES:
+        scheduler, free = self._owner.write_scheduler, not self.unsent and not self.response_ended
+        if len(data) < COPY_THRESHOLD_BYTES:
             whole = head + data if data else head
-            if not (free and outlet.send_at_once(self, whole)):
+            if not (free and scheduler.try_send_small(self, whole)):
                 await self.write(whole)
-        elif not (free and outlet.send_alone(self, head, data)):
+        elif not (free and scheduler.try_send_direct(self, head, data)):
             await self._write_long(head, memoryview(data))
-        self.moved_seconds = self._owner.now()
-        if self.unsent and len(head) + len(data) >= COPIED_BYTES:
+        self.last_activity_seconds = self._owner.now()
+        if self.unsent and len(head) + len(data) >= COPY_THRESHOLD_BYTES:
             await self._drained()
 
     async def _write_long(self, head: bytes, data: memoryview) -> None:
@@ -244,17 +244,19 @@ class Stream:
             await self._drained()
         self._check_open()
         if self.takes(head, data):
-            self._owner.outlet.send_long(self, head, data)
-            self._owner.outlet.leave_soon()
+            self._owner.write_scheduler.send_large(self, head, data)
+            self._owner.write_scheduler.flush_soon()
         else:
-            self._behind = data
+            self._next_unsent = data
             await self.write(head)
 
     def takes(self, head: bytes, data: bytes | memoryview) -> bool:
         """Return whether a prefix and a large payload can be sent immediately."""
-        if self.unsent or self.reply_ended or len(head) >= COPIED_BYTES:  # A long prefix may need several frames.
+        if (
+            self.unsent or self.response_ended or len(head) >= COPY_THRESHOLD_BYTES
+        ):  # A long prefix may need several frames.
             return False
-        return self._owner.outlet.takes(self, len(head), len(data))
+        return self._owner.write_scheduler.takes(self, len(head), len(data))
 
     def answer(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
         """Complete the response in one write: `headers` unless already sent, then `head`, `data` and `trailers`.
@@ -262,19 +264,19 @@ class Stream:
         `data` is not copied, and the header blocks must be encoded with `literals`. Return False if other streams are
         waiting or the peer cannot accept the data now.
         """
-        if self.reply_ended:
+        if self.response_ended:
             return False
-        outlet = self._owner.outlet
-        if data or self.reply_begun or not outlet.send_reply(self, headers, head, trailers):
+        scheduler = self._owner.write_scheduler
+        if data or self.response_started or not scheduler.send_reply(self, headers, head, trailers):
             if not self.takes(head, data):
                 return False
-            if not self.reply_begun:
+            if not self.response_started:
                 self._connection.send_block(self.id, headers, end=False)
-            outlet.send_long(self, head, memoryview(data))
+            scheduler.send_large(self, head, memoryview(data))
             self._connection.send_block(self.id, trailers, end=True)
-        self.reply_begun = True
+        self.response_started = True
         self._reply_complete()
-        self._owner.reply_leaves()
+        self._owner.flush_response()
         return True
 
     async def send_trailers(self, headers: Headers) -> None:
@@ -283,12 +285,12 @@ class Stream:
         self._check_open()
         self._connection.send_block(self.id, headers, end=True)
         self._reply_complete()
-        self._owner.reply_leaves()
+        self._owner.flush_response()
 
     def _check_open(self) -> None:
         if self.gone:
             raise ClientGone("the client cancelled the request")
-        if self.reply_ended:
+        if self.response_ended:
             raise RuntimeError("the reply is complete already")
 
     async def _drained(self) -> None:
@@ -300,11 +302,11 @@ class Stream:
 
     def sent(self, count: int) -> None:
         """Record that the write scheduler has sent `count` bytes of `unsent`."""
-        self.moved_seconds = self._owner.now()
+        self.last_activity_seconds = self._owner.now()
         if count < len(self.unsent):
             self.unsent = self.unsent[count:]
             return
-        self.unsent, self._behind = self._behind, _NOTHING
+        self.unsent, self._next_unsent = self._next_unsent, _EMPTY
         if self.unsent:
             return
         if self._drain_waiter is not None and not self._drain_waiter.done():
@@ -313,10 +315,10 @@ class Stream:
             self._reply_complete()
 
     def _reply_complete(self) -> None:
-        self.reply_ended = True
+        self.response_ended = True
         if self._waiting:
             self._wake()
-        unread = self._inbox.clear() if self._inbox.size else 0
+        unread = self._receive_buffer.clear() if self._receive_buffer.size else 0
         if not self.request_ended:
             self._drop(unread)
             if not self.gone:
@@ -330,14 +332,14 @@ class Stream:
         """Mark the stream as reset or disconnected, and wake all waiting tasks."""
         if self.gone:
             return
-        self.gone = self.request_ended = self.reply_ended = True
-        self.unsent = self._behind = _NOTHING
-        self._inbox.clear()
+        self.gone = self.request_ended = self.response_ended = True
+        self.unsent = self._next_unsent = _EMPTY
+        self._receive_buffer.clear()
         self._wake()
         if self._drain_waiter is not None and not self._drain_waiter.done():
             self._drain_waiter.set_result(None)
-        if self.when_lost is not None:
-            self.when_lost()
+        if self.on_lost is not None:
+            self.on_lost()
         self._owner.settle(self)
 
     def abandon(self, code: int) -> None:
@@ -347,4 +349,4 @@ class Stream:
 
     @property
     def over(self) -> bool:
-        return self.handler_done and self.reply_ended and self.request_ended
+        return self.handler_done and self.response_ended and self.request_ended

@@ -11,17 +11,17 @@ from collections import deque
 from typing import Protocol
 
 from anvil_http.http2.connection import Buffers, ServerConnection
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 
 FLUSH_BYTES = 256 * 1024
 """The amount of buffered output that triggers a flush before the end of the event loop iteration."""
-LONE_BYTES = 1024 * 1024
+SINGLE_STREAM_BYTES = 1024 * 1024
 """The write size when no other stream is waiting. It is large because every socket pause slows a large response."""
 JOIN_BYTES = 32 * 1024
 """The maximum size at which joining buffers is cheaper than a vectored write."""
 
 
-class Sender(Protocol):
+class WritableStream(Protocol):
     """The interface that the scheduler needs from a stream. The scheduler uses `queued` to enqueue it only once."""
 
     id: int
@@ -32,19 +32,19 @@ class Sender(Protocol):
     def sent(self, count: int) -> None: ...
 
 
-class Outlet:
+class WriteScheduler:
     def __init__(
         self,
         transport: asyncio.Transport,
         connection: ServerConnection,
         loop: asyncio.AbstractEventLoop,
-        limits: Limits,
+        limits: ListenerLimits,
     ) -> None:
         self._transport = transport
         self._connection = connection
         self._loop = loop
         self._quantum_bytes = limits.quantum_bytes
-        self._queue: deque[Sender] = deque()
+        self._queue: deque[WritableStream] = deque()
         self._buffers: Buffers = []
         self._buffered_bytes = 0
         self._flush_handle: asyncio.Handle | None = None
@@ -52,14 +52,14 @@ class Outlet:
         self.sent_bytes = 0
         """The total number of DATA bytes sent on the connection."""
 
-    def enqueue(self, stream: Sender) -> None:
+    def enqueue(self, stream: WritableStream) -> None:
         """Queue a stream that has new data or more send window, and write as much as possible."""
         if not stream.queued:
             stream.queued = True
             self._queue.append(stream)
         self.pump()
 
-    def send_at_once(self, stream: Sender, data: bytes) -> bool:
+    def try_send_small(self, stream: WritableStream, data: bytes) -> bool:
         """Send a small amount of data without queuing, for a stream with no other pending output.
 
         Return False if other streams are waiting or the peer cannot accept it.
@@ -68,10 +68,10 @@ class Outlet:
             return False
         self._buffered_bytes += len(data)
         self.sent_bytes += len(data)
-        self.leave_soon()
+        self.flush_soon()
         return True
 
-    def send_reply(self, stream: Sender, headers: bytes, data: bytes, trailers: bytes) -> bool:
+    def send_reply(self, stream: WritableStream, headers: bytes, data: bytes, trailers: bytes) -> bool:
         """Buffer a complete short response, which the caller must flush.
 
         Return False if other streams are waiting or the peer cannot accept it.
@@ -84,44 +84,44 @@ class Outlet:
         self.sent_bytes += len(data)
         return True
 
-    def takes(self, stream: Sender, head_bytes: int, data_bytes: int) -> bool:
-        """Return whether `send_long` may be called, because no stream is waiting and the peer can accept the data."""
+    def takes(self, stream: WritableStream, head_bytes: int, data_bytes: int) -> bool:
+        """Return whether `send_large` may be called, because no stream is waiting and the peer can accept the data."""
         size = head_bytes + data_bytes
-        if self._queue or (data_bytes > LONE_BYTES and size > self._quantum_bytes):
+        if self._queue or (data_bytes > SINGLE_STREAM_BYTES and size > self._quantum_bytes):
             return False
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
         return not self._paused and size <= self._connection.send_window(stream.id)
 
-    def send_long(self, stream: Sender, head: bytes, data: memoryview) -> None:
+    def send_large(self, stream: WritableStream, head: bytes, data: memoryview) -> None:
         """Buffer a short prefix and a large payload, without copying the payload. The caller must flush them."""
         self._connection.write_data(stream.id, data, self._buffers, end=False, head=head)
         size = len(head) + len(data)
         self._buffered_bytes += size
         self.sent_bytes += size
 
-    def send_alone(self, stream: Sender, head: bytes, data: bytes | memoryview) -> bool:
+    def try_send_direct(self, stream: WritableStream, head: bytes, data: bytes | memoryview) -> bool:
         """Write a large payload directly to the transport as one frame. This is the fast path for large responses.
 
         Return False if other output is pending or the size is unsuitable.
         """
         size = len(head) + len(data)
-        if self._queue or self._buffers or self._paused or not FLUSH_BYTES <= len(data) <= LONE_BYTES:
+        if self._queue or self._buffers or self._paused or not FLUSH_BYTES <= len(data) <= SINGLE_STREAM_BYTES:
             return False
-        if self._transport.is_closing() or not (header := self._connection.frame_for(stream.id, size)):
+        if self._transport.is_closing() or not (header := self._connection.reserve_frame(stream.id, size)):
             return False
         self.sent_bytes += size
         self._transport.writelines((header + head, data))
         return True
 
-    def leave_soon(self) -> None:
+    def flush_soon(self) -> None:
         """Flush now if enough output is buffered, and otherwise at the end of this event loop iteration."""
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
         else:
             self.touch()
 
-    def forget(self, stream: Sender) -> None:
+    def forget(self, stream: WritableStream) -> None:
         if stream.queued:
             stream.queued = False
             self._queue.remove(stream)
@@ -133,7 +133,7 @@ class Outlet:
         self._paused = False
         self.pump()
 
-    def widened(self) -> None:
+    def on_window_update(self) -> None:
         """Resume the waiting streams after the connection's send window has grown."""
         if self._queue:
             self.pump()
@@ -147,8 +147,8 @@ class Outlet:
                 continue
             stream = queue.popleft()
             stream.queued = False
-            most = self._quantum_bytes if queue else max(self._quantum_bytes, LONE_BYTES)
-            count = min(len(stream.unsent), connection.send_window(stream.id), most)
+            limit = self._quantum_bytes if queue else max(self._quantum_bytes, SINGLE_STREAM_BYTES)
+            count = min(len(stream.unsent), connection.send_window(stream.id), limit)
             if count <= 0:
                 continue
             data = stream.unsent
@@ -162,7 +162,7 @@ class Outlet:
                 queue.append(stream)
         self.touch()
 
-    def end(self, stream: Sender) -> None:
+    def end(self, stream: WritableStream) -> None:
         """End the stream with an empty DATA frame, which needs no send window."""
         self._connection.write_data(stream.id, memoryview(b""), self._buffers, end=True)
         self.touch()

@@ -10,23 +10,23 @@ from typing import Final
 from uuid import UUID
 
 from anvil_site.backup.blob_files import write_blob
-from anvil_site.backup.progress import Progress
+from anvil_site.backup.progress import BackupProgress
 from anvil_site.backup.stored_blobs import StoredBlob, remove_mark
-from anvil_site.backup.targets.base import BackupFailed, Target
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget
 from anvil_site.configuration.options import Options
 from anvil_site.node.inspection import Inspection, local_stores, open_inspection
 from dataplane.metadata.redundancy.backup_rows import BackupRows
 from dataplane.shards.fragments import TooFewFragmentsError
 
-_BLOBS_AT_ONCE: Final = 4
-_PAGE: Final = 64
-_LOOKUPS: Final = 5
+_CONCURRENT_BLOBS: Final = 4
+_PAGE_SIZE: Final = 64
+_MAX_LOOKUPS: Final = 5
 """The maximum number of lookups of a blob whose shards keep moving while it is read."""
-_MOST_FAILED: Final = 10_000
+_MAX_FAILED: Final = 10_000
 
 
 @dataclass(slots=True)
-class Copied:
+class BlobCopyResult:
     replaced: int = 0
     """The number of damaged files that were replaced."""
     unreadable: list[str] = field(default_factory=list)
@@ -35,36 +35,38 @@ class Copied:
     """Blobs that the cluster no longer has."""
 
 
-async def copy_unusable(options: Options, target: Target, blobs: Iterable[StoredBlob], progress: Progress) -> Copied:
+async def copy_missing_blobs(
+    options: Options, target: BackupTarget, blobs: Iterable[StoredBlob], progress: BackupProgress
+) -> BlobCopyResult:
     """Copy the blobs whose files are missing or damaged in the target."""
     wanted = (blob for blob in blobs if not blob.is_usable)
     async with open_inspection(options, await asyncio.to_thread(local_stores, options)) as opened:
         copier = _Copier(target, opened, progress)
-        while page := await asyncio.to_thread(lambda: list(islice(wanted, _PAGE))):
+        while page := await asyncio.to_thread(lambda: list(islice(wanted, _PAGE_SIZE))):
             waiting = iter(page)
             async with asyncio.TaskGroup() as group:
-                for _ in range(_BLOBS_AT_ONCE):
+                for _ in range(_CONCURRENT_BLOBS):
                     group.create_task(copier.copy_each(waiting))
     return copier.result
 
 
 class _Copier:
-    def __init__(self, target: Target, opened: Inspection, progress: Progress) -> None:
+    def __init__(self, target: BackupTarget, opened: Inspection, progress: BackupProgress) -> None:
         self._target = target
         self._transport = opened.transport
         self._rows = BackupRows(opened.pool)
         self._progress = progress
-        self.result = Copied()
+        self.result = BlobCopyResult()
 
     async def copy_each(self, waiting: Iterator[StoredBlob]) -> None:
         for stored in waiting:
             await self._copy(stored)
-            if len(self.result.unreadable) + len(self.result.deleted) > _MOST_FAILED:
-                raise BackupFailed(f"more than {_MOST_FAILED:,} blobs cannot be read: see `anvil cluster status`")
+            if len(self.result.unreadable) + len(self.result.deleted) > _MAX_FAILED:
+                raise BackupFailed(f"more than {_MAX_FAILED:,} blobs cannot be read: see `anvil cluster status`")
 
     async def _copy(self, stored: StoredBlob) -> None:
         blob_id, places = UUID(stored.id), None
-        for _ in range(_LOOKUPS):
+        for _ in range(_MAX_LOOKUPS):
             blob = (await self._rows.blobs([blob_id])).get(blob_id)
             if blob is None:
                 self.result.deleted.append(stored.id)

@@ -14,73 +14,73 @@ from typing import Final
 from uuid import UUID
 
 from anvil_site.backup.manifest import blob_file
-from anvil_site.backup.targets.base import DamagedFile, Target
+from anvil_site.backup.targets.base import BackupTarget, DamagedFile
 from dataplane.contracts.values import BlobRecord
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.coded_content import read_content
 from dataplane.transport.base import ShardTransport
 
 _ID_BYTES: Final = 16
 _DIGEST_BYTES: Final = 32
-EXTRA_BYTES: Final = _ID_BYTES + _DIGEST_BYTES
+OVERHEAD_BYTES: Final = _ID_BYTES + _DIGEST_BYTES
 
 
-async def write_blob(target: Target, transport: ShardTransport, blob: BlobRecord) -> None:
+async def write_blob(target: BackupTarget, transport: ShardTransport, blob: BlobRecord) -> None:
     """Copy a blob from the cluster to the target atomically.
 
     Raise `TooFewFragmentsError` or `BackupFailed` on failure.
     """
-    writing = await asyncio.to_thread(target.create, blob_file(str(blob.id)))
+    writer = await asyncio.to_thread(target.create, blob_file(str(blob.id)))
     digest = hashlib.sha256()
 
     def put(data: bytes) -> None:
         digest.update(data)
-        writing.write(data)
+        writer.write(data)
 
     try:
         await asyncio.to_thread(put, blob.id.bytes)
         async with aclosing(read_content(transport, blob)) as segments:
             async for coded in segments:
                 await asyncio.to_thread(put, coded)
-        await asyncio.to_thread(writing.write, digest.digest())
-        await asyncio.to_thread(writing.commit)
+        await asyncio.to_thread(writer.write, digest.digest())
+        await asyncio.to_thread(writer.commit)
     finally:
-        await asyncio.to_thread(writing.abandon)
+        await asyncio.to_thread(writer.abandon)
 
 
-async def read_blob(target: Target, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
+async def read_blob(target: BackupTarget, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
     """Yield the segments of a backed-up blob. If the file is corrupt, raise `DamagedFile` before the last one."""
-    stripes, pieces = Stripes.of(blob), verified_content(target, str(blob.id))
-    waiting = bytearray()
+    stripes, pieces = StripeLayout.of(blob), verified_content(target, str(blob.id))
+    buffer = bytearray()
     for segment in range(stripes.segments):
         size = stripes.coded_bytes(segment)
-        while len(waiting) < size or stripes.is_last(segment):
+        while len(buffer) < size or stripes.is_last(segment):
             piece = await asyncio.to_thread(next, pieces, None)
             if piece is None:
                 break
-            waiting += piece
-        if len(waiting) < size or (stripes.is_last(segment) and len(waiting) > size):
+            buffer += piece
+        if len(buffer) < size or (stripes.is_last(segment) and len(buffer) > size):
             raise DamagedFile(f"{blob_file(str(blob.id))} has not the length that its row says")
-        yield bytes(waiting[:size])
-        del waiting[:size]
+        yield bytes(buffer[:size])
+        del buffer[:size]
 
 
-def verified_content(target: Target, blob_id: str) -> Iterator[bytes]:
+def verified_content(target: BackupTarget, blob_id: str) -> Iterator[bytes]:
     """Yield the content of a blob file. Raise `DamagedFile` if its id or, at the end, its checksum is wrong."""
     name, digest = blob_file(blob_id), hashlib.sha256()
-    waiting, is_begun = bytearray(), False
+    buffer, has_header = bytearray(), False
     for chunk in target.read(name):
-        waiting += chunk
-        if not is_begun and len(waiting) >= _ID_BYTES:
-            if waiting[:_ID_BYTES] != UUID(blob_id).bytes:
+        buffer += chunk
+        if not has_header and len(buffer) >= _ID_BYTES:
+            if buffer[:_ID_BYTES] != UUID(blob_id).bytes:
                 raise DamagedFile(f"{name} has changed: it begins with the id of another blob")
-            digest.update(waiting[:_ID_BYTES])
-            del waiting[:_ID_BYTES]
-            is_begun = True
-        if is_begun and len(waiting) > _DIGEST_BYTES:
-            content = bytes(waiting[:-_DIGEST_BYTES])
-            del waiting[:-_DIGEST_BYTES]
+            digest.update(buffer[:_ID_BYTES])
+            del buffer[:_ID_BYTES]
+            has_header = True
+        if has_header and len(buffer) > _DIGEST_BYTES:
+            content = bytes(buffer[:-_DIGEST_BYTES])
+            del buffer[:-_DIGEST_BYTES]
             digest.update(content)
             yield content
-    if not is_begun or bytes(waiting) != digest.digest():
+    if not has_header or bytes(buffer) != digest.digest():
         raise DamagedFile(f"{name} has changed: its SHA-256 is not that at its end")

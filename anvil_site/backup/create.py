@@ -14,19 +14,26 @@ from typing import Final
 
 from psycopg import sql
 
-from anvil_site.backup.blob_copy import copy_unusable
-from anvil_site.backup.deployment import Deployment
-from anvil_site.backup.manifest import Manifest, complete_backups, completion_times, folder_of, new_id, write_manifest
+from anvil_site.backup.blob_copy import copy_missing_blobs
+from anvil_site.backup.deployment import DeploymentIdentity
+from anvil_site.backup.manifest import (
+    Manifest,
+    backup_folder,
+    complete_backups,
+    completion_times,
+    new_id,
+    write_manifest,
+)
 from anvil_site.backup.ownership import claim
-from anvil_site.backup.progress import Progress
-from anvil_site.backup.repair import Repair, check_and_repair, hold_content, release_content
-from anvil_site.backup.retention import Pruned, keep_newest
-from anvil_site.backup.snapshot import one_instant
+from anvil_site.backup.progress import BackupProgress
+from anvil_site.backup.repair import BackupRepairResult, check_and_repair, hold_content, release_content
+from anvil_site.backup.retention import PruneResult, prune_backups
+from anvil_site.backup.snapshot import consistent_snapshot
 from anvil_site.backup.stored_blobs import StoredBlob, stored_blobs
 from anvil_site.backup.table_files import write_lines, write_tables
-from anvil_site.backup.tables import BLOB_LIST, DATABASES, tables_of, text_of
-from anvil_site.backup.targets.base import BackupFailed, Target
-from anvil_site.backup.targets.lock import alone
+from anvil_site.backup.tables import BLOB_LIST, DATABASES, dump_query, tables_of
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget
+from anvil_site.backup.targets.lock import run_exclusively
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.node.database_access import urls_by_alias
@@ -42,7 +49,7 @@ If a backup times out, the next one reuses the content that it copied.
 
 
 @dataclass(frozen=True, slots=True)
-class Created:
+class BackupResult:
     manifest: Manifest
     deployment: str
     repaired: int
@@ -56,20 +63,20 @@ class Created:
 
 async def create(
     options: Options,
-    target: Target,
-    progress: Progress,
+    target: BackupTarget,
+    progress: BackupProgress,
     *,
     keep: int | None = None,
     verify: bool = False,
     adopt: bool = False,
-) -> Created:
+) -> BackupResult:
     """Create a backup, verify it if `verify` is set, and then remove all but the newest `keep` backups.
 
     `progress` counts the data written. May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
     """
 
-    async def work(leases: LeaseRows, lease: HeldLease) -> Created:
-        deployment = await asyncio.to_thread(Deployment.of, options)
+    async def work(leases: LeaseRows, lease: HeldLease) -> BackupResult:
+        deployment = await asyncio.to_thread(DeploymentIdentity.of, options)
         await asyncio.to_thread(claim, target, deployment, adopt=adopt)
         backup = _Backup(options, target, progress)
         manifest = await backup.copy(leases, lease)
@@ -77,21 +84,21 @@ async def create(
         holdings = await asyncio.to_thread(claim, target, deployment)
         await asyncio.to_thread(write_manifest, target, manifest, deployment.id)
         await release_content(leases, lease)
-        repair, pruned = await backup.check(manifest, everything=verify), Pruned([])
+        repair, pruned = await backup.check(manifest, everything=verify), PruneResult([])
         if keep is not None and not repair.problems:
             holdings = await asyncio.to_thread(claim, target, deployment)
             # The new backup counts as the newest even if the clock has been set back.
             own = sorted(holdings.own, key=lambda backup_id: backup_id == manifest.id)
-            pruned = await asyncio.to_thread(keep_newest, target, own, keep)
+            pruned = await asyncio.to_thread(prune_backups, target, own, keep)
         problems = [*repair.problems, *filter(None, [pruned.problem])]
         repaired = backup.replaced + repair.repaired
-        return Created(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems)
+        return BackupResult(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems)
 
-    return await alone(options, LEASE_NAME, work)
+    return await run_exclusively(options, LEASE_NAME, work)
 
 
 class _Backup:
-    def __init__(self, options: Options, target: Target, progress: Progress) -> None:
+    def __init__(self, options: Options, target: BackupTarget, progress: BackupProgress) -> None:
         self._options = options
         self._target = target
         self._progress = progress
@@ -108,7 +115,7 @@ class _Backup:
                 await hold_content(leases, lease, None)
                 manifest = await asyncio.to_thread(write_rows, self._options, self._target, self._progress)
                 await hold_content(leases, lease, manifest.instant)
-                copied = await copy_unusable(self._options, self._target, self._survey(manifest), self._progress)
+                copied = await copy_missing_blobs(self._options, self._target, self._survey(manifest), self._progress)
         except TimeoutError:
             if not limit.expired():
                 raise
@@ -124,17 +131,17 @@ class _Backup:
         self.replaced = copied.replaced
         return replace(manifest, unreadable=copied.unreadable)
 
-    async def check(self, manifest: Manifest, *, everything: bool) -> Repair:
+    async def check(self, manifest: Manifest, *, everything: bool) -> BackupRepairResult:
         """Verify and repair all files, or only the reused ones that were modified after the previous backup."""
         if not everything and self._latest_reused <= self._previous_end:
-            return Repair(0, [])
+            return BackupRepairResult(0, [])
 
         def is_wanted(blob: StoredBlob) -> bool:
             return everything or (
                 blob.modified is not None and self._previous_end < blob.modified <= self._latest_reused
             )
 
-        return await check_and_repair(self._options, self._target, manifest, Progress(), is_wanted)
+        return await check_and_repair(self._options, self._target, manifest, BackupProgress(), is_wanted)
 
     def _survey(self, manifest: Manifest) -> Iterator[StoredBlob]:
         self._previous_end = max(completion_times(self._target).values(), default=math.inf)
@@ -144,13 +151,13 @@ class _Backup:
             yield blob
 
 
-def write_rows(options: Options, target: Target, progress: Progress) -> Manifest:
+def write_rows(options: Options, target: BackupTarget, progress: BackupProgress) -> Manifest:
     """Write the tables and the blob list from one snapshot. Return the manifest, which the caller must write."""
-    with one_instant(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
+    with consistent_snapshot(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
         backup_id = new_id(instant.moment)
         if backup_id in complete_backups(target):
             raise BackupFailed(f"{target} has a backup of this second already: {backup_id}")
         tables = {alias: tables_of(alias) for alias in DATABASES.values()}
         manifest = write_tables(options, instant, target, backup_id, tables=tables, progress=progress)
-        listed = text_of(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
-        return replace(manifest, blobs=write_lines(target, f"{folder_of(backup_id)}/blobs.gz", listed, None))
+        listed = dump_query(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
+        return replace(manifest, blobs=write_lines(target, f"{backup_folder(backup_id)}/blobs.gz", listed, None))

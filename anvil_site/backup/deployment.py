@@ -15,9 +15,9 @@ from uuid import UUID, uuid5
 
 from anvil_site.backup.manifest import read_deployment, read_manifest
 from anvil_site.backup.saved_tables import SavedTables
-from anvil_site.backup.snapshot import connected
+from anvil_site.backup.snapshot import open_connection
 from anvil_site.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
-from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.node.database_access import urls_by_alias
@@ -40,7 +40,7 @@ _MAY_HAVE_MADE: Final = f"""
 
 def regional_database_id(options: Options) -> UUID:
     """Return the random id of the regional database, which is created on first use."""
-    with connected(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
+    with open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
         regional.autocommit = True
         while (row := regional.execute(_READ_ID).fetchone()) is None:
             regional.execute(_CREATE_ID)
@@ -48,17 +48,17 @@ def regional_database_id(options: Options) -> UUID:
 
 
 @dataclass(frozen=True, slots=True)
-class Deployment:
+class DeploymentIdentity:
     id: str
     options: Options
 
     @classmethod
-    def of(cls, options: Options) -> Deployment:
+    def of(cls, options: Options) -> DeploymentIdentity:
         """Identify the configured deployment.
 
         Raise `BackupFailed` if a database is unreachable or the region is not registered.
         """
-        with connected(urls_by_alias(options)[GLOBAL_ALIAS]) as control:
+        with open_connection(urls_by_alias(options)[GLOBAL_ALIAS]) as control:
             row = control.execute("SELECT created_at FROM control_region WHERE name = %s", [options.region]).fetchone()
         if row is None:
             raise BackupFailed(f"The global database has no region {options.region!r}. Check REGION.")
@@ -68,15 +68,15 @@ class Deployment:
     def region(self) -> str:
         return self.options.region
 
-    def is_maker_of(self, target: Target, backup_id: str) -> bool:
+    def is_creator_of(self, target: BackupTarget, backup_id: str) -> bool:
         """Return whether this deployment is known to have made the backup, with or without an id."""
         try:
-            maker = read_deployment(target, backup_id)
-            return self.has_made(target, backup_id) if maker is None else maker == self.id
+            creator = read_deployment(target, backup_id)
+            return self.created_legacy_backup(target, backup_id) if creator is None else creator == self.id
         except DamagedFile:
             return False
 
-    def has_made(self, target: Target, backup_id: str) -> bool:
+    def created_legacy_backup(self, target: BackupTarget, backup_id: str) -> bool:
         """Return whether a backup without a deployment id is evidently from this deployment's past.
 
         The regional database must have existed then, and the backup's latest audit entry must be in our audit trail.
@@ -86,13 +86,13 @@ class Deployment:
         key_ids = {table["key_id"] for table in manifest.tables}
         if manifest.region != self.region or not key_ids <= self.options.secret_keys[1].keys():
             return False
-        with connected(urls[REGIONAL_ALIAS]) as regional:
+        with open_connection(urls[REGIONAL_ALIAS]) as regional:
             if regional.execute(_MAY_HAVE_MADE, [datetime.fromisoformat(manifest.instant)]).fetchone() != (True,):
                 return False
         tables = SavedTables(target, manifest, Envelope(KeyRing(*self.options.secret_keys)))
         latest = max(tables.rows(_AUDIT), key=lambda entry: int(entry["id"] or 0), default=None)
         if latest is None:
             return False
-        with connected(urls[GLOBAL_ALIAS]) as control:
+        with open_connection(urls[GLOBAL_ALIAS]) as control:
             query = f"SELECT FROM {_AUDIT} WHERE id = %s::bigint AND created_at = %s::timestamptz"
             return control.execute(query, [latest["id"], latest["created_at"]]).fetchone() is not None

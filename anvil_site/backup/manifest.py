@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target, read_file, write_file
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget, DamagedFile, read_file, write_file
 from anvil_site.backup.time_argument import last_second_of
 
 FORMAT: Final = 1
@@ -20,7 +20,7 @@ _DIGEST: Final = "manifest.sha256"
 _DEPLOYMENT: Final = "deployment"
 _ID: Final = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 
-File = dict[str, Any]
+ManifestFile = dict[str, Any]
 """A file description, as returned by `PackedFile.close`."""
 
 
@@ -39,9 +39,9 @@ class Manifest:
     migrations: dict[str, list[str]]
     sequences: dict[str, dict[str, int]]
     """The last value of each sequence, by database and sequence name."""
-    tables: list[File]
+    tables: list[ManifestFile]
     """The descriptions of the table files, with the extra fields `database`, `table`, `columns` and `rows`."""
-    blobs: File
+    blobs: ManifestFile
     """The description of the blob list, with the extra fields `count` and `content_bytes`.
 
     Each line of the list contains a blob id and the length of its file.
@@ -55,11 +55,11 @@ def new_id(instant: datetime) -> str:
     return f"{instant:%Y%m%dT%H%M%SZ}"
 
 
-def instant_of(backup_id: str) -> datetime:
+def backup_time(backup_id: str) -> datetime:
     return datetime.strptime(backup_id, "%Y%m%dT%H%M%S%z")
 
 
-def folder_of(backup_id: str) -> str:
+def backup_folder(backup_id: str) -> str:
     return f"{BACKUPS}/{backup_id}"
 
 
@@ -72,7 +72,7 @@ def is_backup_id(text: str) -> bool:
     return _ID.fullmatch(text) is not None
 
 
-def write_manifest(target: Target, manifest: Manifest, deployment: str) -> None:
+def write_manifest(target: BackupTarget, manifest: Manifest, deployment: str) -> None:
     """Complete the backup. The deployment's id has a file of its own, because older versions reject unknown fields."""
     files = {
         _MANIFEST: json.dumps(asdict(manifest), indent=1).encode() + b"\n",
@@ -81,33 +81,33 @@ def write_manifest(target: Target, manifest: Manifest, deployment: str) -> None:
     # Older versions read only the first line.
     files[_DIGEST] = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in files.items()).encode()
     for name in (_DEPLOYMENT, _DIGEST, _MANIFEST):
-        write_file(target, f"{folder_of(manifest.id)}/{name}", files[name])
+        write_file(target, f"{backup_folder(manifest.id)}/{name}", files[name])
 
 
 def manifest_file(backup_id: str) -> str:
-    return f"{folder_of(backup_id)}/{_MANIFEST}"
+    return f"{backup_folder(backup_id)}/{_MANIFEST}"
 
 
-def completion_times(target: Target) -> dict[str, float]:
+def completion_times(target: BackupTarget) -> dict[str, float]:
     """Return the time at which each backup's manifest was written, according to the target's clock."""
     found = ((entry.name.split("/")[1], entry) for entry in target.entries(BACKUPS))
     return {name: entry.modified for name, entry in found if is_backup_id(name) and entry.name == manifest_file(name)}
 
 
-def complete_backups(target: Target) -> list[str]:
+def complete_backups(target: BackupTarget) -> list[str]:
     """Return the ids of the complete backups, oldest first."""
     return sorted(completion_times(target))
 
 
-def read_deployment(target: Target, backup_id: str) -> str | None:
+def read_deployment(target: BackupTarget, backup_id: str) -> str | None:
     """Return the id of the deployment that made the backup, or None if that version recorded none."""
     digests = _digests(target, backup_id)
     if len(digests) < 2:
         return None
-    return _read_checked(target, f"{folder_of(backup_id)}/{_DEPLOYMENT}", digests[1:2]).decode().strip()
+    return _read_checked(target, f"{backup_folder(backup_id)}/{_DEPLOYMENT}", digests[1:2]).decode().strip()
 
 
-def read_manifest(target: Target, backup_id: str) -> Manifest:
+def read_manifest(target: BackupTarget, backup_id: str) -> Manifest:
     """Read a backup's manifest.
 
     Raise `DamagedFile` if it is corrupt, or `BackupFailed` if its format is unsupported.
@@ -123,28 +123,28 @@ def read_manifest(target: Target, backup_id: str) -> Manifest:
     return Manifest(**document)
 
 
-def chosen(target: Target, asked: str | None) -> Manifest:
-    """Return the manifest of the newest backup, or of the newest one up to the time `asked`.
+def select_manifest(target: BackupTarget, as_of: str | None) -> Manifest:
+    """Return the manifest of the newest backup, or of the newest one up to the time `as_of`.
 
     The time may be truncated: `20261231` includes that whole day.
     """
     found = complete_backups(target)
     if not found:
         raise BackupFailed(f"{target} has no backup")
-    if asked is None:
+    if as_of is None:
         return read_manifest(target, found[-1])
-    latest = last_second_of(asked)
-    fitting = [backup_id for backup_id in found if instant_of(backup_id) <= latest]
-    if not fitting:
-        raise BackupFailed(f"{target} has no backup of {asked} or before; the oldest one is {found[0]}")
-    return read_manifest(target, fitting[-1])
+    latest = last_second_of(as_of)
+    candidates = [backup_id for backup_id in found if backup_time(backup_id) <= latest]
+    if not candidates:
+        raise BackupFailed(f"{target} has no backup of {as_of} or before; the oldest one is {found[0]}")
+    return read_manifest(target, candidates[-1])
 
 
-def _digests(target: Target, backup_id: str) -> list[bytes]:
-    return read_file(target, f"{folder_of(backup_id)}/{_DIGEST}").split()[::2]
+def _digests(target: BackupTarget, backup_id: str) -> list[bytes]:
+    return read_file(target, f"{backup_folder(backup_id)}/{_DIGEST}").split()[::2]
 
 
-def _read_checked(target: Target, name: str, expected: list[bytes]) -> bytes:
+def _read_checked(target: BackupTarget, name: str, expected: list[bytes]) -> bytes:
     data = read_file(target, name)
     if expected != [hashlib.sha256(data).hexdigest().encode()]:
         raise DamagedFile(f"{name} has changed: its SHA-256 is not that of {_DIGEST}")

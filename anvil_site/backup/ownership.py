@@ -12,17 +12,17 @@ from dataclasses import asdict, dataclass
 from typing import Final, Protocol
 
 from anvil_site.backup.manifest import complete_backups, read_deployment, read_manifest
-from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target, read_file, write_file
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget, DamagedFile, read_file, write_file
 
 OWNER_FILE: Final = "owner.json"
 _FORMAT: Final = 1
 
 
-class ForeignPlaceError(BackupFailed):
+class ForeignTargetError(BackupFailed):
     """The backup target belongs to another deployment."""
 
 
-class Claimant(Protocol):
+class ClaimingDeployment(Protocol):
     """A deployment that requests the use of a backup target."""
 
     @property
@@ -31,7 +31,7 @@ class Claimant(Protocol):
     @property
     def region(self) -> str: ...
 
-    def has_made(self, target: Target, backup_id: str) -> bool:
+    def created_legacy_backup(self, target: BackupTarget, backup_id: str) -> bool:
         """Return whether this deployment created a backup that has no deployment id. May raise `DamagedFile`."""
         ...
 
@@ -46,7 +46,7 @@ class _Owner:
 
 
 @dataclass(frozen=True, slots=True)
-class Holdings:
+class BackupsByOwner:
     """The complete backups in a target, grouped by ownership and sorted oldest first."""
 
     own: list[str]
@@ -54,15 +54,15 @@ class Holdings:
     """Backups that are not known to belong to the owner. They are never removed."""
 
 
-def require_usable(target: Target, claimant: Claimant) -> None:
-    """Check that the claimant could claim the target, without writing to it. Raise `ForeignPlaceError` if not."""
+def require_usable(target: BackupTarget, claimant: ClaimingDeployment) -> None:
+    """Check that the claimant could claim the target, without writing to it. Raise `ForeignTargetError` if not."""
     _decide(target, claimant, _read_owner(target), adopt=False)
 
 
-def claim(target: Target, claimant: Claimant, *, adopt: bool = False) -> Holdings:
+def claim(target: BackupTarget, claimant: ClaimingDeployment, *, adopt: bool = False) -> BackupsByOwner:
     """Record the claimant as the target's owner.
 
-    Raise `ForeignPlaceError` if the target belongs to another deployment, unless `adopt` is set.
+    Raise `ForeignTargetError` if the target belongs to another deployment, unless `adopt` is set.
     """
     before = _read_owner(target)
     owner, holdings = _decide(target, claimant, before, adopt=adopt)
@@ -71,10 +71,12 @@ def claim(target: Target, claimant: Claimant, *, adopt: bool = False) -> Holding
     return holdings
 
 
-def _decide(target: Target, claimant: Claimant, owner: _Owner | None, *, adopt: bool) -> tuple[_Owner, Holdings]:
+def _decide(
+    target: BackupTarget, claimant: ClaimingDeployment, owner: _Owner | None, *, adopt: bool
+) -> tuple[_Owner, BackupsByOwner]:
     found = complete_backups(target)
     if (region := _region_of(target, owner, found)) not in (None, claimant.region):
-        raise ForeignPlaceError(
+        raise ForeignTargetError(
             f"{target} has backups of the region {region!r}: give the region {claimant.region!r} a place of its own"
         )
     if owner is not None and owner.deployment != claimant.id and not adopt:
@@ -83,17 +85,17 @@ def _decide(target: Target, claimant: Claimant, owner: _Owner | None, *, adopt: 
     own = set(adopted)
     for backup_id in set(found) - adopted:
         with suppress(DamagedFile):  # The origin of a damaged backup is unknown.
-            maker = read_deployment(target, backup_id)
-            if maker is None and claimant.has_made(target, backup_id):
+            creator = read_deployment(target, backup_id)
+            if creator is None and claimant.created_legacy_backup(target, backup_id):
                 adopted.add(backup_id)
-            if maker == claimant.id or backup_id in adopted:
+            if creator == claimant.id or backup_id in adopted:
                 own.add(backup_id)
     if owner is None and found and found[-1] not in own:
         raise _refusal(target, claimant, f"holds the backup {found[-1]}, which is not known to be from here")
-    return _Owner(claimant.id, claimant.region, sorted(adopted)), Holdings(sorted(own), sorted(set(found) - own))
+    return _Owner(claimant.id, claimant.region, sorted(adopted)), BackupsByOwner(sorted(own), sorted(set(found) - own))
 
 
-def _region_of(target: Target, owner: _Owner | None, found: list[str]) -> str | None:
+def _region_of(target: BackupTarget, owner: _Owner | None, found: list[str]) -> str | None:
     if owner is not None:
         return owner.region
     for backup_id in reversed(found):
@@ -102,7 +104,7 @@ def _region_of(target: Target, owner: _Owner | None, found: list[str]) -> str | 
     return None
 
 
-def _read_owner(target: Target) -> _Owner | None:
+def _read_owner(target: BackupTarget) -> _Owner | None:
     """Read the owner file, or return None if it is missing or unreadable.
 
     Without the file, the newest backup determines the owner.
@@ -119,8 +121,8 @@ def _read_owner(target: Target) -> _Owner | None:
         return None
 
 
-def _refusal(target: Target, claimant: Claimant, finding: str) -> ForeignPlaceError:
-    return ForeignPlaceError(
+def _refusal(target: BackupTarget, claimant: ClaimingDeployment, finding: str) -> ForeignTargetError:
+    return ForeignTargetError(
         f"{target} {finding}. This is the deployment {claimant.id!r}. A place cannot be shared: if the other "
         "deployment still exists, use a new place. Only if this one replaces it, as after a restore, run `anvil backup "
         "create` or `anvil backup schedule` once with --adopt: --keep then deletes the other's backups, and the other "

@@ -31,7 +31,7 @@ def paused_work(region: str) -> PausedWork:
     )
 
 
-def advice(paused: PausedWork, options: Options) -> list[str]:
+def resume_instructions(paused: PausedWork, options: Options) -> list[str]:
     """Return the lines of instructions that are shown to the operator after a restore."""
     commands = [*paused.remotes.values(), *paused.webhooks.values(), *paused.schedules.values()]
     lines = []

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 
 @dataclass(slots=True)
-class Progress:
+class BackupProgress:
     rows: int = 0
     blobs: int = 0
     bytes: int = 0

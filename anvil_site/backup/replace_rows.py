@@ -13,22 +13,22 @@ from typing import Any, Final
 from psycopg import sql
 
 from anvil_site.backup.snapshot import Connection
-from anvil_site.backup.tables import OF_THE_CLUSTER, SCHEDULE, load
+from anvil_site.backup.tables import SCHEDULE, TOPOLOGY_TABLES, load
 from dataplane.metadata.database.tables import JOURNAL, TASK, TEXT_INDEX, VECTOR_INDEX
-from dataplane.metadata.journal.restored_journal import COUNT_AGAIN
+from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
 
-Texts = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
+TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 """The tables to load, each given as its name, its columns and its rows in COPY format."""
 
 _REGION: Final = "control_region"
-_CONTINUE: Final = (
+_RESET_DERIVED_STATE: Final = (
     # Indexes are not backed up, so they must be rebuilt before they can serve searches.
     f"UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''",
     f"UPDATE {VECTOR_INDEX} SET has_graph = false",
     f"UPDATE {TASK} SET holder = NULL",
     # The journal refers to buckets that previously had these ids. Usage is recounted.
     f"DELETE FROM {JOURNAL}",
-    COUNT_AGAIN,
+    REQUEST_RECOUNT,
 )
 _PAUSE: Final = (
     f"DELETE FROM {SCHEDULE} WHERE (region_id, place) IN (SELECT region_id, place FROM own_schedule)",
@@ -41,18 +41,18 @@ _PAUSE: Final = (
 _HELD_DAYS: Final = 36_500
 
 
-def load_regional(connection: Connection, _region: str, texts: Texts) -> None:
-    replace_rows(connection, texts)
-    for change in _CONTINUE:
+def load_regional(connection: Connection, _region: str, dumps: TableDumps) -> None:
+    replace_rows(connection, dumps)
+    for change in _RESET_DERIVED_STATE:
         connection.execute(change)
 
 
-def load_regional_with_tasks_held(connection: Connection, region: str, texts: Texts) -> None:
+def load_regional_with_tasks_held(connection: Connection, region: str, dumps: TableDumps) -> None:
     """Load the regional rows and postpone all tasks until `release_tasks` is called.
 
     Running nodes would otherwise drop tasks whose bucket or webhook has not been restored yet.
     """
-    load_regional(connection, region, texts)
+    load_regional(connection, region, dumps)
     connection.execute(f"UPDATE {TASK} SET due = due + interval '{_HELD_DAYS} days'")
 
 
@@ -61,7 +61,7 @@ def release_tasks(connection: Connection) -> None:
     connection.execute(f"UPDATE {TASK} SET due = due - interval '{_HELD_DAYS} days' WHERE {held}")
 
 
-def load_global(connection: Connection, region: str, texts: Texts) -> None:
+def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:
     """Load the global rows, and pause the webhooks, remotes and backup schedules inherited from the original cluster.
 
     This cluster's own schedules are paused too. They, the nodes and the drives are moved to the region's new id.
@@ -71,17 +71,17 @@ def load_global(connection: Connection, region: str, texts: Texts) -> None:
     connection.execute(f"CREATE TEMPORARY TABLE own_schedule (LIKE {SCHEDULE}) ON COMMIT DROP")
     connection.execute(f"INSERT INTO own_schedule SELECT * FROM {SCHEDULE} WHERE region_id = %s", [before[0]])
     connection.execute(f"DELETE FROM {SCHEDULE}")  # Backups of older versions lack this table.
-    replace_rows(connection, texts)
+    replace_rows(connection, dumps)
     after: Any = connection.execute(of_region, [region]).fetchone()
     connection.execute(f"UPDATE {_REGION} SET next_store_number = %s WHERE id = %s", [before[1], after[0]])
-    for table in (*OF_THE_CLUSTER, "own_schedule"):
+    for table in (*TOPOLOGY_TABLES, "own_schedule"):
         connection.execute(f"UPDATE {table} SET region_id = %s WHERE region_id = %s", [after[0], before[0]])
     for change in _PAUSE:
         connection.execute(change)
 
 
-def replace_rows(connection: Connection, texts: Texts) -> None:
+def replace_rows(connection: Connection, dumps: TableDumps) -> None:
     """Replace all rows of the given tables."""
-    for table, columns, text in texts:
+    for table, columns, text in dumps:
         connection.execute(sql.SQL("DELETE FROM {}").format(sql.Identifier(table)))
         load(connection, table, columns, text)

@@ -10,25 +10,25 @@ from heapq import merge
 from anvil_site.backup.manifest import (
     BACKUPS,
     BLOBS,
-    File,
+    ManifestFile,
     complete_backups,
     is_backup_id,
     manifest_file,
     read_manifest,
 )
 from anvil_site.backup.stored_blobs import blob_id_of, listed_blobs
-from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_site.backup.verify import find_damage
 
 
 @dataclass(frozen=True, slots=True)
-class Pruned:
+class PruneResult:
     removed: list[str]
     problem: str | None = None
     """The reason why pruning was incomplete, if it was."""
 
 
-def keep_newest(target: Target, own: Sequence[str], count: int) -> Pruned:
+def prune_backups(target: BackupTarget, own: Sequence[str], count: int) -> PruneResult:
     """Remove all but the last `count` of the `own` backups. Always retain the newest backup that has all its blobs.
 
     The caller must own the target, and no backup may be running there. A failure is returned rather than raised: if it
@@ -36,14 +36,14 @@ def keep_newest(target: Target, own: Sequence[str], count: int) -> Pruned:
     """
     removed: list[str] = []
     try:
-        return Pruned(removed, _prune(target, own, count, removed))
+        return PruneResult(removed, _prune(target, own, count, removed))
     except BackupFailed as error:
-        return Pruned(removed, f"The removal of old backups has stopped: {error}")
+        return PruneResult(removed, f"The removal of old backups has stopped: {error}")
 
 
-def _prune(target: Target, own: Sequence[str], count: int, removed: list[str]) -> str | None:
+def _prune(target: BackupTarget, own: Sequence[str], count: int, removed: list[str]) -> str | None:
     """Remove old backups, appending their ids to `removed`. Return a reason if their content could not be removed."""
-    complete = next((backup_id for backup_id in reversed(own) if _lacks_nothing(target, backup_id)), None)
+    complete = next((backup_id for backup_id in reversed(own) if _has_all_blobs(target, backup_id)), None)
     old = [backup_id for backup_id in own[: max(0, len(own) - count)] if backup_id != complete]
     for backup_id in old:
         # Remove the manifest first, so that a partly removed backup is never read.
@@ -62,13 +62,13 @@ def _prune(target: Target, own: Sequence[str], count: int, removed: list[str]) -
     return None
 
 
-def _lacks_nothing(target: Target, backup_id: str) -> bool:
+def _has_all_blobs(target: BackupTarget, backup_id: str) -> bool:
     with suppress(DamagedFile):
         return not read_manifest(target, backup_id).unreadable
     return False
 
 
-def _intact_list(target: Target, backup_id: str) -> File:
+def _intact_list(target: BackupTarget, backup_id: str) -> ManifestFile:
     """Verify a backup's blob list and return its description.
 
     Damage would otherwise be detected only at the end of the list, after content had been removed.
@@ -79,7 +79,7 @@ def _intact_list(target: Target, backup_id: str) -> File:
     return listed
 
 
-def _remove_content(target: Target, needed: Iterator[tuple[str, int]]) -> None:
+def _remove_content(target: BackupTarget, needed: Iterator[tuple[str, int]]) -> None:
     wanted, previous = next(needed, None), ""
     for entry in target.entries(BLOBS):
         if (blob_id := blob_id_of(entry.name)) is None:

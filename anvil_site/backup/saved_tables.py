@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from anvil_site.backup.manifest import Manifest
-from anvil_site.backup.tables import unescaped
+from anvil_site.backup.tables import decode_copy_field
 from anvil_site.backup.targets.base import FileSource
-from anvil_site.backup.targets.packed_files import lines, unpacked
+from anvil_site.backup.targets.packed_files import lines, read_unpacked
 from dataplane.crypto.envelope import Envelope
 
 Row = Mapping[str, str | None]
@@ -31,11 +31,11 @@ class SavedTables:
     def lines(self, table: str, **equal: str) -> Iterator[bytes]:
         """Yield the rows in the format of COPY, without line ends. `equal` filters by the text of columns."""
         wanted = [(self.columns(table).index(column), value) for column, value in equal.items()]
-        for line in lines(unpacked(self._source, self._files[table], self._envelope)):
-            if all(unescaped(line.split(b"\t", index + 1)[index]) == value for index, value in wanted):
+        for line in lines(read_unpacked(self._source, self._files[table], self._envelope)):
+            if all(decode_copy_field(line.split(b"\t", index + 1)[index]) == value for index, value in wanted):
                 yield line
 
     def rows(self, table: str, **equal: str) -> Iterator[Row]:
         columns = self.columns(table)
         for line in self.lines(table, **equal):
-            yield dict(zip(columns, map(unescaped, line.split(b"\t")), strict=True))
+            yield dict(zip(columns, map(decode_copy_field, line.split(b"\t")), strict=True))

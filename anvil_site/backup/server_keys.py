@@ -6,33 +6,33 @@ from collections.abc import Mapping
 from typing import Final
 
 from anvil_site.backup.targets.base import BackupFailed
-from dataplane.crypto.keys import BrokenSeal, KeyRing
+from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 
 _TEXT: Final = b"anvil"
 
 
-def sealed_proofs(keys: Mapping[str, bytes], backup_id: str) -> dict[str, str]:
+def key_check_values(keys: Mapping[str, bytes], backup_id: str) -> dict[str, str]:
     """Return a check value encrypted with each key, by key id."""
     return {key_id: KeyRing(key_id, keys).seal(_TEXT, _context(backup_id))[1].hex() for key_id in keys}
 
 
 def first_unusable_key(
-    proofs: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str
+    check_values: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str
 ) -> str | None:
     """Return the id of the first required key that is missing or different, or None if all keys match."""
     ring = KeyRing(current_id, keys)
-    for key_id, sealed in proofs.items():
+    for key_id, sealed in check_values.items():
         try:
             ring.open(key_id, bytes.fromhex(sealed), _context(backup_id))
-        except (BrokenSeal, EncryptionKeyMissing):
+        except (DecryptionError, EncryptionKeyMissing):
             return key_id
     return None
 
 
-def require_keys(proofs: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str) -> None:
+def require_keys(check_values: Mapping[str, str], current_id: str, keys: Mapping[str, bytes], backup_id: str) -> None:
     """Raise `BackupFailed`, naming the options to change, if a required key is missing or different."""
-    key_id = first_unusable_key(proofs, current_id, keys, backup_id)
+    key_id = first_unusable_key(check_values, current_id, keys, backup_id)
     if key_id is None:
         return
     if key_id not in keys:

@@ -33,7 +33,7 @@ _PAUSE_SECONDS: Final = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class Instant:
+class Snapshot:
     moment: datetime
     """The time of the snapshot, according to the regional database's clock."""
     connections: Mapping[str, Connection]
@@ -41,27 +41,27 @@ class Instant:
 
 
 @contextmanager
-def one_instant(urls: Mapping[str, str], global_tables: Sequence[str]) -> Iterator[Instant]:
+def consistent_snapshot(urls: Mapping[str, str], global_tables: Sequence[str]) -> Iterator[Snapshot]:
     """Yield a consistent snapshot of both databases, or raise `BackupFailed`. `urls` is keyed by database alias."""
     with ExitStack() as stack:
         connections = {}
         for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):
-            connection = stack.enter_context(connected(urls[alias]))
+            connection = stack.enter_context(open_connection(urls[alias]))
             connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
             connection.read_only = True
             connections[alias] = connection
-        with connected(urls[GLOBAL_ALIAS]) as still:
-            _hold_still(still, global_tables)
+        with open_connection(urls[GLOBAL_ALIAS]) as lock_connection:
+            _lock_tables(lock_connection, global_tables)
             for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):  # The first query takes the snapshot.
-                take_time(connections[alias])
+                disable_timeouts(connections[alias])
                 row = connections[alias].execute("SELECT clock_timestamp()").fetchone()
-            still.rollback()
+            lock_connection.rollback()
         assert row is not None
-        yield Instant(row[0].astimezone(UTC), connections)
+        yield Snapshot(row[0].astimezone(UTC), connections)
 
 
 @contextmanager
-def connected(url: str) -> Iterator[Connection]:
+def open_connection(url: str) -> Iterator[Connection]:
     """Yield a connection and roll back uncommitted changes on exit.
 
     Raise `BackupFailed` if the database is unreachable.
@@ -76,13 +76,13 @@ def connected(url: str) -> Iterator[Connection]:
         raise BackupFailed(f"the database is unreachable: {' '.join(str(error).split())}") from error
 
 
-def take_time(connection: Connection) -> None:
+def disable_timeouts(connection: Connection) -> None:
     """Disable the statement and idle timeouts for the current transaction."""
     connection.execute("SET LOCAL statement_timeout = 0")
     connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
 
 
-def _hold_still(connection: Connection, tables: Sequence[str]) -> None:
+def _lock_tables(connection: Connection, tables: Sequence[str]) -> None:
     names = sql.SQL(", ").join(map(sql.Identifier, tables))
     for _ in range(_ATTEMPTS):
         try:

@@ -10,10 +10,10 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from anvil_site.backup.blob_files import EXTRA_BYTES
-from anvil_site.backup.manifest import BLOBS, File, blob_file
-from anvil_site.backup.targets.base import Target, write_file
-from anvil_site.backup.targets.packed_files import lines, unpacked
+from anvil_site.backup.blob_files import OVERHEAD_BYTES
+from anvil_site.backup.manifest import BLOBS, ManifestFile, blob_file
+from anvil_site.backup.targets.base import BackupTarget, write_file
+from anvil_site.backup.targets.packed_files import lines, read_unpacked
 
 DAMAGE_MARK: Final = ".damaged"
 _NAME: Final = re.compile(rf"{BLOBS}/[0-9a-f]{{6}}/([0-9a-f-]{{36}})(?:{re.escape(DAMAGE_MARK)})?")
@@ -37,14 +37,14 @@ def blob_id_of(name: str) -> str | None:
     return found[1] if found and name.startswith(blob_file(found[1])) else None
 
 
-def listed_blobs(target: Target, listed: File) -> Iterator[tuple[str, int]]:
+def listed_blobs(target: BackupTarget, listed: ManifestFile) -> Iterator[tuple[str, int]]:
     """Yield the id and the content length of each blob of a backup, ordered by id."""
-    for line in lines(unpacked(target, listed, None)):
+    for line in lines(read_unpacked(target, listed, None)):
         blob_id, size = line.decode().split("\t")
         yield blob_id, int(size)
 
 
-def stored_blobs(target: Target, listed: File) -> Iterator[StoredBlob]:
+def stored_blobs(target: BackupTarget, listed: ManifestFile) -> Iterator[StoredBlob]:
     """Yield the state of each listed blob's file, in a single ordered pass over the list and the target."""
     entries = target.entries(BLOBS)
     entry = next(entries, None)
@@ -52,15 +52,15 @@ def stored_blobs(target: Target, listed: File) -> Iterator[StoredBlob]:
         name, modified, is_damaged = blob_file(blob_id), None, False
         while entry is not None and entry.name <= name + DAMAGE_MARK:
             if entry.name == name:
-                modified, is_damaged = entry.modified, entry.size != size + EXTRA_BYTES
+                modified, is_damaged = entry.modified, entry.size != size + OVERHEAD_BYTES
             is_damaged |= entry.name == name + DAMAGE_MARK
             entry = next(entries, None)
         yield StoredBlob(blob_id, modified, is_damaged)
 
 
-def mark_damaged(target: Target, blob_id: str) -> None:
+def mark_damaged(target: BackupTarget, blob_id: str) -> None:
     write_file(target, blob_file(blob_id) + DAMAGE_MARK, b"")
 
 
-def remove_mark(target: Target, blob_id: str) -> None:
+def remove_mark(target: BackupTarget, blob_id: str) -> None:
     target.remove(blob_file(blob_id) + DAMAGE_MARK)

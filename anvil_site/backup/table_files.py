@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Generator, Mapping, Sequence
 
 from anvil_site import __version__
-from anvil_site.backup.manifest import File, Manifest, folder_of
-from anvil_site.backup.progress import Progress
-from anvil_site.backup.server_keys import sealed_proofs
-from anvil_site.backup.snapshot import Connection, Instant
-from anvil_site.backup.tables import DATABASES, columns_of, last_numbers, rows_of
+from anvil_site.backup.manifest import Manifest, ManifestFile, backup_folder
+from anvil_site.backup.progress import BackupProgress
+from anvil_site.backup.server_keys import key_check_values
+from anvil_site.backup.snapshot import Connection, Snapshot
+from anvil_site.backup.tables import DATABASES, columns_of, dump_table, sequence_values
 from anvil_site.backup.targets.base import FileSink
 from anvil_site.backup.targets.packed_files import PackedFile
 from anvil_site.configuration.options import Options
@@ -20,12 +20,12 @@ from dataplane.crypto.keys import KeyRing
 
 def write_tables(
     options: Options,
-    instant: Instant,
+    instant: Snapshot,
     sink: FileSink,
     backup_id: str,
     *,
     tables: Mapping[str, Sequence[str]],
-    progress: Progress,
+    progress: BackupProgress,
 ) -> Manifest:
     """Write one file for each of the `tables` (by database alias) and return a manifest without a list of blobs.
 
@@ -37,8 +37,8 @@ def write_tables(
         connection = instant.connections[alias]
         for table in tables[alias]:
             columns = columns_of(connection, table)
-            name = f"{folder_of(backup_id)}/{database}/{table}"
-            file = write_lines(sink, name, rows_of(connection, table, columns), envelope)
+            name = f"{backup_folder(backup_id)}/{database}/{table}"
+            file = write_lines(sink, name, dump_table(connection, table, columns), envelope)
             progress.rows += file["rows"]
             files.append({"database": database, "table": table, "columns": columns, **file})
     return Manifest(
@@ -46,15 +46,17 @@ def write_tables(
         instant=instant.moment.isoformat(),
         region=options.region,
         version=__version__,
-        keys=sealed_proofs(options.secret_keys[1], backup_id),
+        keys=key_check_values(options.secret_keys[1], backup_id),
         migrations={name: _migrations(instant.connections[alias]) for name, alias in DATABASES.items()},
-        sequences={name: last_numbers(instant.connections[alias]) for name, alias in DATABASES.items()},
+        sequences={name: sequence_values(instant.connections[alias]) for name, alias in DATABASES.items()},
         tables=files,
         blobs={},
     )
 
 
-def write_lines(sink: FileSink, name: str, text: Generator[bytes, None, None], envelope: Envelope | None) -> File:
+def write_lines(
+    sink: FileSink, name: str, text: Generator[bytes, None, None], envelope: Envelope | None
+) -> ManifestFile:
     """Write the lines as one packed file and return its description. `text` is closed afterwards."""
     packed, rows = PackedFile(sink, name, envelope), 0
     try:

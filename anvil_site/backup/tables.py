@@ -36,21 +36,21 @@ from dataplane.search.postgres.retry_rows import INDEX_RETRY
 DATABASES: Final = {"global": GLOBAL_ALIAS, "regional": REGIONAL_ALIAS}
 """The database aliases, by the names used in a manifest."""
 SCHEDULE: Final = "control_backupschedule"
-OF_THE_CLUSTER: Final = ("control_cell", "control_node", "control_store")
+TOPOLOGY_TABLES: Final = ("control_cell", "control_node", "control_store")
 """The tables that describe the cluster's topology. They are not backed up, because a restored cluster has its own."""
 DEPLOYMENT_LEASE: Final = "deployment"
 """The name of a lease that is never acquired or backed up. Its cursor identifies the regional database."""
 RESTORE_LEASE: Final = "restore"
 _LOG_LINE: Final = LogLineRow._meta.db_table
-_LEFT_OUT: Final = {
-    GLOBAL_ALIAS: {*OF_THE_CLUSTER, "control_cacheentry", "control_lease", "control_task", "django_session"},
+_EXCLUDED_TABLES: Final = {
+    GLOBAL_ALIAS: {*TOPOLOGY_TABLES, "control_cacheentry", "control_lease", "control_task", "django_session"},
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
         TRACE_WATCHER, TRACED,
     },
 }  # fmt: skip
 """The tables that are not backed up because they are transient or can be rebuilt."""
-_ROWS: Final = {
+_ROW_FILTERS: Final = {
     BLOB: "WHERE refs > 0 ORDER BY id",
     # Only metadata snapshots include this table.
     LEASE: f"WHERE name IN ('{KEY_USES}', '{DEPLOYMENT_LEASE}', '{RESTORE_LEASE}')",
@@ -68,7 +68,7 @@ BLOB_LIST: Final = f"""
 def tables_of(alias: str) -> list[str]:
     models = (model for config in apps.get_app_configs() for model in config.get_models(include_auto_created=True))
     found = {model._meta.db_table for model in models if alias_of(model._meta.app_label) == alias}
-    return sorted(found - _LEFT_OUT[alias])
+    return sorted(found - _EXCLUDED_TABLES[alias])
 
 
 def columns_of(connection: Connection, table: str) -> list[str]:
@@ -79,13 +79,13 @@ def columns_of(connection: Connection, table: str) -> list[str]:
     return [name for (name,) in connection.execute(query, [f'"{table}"'])]
 
 
-def rows_of(connection: Connection, table: str, columns: Sequence[str]) -> Generator[bytes, None, None]:
+def dump_table(connection: Connection, table: str, columns: Sequence[str]) -> Generator[bytes, None, None]:
     names = sql.SQL(", ").join(map(sql.Identifier, columns))
     selected = sql.SQL("SELECT {} FROM {} ").format(names, sql.Identifier(table))
-    return text_of(connection, selected + sql.SQL(_ROWS.get(table, "")))
+    return dump_query(connection, selected + sql.SQL(_ROW_FILTERS.get(table, "")))
 
 
-def text_of(connection: Connection, query: sql.Composable) -> Generator[bytes, None, None]:
+def dump_query(connection: Connection, query: sql.Composable) -> Generator[bytes, None, None]:
     """Yield each row of the query as a newline-terminated line in COPY format."""
     with connection.cursor() as cursor, cursor.copy(sql.SQL("COPY ({}) TO STDOUT").format(query)) as copy:
         for line in copy:
@@ -93,7 +93,7 @@ def text_of(connection: Connection, query: sql.Composable) -> Generator[bytes, N
 
 
 def load(connection: Connection, table: str, columns: Sequence[str], text: Iterator[bytes]) -> None:
-    """Load the output of `rows_of` into a table. `text` may be split into chunks of any size."""
+    """Load the output of `dump_table` into a table. `text` may be split into chunks of any size."""
     names = sql.SQL(", ").join(map(sql.Identifier, columns))
     query = sql.SQL("COPY {} ({}) FROM STDIN").format(sql.Identifier(table), names)
     with connection.cursor() as cursor, cursor.copy(query) as copy:
@@ -101,14 +101,14 @@ def load(connection: Connection, table: str, columns: Sequence[str], text: Itera
             copy.write(piece)
 
 
-def unescaped(field: bytes) -> str | None:
+def decode_copy_field(field: bytes) -> str | None:
     """Decode a column value in COPY format. Return None for NULL."""
     if field == b"\\N":
         return None
     return _ESCAPED.sub(lambda found: _CHARACTERS.get(found[1], found[1]), field).decode()
 
 
-def last_numbers(connection: Connection) -> dict[str, int]:
+def sequence_values(connection: Connection) -> dict[str, int]:
     """Return the last value of each sequence that has been used."""
     query = """
         SELECT sequencename, last_value FROM pg_sequences WHERE schemaname = current_schema() AND last_value IS NOT NULL
@@ -116,9 +116,9 @@ def last_numbers(connection: Connection) -> dict[str, int]:
     return dict(connection.execute(query).fetchall())
 
 
-def go_on_after(connection: Connection, numbers: Mapping[str, int]) -> None:
+def advance_sequences(connection: Connection, numbers: Mapping[str, int]) -> None:
     """Advance each sequence to at least the given value, so that no value is issued twice."""
-    known: Mapping[str, Any] = last_numbers(connection)
+    known: Mapping[str, Any] = sequence_values(connection)
     for name, last in numbers.items():
         wanted = [max(last, known.get(name, 1)), f'"{name}"']  # A sequence that a later version has dropped is skipped.
         connection.execute("SELECT setval(found, %s) FROM to_regclass(%s) AS found WHERE found IS NOT NULL", wanted)

@@ -5,31 +5,31 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from anvil_site.backup.blob_files import verified_content
-from anvil_site.backup.manifest import File, Manifest, read_deployment
-from anvil_site.backup.progress import Progress
+from anvil_site.backup.manifest import Manifest, ManifestFile, read_deployment
+from anvil_site.backup.progress import BackupProgress
 from anvil_site.backup.stored_blobs import StoredBlob, mark_damaged, stored_blobs
-from anvil_site.backup.targets.base import BackupFailed, Target
-from anvil_site.backup.targets.packed_files import verified
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget
+from anvil_site.backup.targets.packed_files import read_verified
 
 
-def verify(target: Target, manifest: Manifest, progress: Progress) -> Iterator[str]:
+def verify(target: BackupTarget, manifest: Manifest, progress: BackupProgress) -> Iterator[str]:
     """Yield a message for each problem in the backup, and mark damaged content files for repair."""
     yield from verify_metadata(target, manifest, progress)
     if find_damage(target, manifest.blobs) is None:
         yield from verify_content(target, manifest, progress)
 
 
-def find_damage(target: Target, file: File) -> str | None:
+def find_damage(target: BackupTarget, file: ManifestFile) -> str | None:
     """Return what is wrong with a table file or a list of blobs, or None if it is intact."""
     try:
-        for _ in verified(target, file):
+        for _ in read_verified(target, file):
             pass
     except BackupFailed as error:
         return str(error)
     return None
 
 
-def verify_metadata(target: Target, manifest: Manifest, progress: Progress) -> Iterator[str]:
+def verify_metadata(target: BackupTarget, manifest: Manifest, progress: BackupProgress) -> Iterator[str]:
     """Check everything but the content. These files describe a past state, so they cannot be repaired."""
     try:
         read_deployment(target, manifest.id)
@@ -43,7 +43,10 @@ def verify_metadata(target: Target, manifest: Manifest, progress: Progress) -> I
 
 
 def verify_content(
-    target: Target, manifest: Manifest, progress: Progress, wanted: Callable[[StoredBlob], bool] = lambda _: True
+    target: BackupTarget,
+    manifest: Manifest,
+    progress: BackupProgress,
+    wanted: Callable[[StoredBlob], bool] = lambda _: True,
 ) -> Iterator[str]:
     """Check the `wanted` blobs. The backup's list of blobs must be intact."""
     unreadable = set(manifest.unreadable)
@@ -59,7 +62,7 @@ def verify_content(
         progress.blobs += 1
 
 
-def _mark(target: Target, blob: StoredBlob) -> str:
+def _mark(target: BackupTarget, blob: StoredBlob) -> str:
     """Mark a blob file as damaged if necessary. If that fails, return an explanation to append to the report."""
     try:
         if blob.is_usable:

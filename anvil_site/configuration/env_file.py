@@ -17,7 +17,7 @@ _COMMENT = re.compile(r"\s#|^#\s")
 _QUOTED = re.compile(r"'.*'|\".*\"")
 
 
-def decoded(data: bytes) -> str:
+def decode_text(data: bytes) -> str:
     """Decode UTF-8, with or without a byte-order mark, or UTF-16 as saved by Windows.
 
     Raise UnicodeDecodeError for invalid data.

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
 
-def idle_options(environ: Mapping[str, str], options: Options, *, embedded: bool) -> list[str]:
+def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, embedded: bool) -> list[str]:
     """Return a warning with advice for each ignored option. Values are omitted because they may contain passwords."""
     found = []
     if environ.get("DATABASE_URL"):

@@ -17,7 +17,7 @@ MINIMUM_SECRET_CHARACTERS = 16
 ADVICE_FOR_SECRETS = "a node with database URLs generates no secrets; set it, or name a file that holds it with _FILE"
 
 
-def contradictions(options: Options) -> list[str]:
+def find_option_conflicts(options: Options) -> list[str]:
     """Return an error message for each conflict between options."""
     problems = []
     urls = (options.global_database_url, options.regional_database_url)
@@ -68,14 +68,16 @@ def contradictions(options: Options) -> list[str]:
             f"{options.segment_bytes}); a large upload and a download would not fit at the same time"
         )
     if not isinstance(mirrors := options.embedded_database_mirrors, str):
-        strangers = [path for path in mirrors or () if path not in options.storage_paths]
-        problems += [f"EMBEDDED_DATABASE_MIRRORS: {path} is not one of the paths in STORAGE_PATH" for path in strangers]
+        unknown_paths = [path for path in mirrors or () if path not in options.storage_paths]
+        problems += [
+            f"EMBEDDED_DATABASE_MIRRORS: {path} is not one of the paths in STORAGE_PATH" for path in unknown_paths
+        ]
         if len(set(mirrors or ())) == 0:
             problems.append("EMBEDDED_DATABASE_MIRRORS: names no storage path; write auto or off")
     return problems + _path_problems(options.storage_paths)
 
 
-def with_comments(options: Options) -> list[str]:
+def variables_with_comments(options: Options) -> list[str]:
     """Return the variables whose value contains ` #`. systemd and Docker treat such a comment as part of the value."""
     return [
         field.metadata["variable"]

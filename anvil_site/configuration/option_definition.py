@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Any
 
-from anvil_site.configuration.option_kinds import Kind
+from anvil_site.configuration.option_kinds import OptionKind
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -15,7 +15,7 @@ class Option:
 
     name: str
     variable: str
-    kind: Kind
+    kind: OptionKind
     default: str
     reason: str
     aliases: tuple[str, ...] = ()
@@ -33,7 +33,7 @@ class Option:
         return (self.variable, *self.aliases)
 
 
-class BadOptions(Exception):
+class InvalidOptions(Exception):
     """One or more options are invalid or missing. `problems` has a line for each, and the message lists them all."""
 
     def __init__(self, problems: Sequence[str]) -> None:
@@ -44,7 +44,7 @@ class BadOptions(Exception):
 
 def option(
     variable: str,
-    kind: Kind,
+    kind: OptionKind,
     default: str,
     reason: str,
     *,

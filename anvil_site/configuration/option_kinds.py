@@ -14,10 +14,10 @@ from anvil_site.configuration.env_file import has_comment
 from anvil_site.databases.database_urls import django_database
 from anvil_site.databases.postgres import TUNABLE_SETTINGS
 from control.sizes import parse_size
-from dataplane.contracts.values import STORAGE_CLASSES, Profile
+from dataplane.contracts.values import STORAGE_CLASSES, ErasureProfile
 from gossip.addresses import parse_cluster_address
 
-Parse = Callable[[str], Any]
+OptionParser = Callable[[str], Any]
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 _N = TypeVar("_N", int, float)
 
@@ -27,7 +27,7 @@ _KEY_ID = re.compile(r"[A-Za-z0-9_.-]{1,64}")
 
 
 @dataclass(frozen=True, slots=True)
-class Kind:
+class OptionKind:
     """The type of an option's value.
 
     `name` is shown in the option reference. `parse` raises a ValueError whose message completes the sentence "NAME:
@@ -35,12 +35,12 @@ class Kind:
     """
 
     name: str
-    parse: Parse
+    parse: OptionParser
     many: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Address:
+class ListenAddress:
     """A host and a port to listen on. Port 0 lets the system choose one."""
 
     host: str
@@ -57,56 +57,56 @@ class Address:
             return self.host == "localhost"
 
 
-def integer(minimum: int, maximum: int) -> Kind:
+def integer(minimum: int, maximum: int) -> OptionKind:
     def parse(text: str) -> int:
         try:
             value = int(text)
         except ValueError:
             raise ValueError("is not a whole number") from None
-        return _within(value, minimum, maximum, str)
+        return _check_range(value, minimum, maximum, str)
 
-    return Kind("whole number", parse)
+    return OptionKind("whole number", parse)
 
 
-def seconds(minimum: float, maximum: float) -> Kind:
+def seconds(minimum: float, maximum: float) -> OptionKind:
     def parse(text: str) -> float:
         try:
             value = float(text)
         except ValueError:
             raise ValueError("is not a number of seconds") from None
-        return _within(value, minimum, maximum, "{:g}".format)
+        return _check_range(value, minimum, maximum, "{:g}".format)
 
-    return Kind("seconds", parse)
+    return OptionKind("seconds", parse)
 
 
-def size(minimum: int, maximum: int) -> Kind:
+def size(minimum: int, maximum: int) -> OptionKind:
     """Return the kind for a size in bytes, with an optional unit (64KiB, 1MiB, 5GB)."""
 
     def parse(text: str) -> int:
-        return _within(parse_size(text), minimum, maximum, str)
+        return _check_range(parse_size(text), minimum, maximum, str)
 
-    return Kind("size", parse)
+    return OptionKind("size", parse)
 
 
-def choice(*values: str) -> Kind:
+def choice(*values: str) -> OptionKind:
     def parse(text: str) -> str:
         if text.lower() not in values:
             raise ValueError(f"is none of {', '.join(values)}")
         return text.lower()
 
-    return Kind(" | ".join(values), parse)
+    return OptionKind(" | ".join(values), parse)
 
 
-def list_of(kind: Kind) -> Kind:
+def list_of(kind: OptionKind) -> OptionKind:
     """Return the kind for a comma-separated list of `kind`. Empty entries are ignored."""
 
     def parse(text: str) -> tuple[Any, ...]:
         return tuple(kind.parse(entry.strip()) for entry in text.split(",") if entry.strip())
 
-    return Kind(f"comma-separated list of {kind.name}", parse, many=True)
+    return OptionKind(f"comma-separated list of {kind.name}", parse, many=True)
 
 
-def _within(value: _N, minimum: _N, maximum: _N, show: Callable[[_N], str]) -> _N:
+def _check_range(value: _N, minimum: _N, maximum: _N, show: Callable[[_N], str]) -> _N:
     if not minimum <= value <= maximum:
         raise ValueError(f"is not between {show(minimum)} and {show(maximum)}")
     return value
@@ -133,7 +133,7 @@ def _port(text: str) -> int:
     return int(text)
 
 
-def _address(text: str) -> Address:
+def _address(text: str) -> ListenAddress:
     host, colon, port = text.strip().rpartition(":")
     if not colon:
         raise ValueError("is not HOST:PORT")
@@ -148,7 +148,7 @@ def _address(text: str) -> Address:
     host = host or "0.0.0.0"  # noqa: S104 - `:50051` means every interface, as everywhere
     if ":" not in host and not _HOST_NAME.fullmatch(host):
         raise ValueError("has no host name or address before the port")
-    return Address(host, _port(port))
+    return ListenAddress(host, _port(port))
 
 
 def _public_address(text: str) -> str:
@@ -266,17 +266,17 @@ def _named_key(text: str) -> tuple[str, bytes]:
     return _key_id(key_id.strip()), _hex_key(key)
 
 
-def _profile(text: str) -> Profile:
+def _profile(text: str) -> ErasureProfile:
     match = re.fullmatch(r"(\d{1,2})\+(\d{1,2})", text)
     if match is None:
         raise ValueError("is not a profile like 4+2")
-    profile = Profile(int(match[1]), int(match[2]))
+    profile = ErasureProfile(int(match[1]), int(match[2]))
     if profile.k < 1 or profile.shards > 32:
         raise ValueError("is not a profile of 1 to 32 shards")
     return profile
 
 
-def _class_profile(text: str) -> tuple[str, Profile]:
+def _class_profile(text: str) -> tuple[str, ErasureProfile]:
     name, _, profile = text.partition("=")
     if name not in STORAGE_CLASSES:
         raise ValueError(f"does not begin with a storage class and =: {', '.join(STORAGE_CLASSES)}")
@@ -295,22 +295,22 @@ def _server_setting(text: str) -> str:
     return f"{match[1]}={match[2]}"
 
 
-TEXT = Kind("text", _text)
-BOOLEAN = Kind("true | false", _boolean)
-ADDRESS = Kind("HOST:PORT", _address)
-PUBLIC_ADDRESS = Kind("URL or HOST:PORT", _public_address)
-CLUSTER_ADDRESS = Kind("multiaddr", parse_cluster_address)
-SERVER_URL = Kind("URL", _server_url)
-DATABASE_URL = Kind("PostgreSQL URL", _database_url)
-REDIS_URL = Kind("Redis URL", _redis_url)
-PATH = Kind("path", _path)
-MIRRORS = Kind("auto, off or comma-separated list of path", _mirrors)
-REGION = Kind("region name", _region)
-DOMAIN = Kind("domain", _domain)
-NETWORK = Kind("IP address or network", _network)
-KEY_ID = Kind("key id", _key_id)
-HEX_KEY = Kind("64 hexadecimal digits", _hex_key)
-NAMED_KEY = Kind("ID:64 hexadecimal digits", _named_key)
-PROFILE = Kind("K+M", _profile)
-CLASS_PROFILE = Kind("CLASS=K+M", _class_profile)
-SERVER_SETTING = Kind("NAME=VALUE", _server_setting)
+TEXT = OptionKind("text", _text)
+BOOLEAN = OptionKind("true | false", _boolean)
+ADDRESS = OptionKind("HOST:PORT", _address)
+PUBLIC_ADDRESS = OptionKind("URL or HOST:PORT", _public_address)
+CLUSTER_ADDRESS = OptionKind("multiaddr", parse_cluster_address)
+SERVER_URL = OptionKind("URL", _server_url)
+DATABASE_URL = OptionKind("PostgreSQL URL", _database_url)
+REDIS_URL = OptionKind("Redis URL", _redis_url)
+PATH = OptionKind("path", _path)
+MIRRORS = OptionKind("auto, off or comma-separated list of path", _mirrors)
+REGION = OptionKind("region name", _region)
+DOMAIN = OptionKind("domain", _domain)
+NETWORK = OptionKind("IP address or network", _network)
+KEY_ID = OptionKind("key id", _key_id)
+HEX_KEY = OptionKind("64 hexadecimal digits", _hex_key)
+NAMED_KEY = OptionKind("ID:64 hexadecimal digits", _named_key)
+PROFILE = OptionKind("K+M", _profile)
+CLASS_PROFILE = OptionKind("CLASS=K+M", _class_profile)
+SERVER_SETTING = OptionKind("NAME=VALUE", _server_setting)

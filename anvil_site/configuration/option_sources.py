@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import Any
 
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.env_file import decoded, parse_env_file
-from anvil_site.configuration.option_checks import contradictions
-from anvil_site.configuration.option_definition import BadOptions, Option, flag
-from anvil_site.configuration.option_kinds import Address
+from anvil_site.configuration.env_file import decode_text, parse_env_file
+from anvil_site.configuration.option_checks import find_option_conflicts
+from anvil_site.configuration.option_definition import InvalidOptions, Option, flag
+from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.configuration.options import OPTIONS, Options
 
-_LARGEST_DEFAULT_WORKERS = 8
+_MAX_DEFAULT_WORKERS = 8
 _ADMIN_PORT = 50052
 _NAMES = frozenset(f"{variable}{end}" for option in OPTIONS for variable in option.variables for end in ("", "_FILE"))
 
@@ -26,7 +26,7 @@ _NAMES = frozenset(f"{variable}{end}" for option in OPTIONS for variable in opti
 def load_options(environ: Mapping[str, str], argv: Sequence[str] = ()) -> Options:
     """Load the options from the environment and the command line.
 
-    Raise `BadOptions` listing all invalid or missing values. An unknown flag makes argparse exit the process.
+    Raise `InvalidOptions` listing all invalid or missing values. An unknown flag makes argparse exit the process.
     """
     parser = argparse.ArgumentParser(prog="anvil_serve", allow_abbrev=False)
     add_flags(parser)
@@ -54,7 +54,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Options:
-    """Build the options from the environment and parsed flags, or raise `BadOptions`.
+    """Build the options from the environment and parsed flags, or raise `InvalidOptions`.
 
     `flags` maps option names to text or None, as set up by `add_flags`. Other keys are ignored.
     """
@@ -65,7 +65,7 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     for option in OPTIONS:
         text, source = _lookup(option, sources, problems)
         if option.name == "workers" and text.lower() == "auto":
-            text = str(min(_usable_cores(), _LARGEST_DEFAULT_WORKERS))
+            text = str(min(_usable_cores(), _MAX_DEFAULT_WORKERS))
         if not text:
             values[option.name] = () if option.kind.many else None
             continue
@@ -77,9 +77,9 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
             values[option.name] = None
     if not problems:
         values["admin_listen"] = values["admin_listen"] or _default_admin_listen(values["api_listen"])
-        problems += contradictions(Options(**values))
+        problems += find_option_conflicts(Options(**values))
     if problems:
-        raise BadOptions(problems)
+        raise InvalidOptions(problems)
     return Options(**values)
 
 
@@ -107,7 +107,7 @@ def environment_with_flags(environ: Mapping[str, str], flags: Mapping[str, Any])
     return result
 
 
-def text_of(value: Any) -> str:
+def format_option_value(value: Any) -> str:
     """Format a parsed value as an operator would write it."""
     if isinstance(value, bool):
         return "true" if value else "false"
@@ -118,7 +118,7 @@ def text_of(value: Any) -> str:
     if isinstance(value, tuple):
         if len(value) == 2 and isinstance(value[0], str) and isinstance(value[1], bytes):
             return f"{value[0]}:{value[1].hex()}"
-        return ",".join(text_of(entry) for entry in value)
+        return ",".join(format_option_value(entry) for entry in value)
     return str(value)
 
 
@@ -128,9 +128,9 @@ def _env_file(environ: Mapping[str, str], problems: list[str]) -> dict[str, str]
         return {}
 
     try:
-        text = decoded(Path(path).read_bytes())
+        text = decode_text(Path(path).read_bytes())
     except (OSError, UnicodeDecodeError) as error:
-        problems.append(f"ENV_FILE: cannot read {path}: {_why(error)}")
+        problems.append(f"ENV_FILE: cannot read {path}: {_describe_error(error)}")
         return {}
     values, wrong = parse_env_file(text, _NAMES)
     problems += wrong
@@ -147,9 +147,9 @@ def _lookup(option: Option, sources: Sequence[Mapping[str, str]], problems: list
         for variable in option.variables:
             try:
                 file = environ.get(f"{variable}_FILE")
-                text = decoded(Path(file).read_bytes()) if file else environ.get(variable, "")
+                text = decode_text(Path(file).read_bytes()) if file else environ.get(variable, "")
             except (OSError, UnicodeDecodeError) as error:
-                problems.append(f"{variable}_FILE: cannot read {file}: {_why(error)}")
+                problems.append(f"{variable}_FILE: cannot read {file}: {_describe_error(error)}")
                 continue
             if text.strip():
                 found[variable] = text.strip()
@@ -160,15 +160,15 @@ def _lookup(option: Option, sources: Sequence[Mapping[str, str]], problems: list
     return option.default, option.variable
 
 
-def _why(error: OSError | UnicodeDecodeError) -> str:
+def _describe_error(error: OSError | UnicodeDecodeError) -> str:
     return (
         str(error.strerror) if isinstance(error, OSError) else "it is neither UTF-8 nor UTF-16 text; save it as UTF-8"
     )
 
 
-def _default_admin_listen(api: Address) -> Address:
+def _default_admin_listen(api: ListenAddress) -> ListenAddress:
     """Return the console's default address, using the next port if the API occupies the usual one."""
-    return Address("127.0.0.1", _ADMIN_PORT if api.port != _ADMIN_PORT else _ADMIN_PORT + 1)
+    return ListenAddress("127.0.0.1", _ADMIN_PORT if api.port != _ADMIN_PORT else _ADMIN_PORT + 1)
 
 
 def _usable_cores() -> int:

@@ -14,10 +14,10 @@ from pathlib import Path
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.data_options import DataOptions
 from anvil_site.configuration.option_checks import ADVICE_FOR_SECRETS
-from anvil_site.configuration.option_definition import BadOptions, Option
+from anvil_site.configuration.option_definition import InvalidOptions, Option
 from anvil_site.configuration.option_definition import option as _option
-from anvil_site.configuration.option_kinds import Address, Network
-from dataplane.contracts.values import Profile
+from anvil_site.configuration.option_kinds import ListenAddress, Network
+from dataplane.contracts.values import ErasureProfile
 from gossip.addresses import ClusterAddress
 
 
@@ -25,7 +25,7 @@ from gossip.addresses import ClusterAddress
 class Options(DataOptions):
     """The parsed options of a node. An unset option is None, "" or ()."""
 
-    api_listen: Address = _option(
+    api_listen: ListenAddress = _option(
         "API_LISTEN_ADDR",
         kinds.ADDRESS,
         "0.0.0.0:50051",
@@ -53,7 +53,7 @@ class Options(DataOptions):
         "OpenID Connect issuers (http://127.0.0.1:8080/realms/a) whose keys are fetched without TLS, comma "
         "separated. An attacker who can impersonate the issuer can assume roles: only for a trusted network path.",
     )
-    admin_listen: Address = _option(
+    admin_listen: ListenAddress = _option(
         "ADMIN_LISTEN_ADDR",
         kinds.ADDRESS,
         "",
@@ -271,13 +271,13 @@ class Options(DataOptions):
     encrypt_at_rest: bool = _option(
         "ENCRYPT_AT_REST", kinds.BOOLEAN, "true", "Encryption at rest: encrypt new objects with AES-256-GCM."
     )
-    min_profile: Profile = _option(
+    min_profile: ErasureProfile = _option(
         "MIN_PROFILE",
         kinds.PROFILE,
         "1+0",
         "Minimum redundancy of new objects; writes fail with 503 while too few stores are available for it.",
     )
-    storage_class_profiles: tuple[tuple[str, Profile], ...] = _option(
+    storage_class_profiles: tuple[tuple[str, ErasureProfile], ...] = _option(
         "STORAGE_CLASS_PROFILES",
         kinds.list_of(kinds.CLASS_PROFILE),
         "",
@@ -560,7 +560,7 @@ class Options(DataOptions):
     def secret_keys(self) -> tuple[str, dict[str, bytes]]:
         """The id of the current server key, and all known keys by id."""
         if self.secret_encryption_key is None:
-            raise BadOptions([f"ANVIL_SECRET_ENCRYPTION_KEY is missing: {ADVICE_FOR_SECRETS}"])
+            raise InvalidOptions([f"ANVIL_SECRET_ENCRYPTION_KEY is missing: {ADVICE_FOR_SECRETS}"])
         current = self.secret_encryption_key_id
         return current, {**dict(self.secret_encryption_previous_keys), current: self.secret_encryption_key}
 

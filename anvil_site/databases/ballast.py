@@ -20,7 +20,7 @@ def free_ballast_if_needed(directory: Path) -> None:
             (directory / _FILE).unlink()
 
 
-def keep_ballast(directory: Path) -> None:
+def ensure_ballast(directory: Path) -> None:
     """Create the ballast if it is missing and the drive can spare the space. The server also runs without it."""
     path = directory / _FILE
     with contextlib.suppress(OSError):

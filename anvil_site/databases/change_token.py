@@ -6,13 +6,13 @@ from django.db import connections
 
 from anvil_site.databases.db_router import GLOBAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.databases.wal_activity import WrittenLog
+from anvil_site.databases.wal_activity import WalActivity
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.tasks.changes import SNAPSHOT
 
 
-class DatabaseSnapshot:
-    def __init__(self, regional: MetadataPool, embedded_log: WrittenLog | None) -> None:
+class DatabaseChangeToken:
+    def __init__(self, regional: MetadataPool, embedded_log: WalActivity | None) -> None:
         """Set up change detection for both databases.
 
         `embedded_log` monitors the WAL of the embedded server, which hosts both. If it is given, the server is queried
@@ -20,16 +20,16 @@ class DatabaseSnapshot:
         """
         self._regional = regional
         self._log = embedded_log
-        self._known = ""
+        self._token = ""
 
     async def look(self) -> str:
-        if self._known and self._log is not None and self._log.is_untouched():
-            return self._known
-        self._known = ""
+        if self._token and self._log is not None and self._log.is_untouched():
+            return self._token
+        self._token = ""
         [(snapshot,)] = await self._regional.read(SNAPSHOT.encode(), {})
         # The embedded server hosts both databases, so one snapshot covers both.
-        self._known = str(snapshot) if self._log else f"{snapshot} {await in_thread(_global_snapshot)}"
-        return self._known
+        self._token = str(snapshot) if self._log else f"{snapshot} {await in_thread(_global_snapshot)}"
+        return self._token
 
 
 def _global_snapshot() -> str:

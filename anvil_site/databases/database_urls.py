@@ -12,7 +12,7 @@ POOL_VARIABLE = "DJANGO_DATABASE_POOL_SIZE"
 Console processes set it because their threads are short-lived; commands need no pool.
 """
 
-READS_ONLY_VARIABLE = "DJANGO_READS_ONLY"
+READ_ONLY_VARIABLE = "DJANGO_READS_ONLY"
 """The variable that read-only commands set to start faster, by loading only the apps with Anvil's tables."""
 
 SCHEMES = ("postgresql", "postgres")
@@ -50,7 +50,7 @@ def django_database(url: str, *, pool_size: int = 0) -> dict[str, Any]:
     if not name:
         raise DatabaseUrlError("names no database: postgresql://user:password@host:port/NAME")
     if pool_size > 0:
-        options = _for_serving(options, pool_size)
+        options = _with_pool_options(options, pool_size)
     return {
         "ENGINE": "django.db.backends.postgresql",
         "NAME": name,
@@ -96,24 +96,24 @@ def _hosts_and_ports(servers: str) -> tuple[str, str]:
     return ",".join(hosts), ",".join(ports) if any(ports) else ""
 
 
-def _for_serving(options: dict[str, Any], pool_size: int) -> dict[str, Any]:
+def _with_pool_options(options: dict[str, Any], pool_size: int) -> dict[str, Any]:
     """Add pool and timeout options, so that request threads do not block on an unavailable server."""
     # Import lazily, because child processes load this module before large imports are allowed.
     from dataplane.metadata.database.timeout_connection import (  # noqa: PLC0415
         RECONNECT_SECONDS,
         SERVER_OPTIONS,
-        Patience,
-        PatientConnection,
+        PoolWaitPolicy,
+        TimeoutConnection,
     )
 
-    patience = Patience()
+    wait_policy = PoolWaitPolicy()
     pool = {
         "min_size": 1,
         "max_size": pool_size,
         "timeout": 10.0,
         "reconnect_timeout": RECONNECT_SECONDS,
-        "reconnect_failed": patience.lose,
-        "reset": patience.regain,
-        "connection_class": PatientConnection,
+        "reconnect_failed": wait_policy.on_reconnect_failed,
+        "reset": wait_policy.restore_timeout,
+        "connection_class": TimeoutConnection,
     }
     return {**SERVER_OPTIONS, **options, "pool": pool}

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import psycopg
 
 from anvil_site.databases.db_router import URL_VARIABLES
-from dataplane.metadata.database.session_settings import MINIMUM_SERVER_VERSION, NEEDED
+from dataplane.metadata.database.session_settings import MINIMUM_SERVER_VERSION, REQUIRED
 
 logger = logging.getLogger(__name__)
 
@@ -27,16 +27,16 @@ _QUERY = """
         current_schema(), to_regclass('django_migrations') IS NOT NULL,
         (SELECT json_object_agg(name, current_setting(name)) FROM unnest(%s::text[]) AS s (name))
     """
-_BEHIND_A_POOLER = {name: NEEDED[name] for name in ("default_transaction_isolation", "standard_conforming_strings")}
+_POOLER_SETTINGS = {name: REQUIRED[name] for name in ("default_transaction_isolation", "standard_conforming_strings")}
 """Settings that must already be correct behind a pooler, as they cannot be set per statement or in a shared session."""
 
 
-class UnfitDatabase(Exception):
+class UnsuitableDatabase(Exception):
     """A database is unsuitable. The message names the option and the remedy, and never includes the password."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Found:
+class _DatabaseInfo:
     database: str
     """An identifier of the database that does not depend on the address used to reach it."""
     pooled: bool
@@ -47,8 +47,8 @@ class _Found:
     settings: Mapping[str, str]
 
 
-def require_fit(urls: Mapping[str, str]) -> None:
-    """Check each database in `urls`, which is keyed by alias, and raise `UnfitDatabase` if one is unsuitable.
+def check_external_databases(urls: Mapping[str, str]) -> None:
+    """Check each database in `urls`, which is keyed by alias, and raise `UnsuitableDatabase` if one is unsuitable.
 
     Settings that the administrator may know to be safe, as on a test server or a file system without torn pages, only
     cause a warning.
@@ -56,12 +56,12 @@ def require_fit(urls: Mapping[str, str]) -> None:
     variables: dict[str, str] = {}
     for alias, url in urls.items():
         variable = URL_VARIABLES[alias]
-        found = _asked(variable, url)
+        found = _inspect(variable, url)
         if other := variables.get(found.database):
-            raise UnfitDatabase(f"{other} and {variable} name the same database; give each one of its own.")
+            raise UnsuitableDatabase(f"{other} and {variable} name the same database; give each one of its own.")
         variables[found.database] = variable
         if problem := _problem(found):
-            raise UnfitDatabase(f"{variable}: {problem}")
+            raise UnsuitableDatabase(f"{variable}: {problem}")
         if found.settings["server_encoding"] != "UTF8":
             logger.warning(
                 "Database encoding is not UTF8: some object keys cannot be stored. Dump the database and restore it "
@@ -78,7 +78,7 @@ def require_fit(urls: Mapping[str, str]) -> None:
                 )
 
 
-def _problem(found: _Found) -> str:
+def _problem(found: _DatabaseInfo) -> str:
     """Describe a problem that session settings cannot fix, or return "" if there is none."""
     settings = found.settings
     if found.in_recovery:
@@ -108,7 +108,7 @@ def _problem(found: _Found) -> str:
             "no schema of its search_path exists. Create the schema, or set the path (ALTER ROLE ... SET search_path "
             "= public)."
         )
-    for name, value in _BEHIND_A_POOLER.items():
+    for name, value in _POOLER_SETTINGS.items():
         if found.pooled and settings[name] != value:
             return (
                 f"the database has {name} = {settings[name]}, which a node cannot change behind a connection pooler. "
@@ -117,26 +117,26 @@ def _problem(found: _Found) -> str:
     return ""
 
 
-def _version_problem(found: _Found) -> str:
+def _version_problem(found: _DatabaseInfo) -> str:
     version = int(found.settings["server_version_num"])
     if version >= MINIMUM_SERVER_VERSION:
         return ""
     return f"the server runs PostgreSQL {version // 10000}. Use version {MINIMUM_SERVER_VERSION // 10000} or newer."
 
 
-def _asked(variable: str, url: str) -> _Found:
+def _inspect(variable: str, url: str) -> _DatabaseInfo:
     try:
         with psycopg.connect(url, autocommit=True, prepare_threshold=None) as connection:
-            row = connection.execute(_QUERY, [[*_SETTINGS, *_BEHIND_A_POOLER]]).fetchone()
-            told_pid = connection.info.backend_pid
+            row = connection.execute(_QUERY, [[*_SETTINGS, *_POOLER_SETTINGS]]).fetchone()
+            reported_pid = connection.info.backend_pid
     except psycopg.OperationalError as error:
         reason = " ".join(str(error).split())
-        raise UnfitDatabase(f"{variable}: the database is unreachable: {reason}") from error
+        raise UnsuitableDatabase(f"{variable}: the database is unreachable: {reason}") from error
     assert row is not None
     pid, database, in_recovery, schema, in_use, settings = row
-    if pid != told_pid:
+    if pid != reported_pid:
         logger.info(
             "Database is behind a connection pooler: prepared statements are off, which lowers throughput",
             extra={"option": variable},
         )
-    return _Found(database, pid != told_pid, in_recovery, schema, in_use, settings)
+    return _DatabaseInfo(database, pid != reported_pid, in_recovery, schema, in_use, settings)

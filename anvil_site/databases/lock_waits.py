@@ -20,13 +20,13 @@ PAUSE_SECONDS: Final = 5.0
 logger = logging.getLogger(__name__)
 
 
-def giving_way(alias: str, migrate: Callable[[], object]) -> None:
+def retry_on_lock_timeout(alias: str, migrate: Callable[[], object]) -> None:
     """Call `migrate`, retrying after a lock timeout or deadlock. An atomic migration is rolled back before a retry."""
     # Connect first: connecting adds a wrapper too, and Django removes the last one.
     connections[alias].ensure_connection()
     while True:
         try:
-            with connections[alias].execute_wrapper(_impatiently):
+            with connections[alias].execute_wrapper(_execute_with_lock_timeout):
                 migrate()
             return
         except OperationalError as error:
@@ -39,7 +39,9 @@ def giving_way(alias: str, migrate: Callable[[], object]) -> None:
         time.sleep(PAUSE_SECONDS)
 
 
-def _impatiently(execute: Callable[..., Any], query: str, values: Any, many: bool, context: dict[str, Any]) -> Any:
+def _execute_with_lock_timeout(
+    execute: Callable[..., Any], query: str, values: Any, many: bool, context: dict[str, Any]
+) -> Any:
     """Execute a query with a lock timeout. The timeout is transaction-local, because a pooler shares sessions."""
     if context["connection"].in_atomic_block:
         context["connection"].connection.execute(f"SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'")

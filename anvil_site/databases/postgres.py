@@ -27,7 +27,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from urllib.parse import quote
 
-from anvil_site.child_process import Account, before_exec, can_traverse, unprivileged_account
+from anvil_site.child_process import UnixAccount, can_traverse, make_preexec_fn, unprivileged_account
 from anvil_site.databases.ballast import BALLAST_BYTES, free_ballast_if_needed
 from anvil_site.drive_calls import free_bytes
 from dataplane.runtime.failpoints import hit
@@ -47,7 +47,7 @@ _LOCK_SECONDS = 20.0
 """The time to wait for the directory lock, which allows for a shutdown checkpoint or a brief command."""
 _LOG_LIMIT_BYTES = 4 << 20
 _LOG_TAIL_BYTES = 8192
-_UNFIT_SETTINGS = re.compile(r"shared memory|semaphores|out of memory|huge pages|for parameter|must be at least twice")
+_SETTINGS_ERRORS = re.compile(r"shared memory|semaphores|out of memory|huge pages|for parameter|must be at least twice")
 """The pattern of startup errors that restoring another copy of the database would not fix."""
 
 SERVER_SETTINGS: Mapping[str, str] = {
@@ -106,7 +106,7 @@ class EmbeddedPostgresError(Exception):
     """The server cannot be installed, started or reached. The message gives the reason and the remedy."""
 
 
-class ServerFailed(EmbeddedPostgresError):
+class PostgresStartFailed(EmbeddedPostgresError):
     """The server cannot start from its files, which may be damaged or on a full drive."""
 
 
@@ -169,7 +169,7 @@ class EmbeddedPostgres:
         self._take_lock(min(deadline, time.monotonic() + _LOCK_SECONDS))
         try:
             if not (self._data_dir / "PG_VERSION").exists():
-                self._initialise(binaries, account, search=search, deadline=deadline)
+                self._initialize(binaries, account, search=search, deadline=deadline)
             self._refuse_other_major_version()
             self._clear_stale_files()
             if before_launch is not None:
@@ -187,11 +187,11 @@ class EmbeddedPostgres:
         """Stop the server with a fast shutdown, or an immediate shutdown after the timeout. This is idempotent."""
         process, self._process = self._process, None
         if process is not None:
-            for sign, patience_seconds in ((signal.SIGINT, timeout_seconds), (signal.SIGQUIT, 5.0)):
+            for signum, wait_seconds in ((signal.SIGINT, timeout_seconds), (signal.SIGQUIT, 5.0)):
                 if process.poll() is None:
-                    process.send_signal(sign)
+                    process.send_signal(signum)
                     try:
-                        process.wait(patience_seconds)
+                        process.wait(wait_seconds)
                     except subprocess.TimeoutExpired:
                         continue
             if process.poll() is None:
@@ -216,7 +216,7 @@ class EmbeddedPostgres:
 
     # Startup steps
 
-    def _account(self) -> Account | None:
+    def _account(self) -> UnixAccount | None:
         try:
             return unprivileged_account()
         except LookupError as error:
@@ -225,7 +225,7 @@ class EmbeddedPostgres:
                 "or set GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL."
             ) from None
 
-    def _make_directories(self, account: Account | None) -> None:
+    def _make_directories(self, account: UnixAccount | None) -> None:
         try:
             make_durable_directory(self._directory, 0o700)
             self._socket_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -233,7 +233,7 @@ class EmbeddedPostgres:
             for path, flags in ((self._directory, 0), (self._socket_dir, os.O_NOFOLLOW)):
                 descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | flags)
                 try:
-                    _own(descriptor, path, account)
+                    _set_ownership(descriptor, path, account)
                 finally:
                     os.close(descriptor)
         except OSError as error:
@@ -256,7 +256,7 @@ class EmbeddedPostgres:
                 self._lock_fd = descriptor
                 return
 
-    def _initialise(self, binaries: Path, account: Account | None, *, search: bool, deadline: float) -> None:
+    def _initialize(self, binaries: Path, account: UnixAccount | None, *, search: bool, deadline: float) -> None:
         """Run initdb in a temporary directory and rename it, so that a crash leaves no half-initialized cluster."""
         unfinished = self._directory / "data.unfinished"
         shutil.rmtree(unfinished, ignore_errors=True)
@@ -273,11 +273,11 @@ class EmbeddedPostgres:
                 env=program_environment(),
                 cwd=self._directory,
                 timeout=max(1.0, deadline - time.monotonic()),
-                preexec_fn=before_exec(signal.SIGKILL, account, search_all_paths=search),
+                preexec_fn=make_preexec_fn(signal.SIGKILL, account, search_all_paths=search),
                 check=False,
             )
         except (OSError, subprocess.SubprocessError) as error:
-            raise self._cannot_run(error, account, search=search) from error
+            raise self._launch_error(error, account, search=search) from error
         if result.returncode != 0:
             raise EmbeddedPostgresError(f"initdb failed in {unfinished}: {result.stderr.strip()[-2000:]}")
         hit("node.cluster_initialised")
@@ -310,7 +310,7 @@ class EmbeddedPostgres:
         for path in (pid_file, self._socket_dir / _SOCKET_NAME, self._socket_dir / f"{_SOCKET_NAME}.lock"):
             path.unlink(missing_ok=True)
 
-    def _spawn(self, binaries: Path, account: Account | None, *, search: bool) -> None:
+    def _spawn(self, binaries: Path, account: UnixAccount | None, *, search: bool) -> None:
         assert self._lock_fd is not None
         command = [str(binaries / "postgres"), "-D", str(self._data_dir), "-k", str(self._socket_dir), "-p", str(_PORT)]
         for name, value in self._settings.items():
@@ -326,10 +326,10 @@ class EmbeddedPostgres:
                 cwd=self._directory,
                 pass_fds=(self._lock_fd,),
                 start_new_session=True,  # Ctrl-C must reach only the supervisor, which stops the server last.
-                preexec_fn=before_exec(signal.SIGINT, account, search_all_paths=search),  # noqa: PLW1509
+                preexec_fn=make_preexec_fn(signal.SIGINT, account, search_all_paths=search),  # noqa: PLW1509
             )
         except (OSError, subprocess.SubprocessError) as error:
-            raise self._cannot_run(error, account, search=search) from error
+            raise self._launch_error(error, account, search=search) from error
         finally:
             os.close(log_fd)
 
@@ -341,7 +341,7 @@ class EmbeddedPostgres:
         self._log_start = os.fstat(descriptor).st_size
         return descriptor
 
-    def _wait_until_ready(self, patience_seconds: float) -> None:
+    def _wait_until_ready(self, wait_seconds: float) -> None:
         """Wait until the server is ready, extending the timeout whenever it writes to its log.
 
         A recovering server logs its progress every 10 seconds. Stopping it would restart recovery from the beginning,
@@ -352,10 +352,10 @@ class EmbeddedPostgres:
         deadline, logged_bytes = 0.0, -1
         while True:
             if log.stat().st_size != logged_bytes:
-                deadline, logged_bytes = time.monotonic() + patience_seconds, log.stat().st_size
+                deadline, logged_bytes = time.monotonic() + wait_seconds, log.stat().st_size
             if self._process.poll() is not None:
                 text = f"exited with status {self._process.returncode}: {self._log_tail()}"
-                if _UNFIT_SETTINGS.search(text):
+                if _SETTINGS_ERRORS.search(text):
                     advice = "Check EMBEDDED_DATABASE_SETTINGS and the machine's free memory."
                     raise EmbeddedPostgresError(f"The embedded PostgreSQL {text} {advice}")
                 raise self._failure(text)
@@ -367,7 +367,7 @@ class EmbeddedPostgres:
                 return
             if time.monotonic() >= deadline:
                 raise EmbeddedPostgresError(
-                    f"The embedded PostgreSQL did not start: no log output for {patience_seconds:g} s. Its last lines: "
+                    f"The embedded PostgreSQL did not start: no log output for {wait_seconds:g} s. Its last lines: "
                     f"{self._log_tail()}"
                 )
             time.sleep(_POLL_SECONDS)
@@ -385,7 +385,7 @@ class EmbeddedPostgres:
         messages = (" ".join(line.rpartition("] ")[2].split()).rstrip(".") for line in (errors or lines)[-3:])
         return f"{'; '.join(messages) or 'it logged nothing'} (see {path})."
 
-    def _failure(self, text: str) -> ServerFailed:
+    def _failure(self, text: str) -> PostgresStartFailed:
         """Return the error for a start that failed. A full drive is named first, because it explains the rest."""
         cause = ""
         with contextlib.suppress(OSError):
@@ -394,9 +394,9 @@ class EmbeddedPostgres:
                     f"The drive of {self._directory} is full ({free >> 20} MiB free): free at least "
                     f"{BALLAST_BYTES >> 20} MiB there, without deleting any of the node's files. "
                 )
-        return ServerFailed(f"{cause}The embedded PostgreSQL {text}")
+        return PostgresStartFailed(f"{cause}The embedded PostgreSQL {text}")
 
-    def _cannot_run(self, error: Exception, account: Account | None, *, search: bool) -> EmbeddedPostgresError:
+    def _launch_error(self, error: Exception, account: UnixAccount | None, *, search: bool) -> EmbeddedPostgresError:
         text = f"Cannot start the embedded PostgreSQL: {str(error).rstrip('.')}."
         if account is not None:
             text += f" This process is root and the server must run as {account.name!r}"
@@ -413,7 +413,7 @@ def socket_url(socket_dir: Path, database: str) -> str:
     return f"postgresql://{_USER}@/{database}?host={quote(str(socket_dir), safe='')}"
 
 
-def is_made(directory: Path) -> bool:
+def is_initialized(directory: Path) -> bool:
     """Return whether `directory` contains an initialized database, running or not."""
     return (directory / "data" / "PG_VERSION").exists()
 
@@ -460,7 +460,7 @@ def find_binaries() -> Path:
     )
 
 
-def _own(descriptor: int, path: Path, account: Account | None) -> None:
+def _set_ownership(descriptor: int, path: Path, account: UnixAccount | None) -> None:
     """Make an open directory private and, if root owns it, transfer it to `account`. Reject any other owner."""
     status = os.fstat(descriptor)
     wanted_uid = os.geteuid() if account is None else account.uid

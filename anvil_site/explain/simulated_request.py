@@ -13,27 +13,27 @@ from asgiref.sync import async_to_sync, sync_to_async
 from control.relations import checks
 from control.services.buckets import bucket_documents
 from dataplane.access import actions
-from dataplane.access.decide import Decision, Reason
-from dataplane.access.policy.catalog import ACTIONS, Target
+from dataplane.access.decide import Decision, DecisionReason
+from dataplane.access.policy.catalog import ACTIONS, ResourceType
 from dataplane.access.rules import NO_RULES, BucketRules
 from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion, Principal
 from dataplane.errors import InvalidArgument, NoSuchKey
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.ports import Directory
-from dataplane.relations.relationship import Subject, Thing
+from dataplane.relations.relationship import ObjectRef, Subject
 from s3gateway.authorization.context import RequestContext
-from s3gateway.authorization.policies import rules_of
-from s3gateway.authorization.policy_actions import named_actions, of_version
-from s3gateway.authorization.stages import Access, Authorization, Sources
+from s3gateway.authorization.policies import load_bucket_rules
+from s3gateway.authorization.policy_actions import operation_actions, versioned_action
+from s3gateway.authorization.stages import Authorization, AuthorizationServices, ResourceAccess
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
-from s3gateway.routing.spec import Operation, Scope, Support
+from s3gateway.routing.spec import Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.settings import GatewaySettings
 
-_TYPICAL: Final = ("ListObjectsV2", "GetObject", "PutObject", "DeleteObject")
+_PREFERRED_OPERATIONS: Final = ("ListObjectsV2", "GetObject", "PutObject", "DeleteObject")
 """The operations to prefer when several require the same action."""
-_WITHOUT_OPERATION: Final = {
+_SECONDARY_ACTIONS: Final = {
     "s3:BypassGovernanceRetention": actions.OBJECT_BYPASS_GOVERNANCE,
     "s3:GetObjectVersionForReplication": actions.OBJECT_READ,
     "s3:ReplicateObject": actions.OBJECT_WRITE,
@@ -55,24 +55,26 @@ class S3Action:
 
     @property
     def concerns_object(self) -> bool:
-        return ACTIONS.get(self.name) is Target.OBJECT
+        return ACTIONS.get(self.name) is ResourceType.OBJECT
 
 
 def s3_action(name: str) -> S3Action:
     """Look up an action by name, ignoring case. Raise `InvalidArgument` if no operation requires it."""
-    rows = sorted(OPERATIONS, key=lambda row: (row.name not in _TYPICAL, row.support is Support.REFUSED))
+    rows = sorted(
+        OPERATIONS, key=lambda row: (row.name not in _PREFERRED_OPERATIONS, row.support is SupportLevel.REFUSED)
+    )
     for row in rows:
-        own = named_actions(row)[0]
-        for spelled in (own, of_version(own)):
+        own = operation_actions(row)[0]
+        for spelled in (own, versioned_action(own)):
             if spelled.lower() == name.lower():
                 return S3Action(spelled, row.action, row, names_version=spelled != own)
-    for spelled, right in _WITHOUT_OPERATION.items():
+    for spelled, right in _SECONDARY_ACTIONS.items():
         if spelled.lower() == name.lower():
             return S3Action(spelled, right)
     raise InvalidArgument("action", name, "no operation asks for it; one that is known is s3:GetObject.")
 
 
-class ExplainedRequest:
+class SimulatedRequest:
     """A simulated S3 request without headers. `path` is the object key or the prefix of a listing."""
 
     def __init__(
@@ -87,7 +89,7 @@ class ExplainedRequest:
         region: str,
     ) -> None:
         self._action = action
-        self._rows = _Rows(bucket, path if action.concerns_object else "", region)
+        self._rows = _UncachedSources(bucket, path if action.concerns_object else "", region)
         self.is_partial = False
         """Whether a listing shows only objects shared through relationships. It is set by `decide`."""
         query = {"prefix": path} if path and not action.concerns_object else {}
@@ -112,7 +114,7 @@ class ExplainedRequest:
 
     def rules(self) -> BucketRules:
         bucket = self.context.bucket
-        return NO_RULES if bucket is None else async_to_sync(rules_of)(cast(Directory, self._rows), bucket)
+        return NO_RULES if bucket is None else async_to_sync(load_bucket_rules)(cast(Directory, self._rows), bucket)
 
     def decide(self) -> Decision:
         return async_to_sync(self._decide)()
@@ -120,34 +122,34 @@ class ExplainedRequest:
     async def _decide(self) -> Decision:
         """Run the gateway's authorization stages and return the final decision."""
         action, context = self._action, self.context
-        authorization = Authorization(context, cast(Sources, self._rows))
+        authorization = Authorization(context, cast(AuthorizationServices, self._rows))
         if context.bucket is not None:
-            await authorization.learn_rules(context.bucket)
+            await authorization.load_rules(context.bucket)
         if action.operation is not None:
             with suppress(S3Error):
-                await self._pass_stages(authorization, action.operation)
+                await self._run_stages(authorization, action.operation)
         elif context.bucket is None:
             raise InvalidArgument("resource", context.bucket_name, f"{action.name} needs a bucket that exists.")
         else:
-            access = Access(action.right, (action.name,), context.bucket, context.key)
+            access = ResourceAccess(action.right, (action.name,), context.bucket, context.key)
             await authorization.allows(access)
             if self.version is not None:
-                await authorization.may_use(access, self.version)
+                await authorization.may_access_version(access, self.version)
         assert authorization.decision is not None, "every stage makes a decision"
         return authorization.decision
 
-    async def _pass_stages(self, authorization: Authorization, operation: Operation) -> None:
-        await authorization.before_look_up()
+    async def _run_stages(self, authorization: Authorization, operation: Operation) -> None:
+        await authorization.before_lookup()
         if authorization.visible is not None:
             self.is_partial = True
-            authorization.decision = Decision(True, Reason.RELATED)
+            authorization.decision = Decision(True, DecisionReason.RELATED)
         if operation.tags_in_body:
             await authorization.with_tags({})
-        if operation.scope is Scope.OBJECT and self.version is not None:
+        if operation.scope is ResourceScope.OBJECT and self.version is not None:
             await authorization.with_object(self.version)
 
 
-class _Rows:
+class _UncachedSources:
     """The parts of the directory, the engine and the relationships that `Authorization` reads, without caches."""
 
     def __init__(self, bucket: BucketRecord | None, key: str, region: str) -> None:
@@ -166,14 +168,14 @@ class _Rows:
         return self.version
 
     async def held(
-        self, tenant_id: int, subject: Subject, things: Sequence[Thing], names: Collection[str]
+        self, tenant_id: int, subject: Subject, things: Sequence[ObjectRef], names: Collection[str]
     ) -> list[frozenset[str]]:
-        return await sync_to_async(checks.held)(tenant_id, subject, things, names)
+        return await sync_to_async(checks.held_permissions)(tenant_id, subject, things, names)
 
-    async def things_with(
+    async def permitted_objects(
         self, tenant_id: int, subject: Subject, name: str, *, types: Sequence[str], id_prefix: str, limit: int
-    ) -> list[Thing]:
-        find = sync_to_async(checks.things_with)
+    ) -> list[ObjectRef]:
+        find = sync_to_async(checks.permitted_objects)
         return await find(tenant_id, subject, name, types=types, id_prefix=id_prefix, limit=limit)
 
 

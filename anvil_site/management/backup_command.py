@@ -12,10 +12,10 @@ from typing import Any, TypeVar
 
 from django.core.management.base import CommandError
 
-from anvil_site.backup.progress import Progress
-from anvil_site.backup.targets.base import BackupFailed, Target
-from control.backup_destination import BackupPlace
-from control.management.output import FAILED, ControlCommand
+from anvil_site.backup.progress import BackupProgress
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget
+from control.backup_destination import BackupDestination
+from control.management.output import EXIT_FAILURE, ControlCommand
 from dataplane.runtime.sizes import format_size
 
 Result = TypeVar("Result")
@@ -33,10 +33,10 @@ class BackupCommand(ControlCommand):
         try:
             super().handle(*arguments, **options)
         except BackupFailed as error:
-            raise CommandError(str(error), returncode=FAILED) from error
+            raise CommandError(str(error), returncode=EXIT_FAILURE) from error
 
 
-def add_backup(parser: ArgumentParser) -> None:
+def add_backup_argument(parser: ArgumentParser) -> None:
     parser.add_argument(
         "backup",
         nargs="?",
@@ -45,7 +45,7 @@ def add_backup(parser: ArgumentParser) -> None:
     )
 
 
-def add_adopt(parser: ArgumentParser) -> None:
+def add_adopt_argument(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--adopt",
         action="store_true",
@@ -53,25 +53,25 @@ def add_adopt(parser: ArgumentParser) -> None:
     )
 
 
-def target_of(text: str) -> Target:
+def target_from_argument(text: str) -> BackupTarget:
     """Open the backup target named by a PLACE argument. Raise `CommandError` if the argument is invalid."""
-    from anvil_site.backup.targets.locations import target_at
+    from anvil_site.backup.targets.locations import open_target
 
-    return target_at(place_of(text))
+    return open_target(location_from_argument(text))
 
 
-def place_of(text: str) -> BackupPlace:
+def location_from_argument(text: str) -> BackupDestination:
     """Parse a PLACE argument. Raise `CommandError` if it is invalid."""
     from anvil.s3.errors import CommandFailed
-    from anvil_site.backup.targets.locations import parse_place
+    from anvil_site.backup.targets.locations import parse_backup_location
 
     try:
-        return parse_place(text, os.environ)
+        return parse_backup_location(text, os.environ)
     except CommandFailed as error:
         raise CommandError(str(error), returncode=error.status) from error
 
 
-def run_with_progress(work: Coroutine[Any, Any, Result], progress: Progress) -> Result:
+def run_with_progress(work: Coroutine[Any, Any, Result], progress: BackupProgress) -> Result:
     """Run `work` in a new event loop and display its progress. Raise `CommandError` on a backup or cluster failure."""
     from anvil_site.management.verification import progress_line
     from dataplane.errors import DomainError
@@ -95,12 +95,12 @@ def run_with_progress(work: Coroutine[Any, Any, Result], progress: Progress) -> 
     try:
         return asyncio.run(run())
     except (BackupFailed, LeaseLostError, ShardFailure, ExceptionGroup) as failure:
-        error = _first(failure)
+        error = _first_leaf(failure)
         if isinstance(error, BackupFailed | LeaseLostError | ShardFailure | DomainError):
-            raise CommandError(str(error), returncode=FAILED) from failure
+            raise CommandError(str(error), returncode=EXIT_FAILURE) from failure
         raise
 
 
-def _first(error: Exception) -> Exception:
+def _first_leaf(error: Exception) -> Exception:
     """Return the first leaf of an exception group, or the exception itself if it is not a group."""
-    return _first(error.exceptions[0]) if isinstance(error, ExceptionGroup) else error
+    return _first_leaf(error.exceptions[0]) if isinstance(error, ExceptionGroup) else error

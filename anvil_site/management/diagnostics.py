@@ -21,16 +21,16 @@ from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.management.commands.config import row_of
-from anvil_site.management.local_node import local_url, open_directly
+from anvil_site.management.commands.config import option_row
+from anvil_site.management.local_node import local_url, open_without_proxy
 from anvil_site.management.redaction import redact_log_line, redact_text
-from anvil_site.observability.logs import clean_text
+from anvil_site.observability.logs import redact_secrets
 from control.management.cluster_rows import cluster_document
 from control.services import cluster_status
 
 LOG_BYTES: Final = 16 << 20
 """The maximum number of bytes to include from the end of the log."""
-_SECONDS: Final = 10.0
+_TIMEOUT_SECONDS: Final = 10.0
 _LITERAL: Final = re.compile(r"'(?:[^']|'')*'?")
 """The pattern of an SQL string literal. The closing quote is optional, as PostgreSQL truncates long queries."""
 _SETTINGS: Final = """
@@ -60,20 +60,20 @@ _TASKS: Final = """
 _LEASES: Final = "SELECT json_agg(l) FROM (SELECT name, holder, token, expires FROM lease ORDER BY name) l"
 
 
-def facts(log: Path | None) -> Iterator[tuple[str, bytes]]:
+def collect_diagnostics(log: Path | None) -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each file in the debug bundle."""
-    gathered: dict[str, Callable[[], object]] = {
-        "about.json": _about,
+    collectors: dict[str, Callable[[], object]] = {
+        "about.json": _system_info,
         "options.json": _options,
-        "health.json": lambda: json.loads(_answer("/health")),
-        "metrics.txt": lambda: _answer("/metrics"),
+        "health.json": lambda: json.loads(_fetch("/health")),
+        "metrics.txt": lambda: _fetch("/metrics"),
         "cluster.json": lambda: cluster_document(cluster_status.status()),
         "global-database.json": lambda: _database(GLOBAL_ALIAS),
         "regional-database.json": lambda: _database(REGIONAL_ALIAS, tasks=_TASKS, leases=_LEASES),
     }
     if log is not None:
-        gathered["log.txt"] = lambda: _end_of(log)
-    for name, gather in gathered.items():
+        collectors["log.txt"] = lambda: _log_tail(log)
+    for name, gather in collectors.items():
         try:
             found = gather()
         except Exception as error:  # The failure may be the very problem under investigation.
@@ -81,10 +81,10 @@ def facts(log: Path | None) -> Iterator[tuple[str, bytes]]:
         finally:
             close_old_connections()
         text = found if isinstance(found, str) else json.dumps(found, indent=1, default=str, ensure_ascii=False)
-        yield name, clean_text(text).encode(errors="replace")
+        yield name, redact_secrets(text).encode(errors="replace")
 
 
-def _about() -> dict[str, Any]:
+def _system_info() -> dict[str, Any]:
     options = load_options(os.environ)
     drives = {}
     for path in options.storage_paths:
@@ -104,19 +104,19 @@ def _about() -> dict[str, Any]:
 
 def _options() -> dict[str, str]:
     options = load_options(os.environ)
-    return {row["option"]: row["value"] for row in (row_of(option, options) for option in OPTIONS)}
+    return {row["option"]: row["value"] for row in (option_row(option, options) for option in OPTIONS)}
 
 
-def _answer(path: str) -> str:
+def _fetch(path: str) -> str:
     try:
-        with open_directly(f"{local_url()}{path}", _SECONDS) as reply:
+        with open_without_proxy(f"{local_url()}{path}", _TIMEOUT_SECONDS) as reply:
             return str(reply.read().decode())
     except urllib.error.HTTPError as error:  # The response body explains why the node is not ready.
         return error.read().decode()
 
 
-def _database(alias: str, **further: str) -> dict[str, Any]:
-    queries = {"settings": _SETTINGS, "tables": _TABLES, "activity": _ACTIVITY, **further}
+def _database(alias: str, **extra_queries: str) -> dict[str, Any]:
+    queries = {"settings": _SETTINGS, "tables": _TABLES, "activity": _ACTIVITY, **extra_queries}
     found: dict[str, Any] = {}
     with connections[alias].cursor() as cursor:
         cursor.execute("SELECT version()")
@@ -135,7 +135,7 @@ def _database(alias: str, **further: str) -> dict[str, Any]:
     return found
 
 
-def _end_of(log: Path) -> str:
+def _log_tail(log: Path) -> str:
     with log.open("rb") as file:
         cut = file.seek(max(0, log.stat().st_size - LOG_BYTES)) > 0
         text = file.read(LOG_BYTES).decode(errors="replace")

@@ -10,42 +10,42 @@ from pathlib import Path
 
 from django.core.management.base import CommandError
 
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.drives.storage_lock import is_claimed
 from anvil_site.node.processes.running_node import RunningNode, read_running_node
 from anvil_site.node.state.primary_store import find_layout, survey_for_command
-from anvil_site.storage_layout import Layout, StorageError
-from control.management.output import FAILED, USAGE
+from anvil_site.storage_layout import StorageError, StorageLayout
+from control.management.output import EXIT_FAILURE, EXIT_USAGE
 
 
-def open_directly(url: str, timeout_seconds: float) -> HTTPResponse:
+def open_without_proxy(url: str, timeout_seconds: float) -> HTTPResponse:
     """Send a GET to a node, ignoring the proxies that the environment names for outbound requests."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     response: HTTPResponse = opener.open(url, timeout=timeout_seconds)
     return response
 
 
-def node_here() -> RunningNode:
+def require_local_node() -> RunningNode:
     """Return the description of the local node. Raise `CommandError` if it is not running."""
     try:
         paths = load_options(os.environ).storage_paths
         layout = find_layout(paths)
-    except BadOptions as error:
-        raise CommandError(str(error), returncode=USAGE) from error
+    except InvalidOptions as error:
+        raise CommandError(str(error), returncode=EXIT_USAGE) from error
     except StorageError as error:
-        raise CommandError(str(error), returncode=FAILED) from error
+        raise CommandError(str(error), returncode=EXIT_FAILURE) from error
     try:
         return read_running_node(layout)
     except (OSError, ValueError) as error:
-        raise CommandError(_why_not_served(paths, layout, error), returncode=FAILED) from error
+        raise CommandError(_not_running_message(paths, layout, error), returncode=EXIT_FAILURE) from error
 
 
-def _why_not_served(paths: Sequence[Path], layout: Layout, error: Exception) -> str:
+def _not_running_message(paths: Sequence[Path], layout: StorageLayout, error: Exception) -> str:
     """Explain whether the node is stopped or still starting, and list its lost stores without using a database."""
     survey = survey_for_command(paths)
     recorded = survey.record.stores if survey.record is not None else ()
-    lost = [survey.absence(store_id) for store_id in recorded if survey.path_of(store_id) is None]
+    lost = [survey.describe_absence(store_id) for store_id in recorded if survey.path_of(store_id) is None]
     stores = f" These stores are lost: {', '.join(lost)}." if lost else ""
     if is_claimed(survey.paths):
         return f"The node is starting, or recovering from the loss of a drive; try again in a moment.{stores}"
@@ -56,5 +56,5 @@ def _why_not_served(paths: Sequence[Path], layout: Layout, error: Exception) -> 
 
 def local_url() -> str:
     """Return the local URL of the node's API port. Raise `CommandError` if the node is not running."""
-    host, _, port = node_here().api_address.rpartition(":")
+    host, _, port = require_local_node().api_address.rpartition(":")
     return f"http://{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(host, host) }:{port}"  # noqa: S104

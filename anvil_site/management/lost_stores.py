@@ -11,12 +11,12 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.state.primary_store import find_layout
 from control.models import Store
 from control.services.topology.lost_stores import LostStore, down_nodes, loss_of, lost_store, recorded_loss
-from control.services.topology.store_faults import as_text
+from control.services.topology.store_faults import escape_text
 from dataplane.contracts.values import StoreRecord, StoreState
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreProber, probe_store
 
 
-def find_lost_here(options: Options, local: Sequence[StoreRecord]) -> list[LostStore]:
+def probe_lost_stores(options: Options, local: Sequence[StoreRecord]) -> list[LostStore]:
     """Return the lost stores of the region: `local` ones by a probe, the others as their nodes report them."""
     prober = StoreProber(local, timeout_seconds=HANGING_SECONDS, probe=partial(probe_store, detect_frozen=False))
     faults, paths = asyncio.run(prober.faults()), {store.number: store.path for store in local}
@@ -27,7 +27,7 @@ def find_lost_here(options: Options, local: Sequence[StoreRecord]) -> list[LostS
         if row.number not in paths:
             lost = loss_of(row, down)
         elif (fault := faults.get(row.number)) is not None:
-            lost = replace(lost_store(row, fault.reason.value, fault.detail), path=as_text(paths[row.number]))
+            lost = replace(lost_store(row, fault.reason.value, fault.detail), path=escape_text(paths[row.number]))
         else:
             # Only the node's own probe detects a frozen file system.
             lost = recorded_loss(row) if is_running and row.fault == FaultReason.HANGING else None

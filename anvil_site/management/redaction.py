@@ -29,7 +29,7 @@ _IDENTIFIER_FIELDS: Final = frozenset(
 )
 _PLACEHOLDER: Final = re.compile(r"%[a-z]|\{[^}]*\}")
 _SEPARATOR: Final = re.compile(r"(: |; )")
-_MOST_WORDS: Final = 60
+_MAX_WORDS: Final = 60
 _FRAME: Final = re.compile(r'[ |]+File "[^"]+\.py", line \d+, in [\w<>]+')
 _TEXT_LINE_START: Final = re.compile(r"\d\d:\d\d:\d\d \[\w+\] ")
 _MODULE_PREFIX: Final = re.compile(r"^(?:[a-z_0-9]+\.)+(?=[A-Z]\w+$)")
@@ -77,7 +77,7 @@ def _redact_clause(clause: str) -> str:
         return clause
     if (class_name := _MODULE_PREFIX.sub("", clause)) in known:
         return class_name
-    words = clause.split(" ", _MOST_WORDS)
+    words = clause.split(" ", _MAX_WORDS)
     beginnings = (" ".join(words[:count]) for count in range(len(words) - 1, 1, -1))
     return next((f"{beginning} {REMOVED}" for beginning in beginnings if beginning in known), REMOVED)
 

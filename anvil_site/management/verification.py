@@ -13,33 +13,33 @@ from django.core.management.base import CommandError
 from django.db import close_old_connections
 
 from anvil_site.configuration.options import Options
-from anvil_site.management.lost_stores import find_lost_here
-from anvil_site.node.inspection import NotReadableError, local_stores, open_inspection
-from control.management.output import FAILED, ControlCommand, printable
+from anvil_site.management.lost_stores import probe_lost_stores
+from anvil_site.node.inspection import StoreNotReadable, local_stores, open_inspection
+from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.management.store_rows import lost_store_row
 from control.services.buckets.bucket_pages import page_after
 from control.services.topology.lost_stores import LostStore
 from dataplane.contracts.values import StoreRecord
-from dataplane.jobs.verify.blob_check import BlobProver
-from dataplane.jobs.verify.verdicts import Depth, Finding, Totals
-from dataplane.jobs.verify.verify import VerifiedBucket, Verifier
+from dataplane.jobs.verify.blob_check import BlobVerifier
+from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyFinding, VerifyTotals
+from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.runtime.sizes import format_size
 from dataplane.runtime.token_bucket import TokenBucket
-from dataplane.shards.inspect import Pace, ShardState
+from dataplane.shards.inspect import ShardState, ThrottleCallback
 from dataplane.shards.store_health import FaultReason
 
 INTERRUPTED = 130
 """The conventional exit status after SIGINT."""
 PROGRESS_SECONDS = 0.5
-BUCKETS_AT_ONCE = 1000
+BUCKET_PAGE_SIZE = 1000
 FINDING_COLUMNS = ("state", "bucket", "key", "version", "upload", "shards", "detail")
 
 
-class Wanted(NamedTuple):
+class VerifyScope(NamedTuple):
     buckets: Iterator[list[VerifiedBucket]]
     prefix: str = ""
-    depth: Depth = Depth.FRAMES
+    depth: VerifyDepth = VerifyDepth.FRAMES
     bytes_per_second: int | None = None
 
 
@@ -47,15 +47,15 @@ def stores_to_verify(options: Options) -> list[StoreRecord]:
     """Return the local stores. Raise `CommandError` if this account cannot read them."""
     try:
         return local_stores(options)
-    except NotReadableError as error:
-        raise CommandError(str(error), returncode=FAILED) from error
+    except StoreNotReadable as error:
+        raise CommandError(str(error), returncode=EXIT_FAILURE) from error
 
 
 def all_buckets(region: str) -> Iterator[list[VerifiedBucket]]:
     last_id = 0
     while True:
         close_old_connections()
-        page = page_after(last_id, region=region, limit=BUCKETS_AT_ONCE)
+        page = page_after(last_id, region=region, limit=BUCKET_PAGE_SIZE)
         close_old_connections()
         if not page:
             return
@@ -63,52 +63,54 @@ def all_buckets(region: str) -> Iterator[list[VerifiedBucket]]:
         last_id = page[-1].id
 
 
-def verify(options: Options, stores: Sequence[StoreRecord], wanted: Wanted, report: VerifyReport) -> None:
+def verify(options: Options, stores: Sequence[StoreRecord], wanted: VerifyScope, report: VerifyReport) -> None:
     """Verify the selected objects. After a `KeyboardInterrupt`, `report` holds the findings so far."""
     asyncio.run(_verify(options, stores, wanted, report))
 
 
-async def _verify(options: Options, stores: Sequence[StoreRecord], wanted: Wanted, report: VerifyReport) -> None:
-    totals, depth = report.totals, wanted.depth
-    pace = _pace(wanted.bytes_per_second) if wanted.bytes_per_second else None
+async def _verify(options: Options, stores: Sequence[StoreRecord], scope: VerifyScope, report: VerifyReport) -> None:
+    totals, depth = report.totals, scope.depth
+    pace = _rate_limiter(scope.bytes_per_second) if scope.bytes_per_second else None
     async with open_inspection(options, stores) as opened:
-        held = Inventory(opened.pool)
+        inventory = Inventory(opened.pool)
         showing = asyncio.create_task(report.show_progress())
         try:
             with ThreadPoolExecutor(2, thread_name_prefix="digest") as pool:
-                prover = BlobProver(held, opened.transport, opened.envelope, pool, totals, depth=depth, pace=pace)
-                verifier = Verifier(held, prover, opened.envelope, totals, depth=depth)
-                async for bucket in _each(wanted.buckets):
-                    async for finding in verifier.run(bucket, wanted.prefix):
+                checker = BlobVerifier(
+                    inventory, opened.transport, opened.envelope, pool, totals, depth=depth, pace=pace
+                )
+                verifier = BucketVerifier(inventory, checker, opened.envelope, totals, depth=depth)
+                async for bucket in _iter_buckets(scope.buckets):
+                    async for finding in verifier.run(bucket, scope.prefix):
                         report.add(finding)
         finally:
             showing.cancel()
 
 
-async def _each(pages: Iterator[list[VerifiedBucket]]) -> AsyncIterator[VerifiedBucket]:
+async def _iter_buckets(pages: Iterator[list[VerifiedBucket]]) -> AsyncIterator[VerifiedBucket]:
     """Yield the buckets of each page. Pages are fetched in a thread, because Django's connection blocks."""
     while page := await asyncio.to_thread(lambda: next(pages, None)):
         for bucket in page:
             yield bucket
 
 
-def verify_and_exit(options: Options, stores: Sequence[StoreRecord], wanted: Wanted, report: VerifyReport) -> None:
+def verify_and_exit(options: Options, stores: Sequence[StoreRecord], wanted: VerifyScope, report: VerifyReport) -> None:
     """Verify, and exit with a failure if an object is degraded, a store is lost, or the user interrupts."""
     try:
-        report.lost_stores = find_lost_here(options, stores)
+        report.lost_stores = probe_lost_stores(options, stores)
         # Every read of a drive that hangs would wait for its timeout; its shards count as unreachable instead.
         hanging = {lost.number for lost in report.lost_stores if lost.reason == FaultReason.HANGING}
         verify(options, [store for store in stores if store.number not in hanging], wanted, report)
-        report.lost_stores = find_lost_here(options, stores)
+        report.lost_stores = probe_lost_stores(options, stores)
     except KeyboardInterrupt:
         report.end(complete=False)
         sys.exit(INTERRUPTED)
     report.end()
     if report.lost_stores or not report.totals.all_full:
-        sys.exit(FAILED)
+        sys.exit(EXIT_FAILURE)
 
 
-def _pace(bytes_per_second: int) -> Pace:
+def _rate_limiter(bytes_per_second: int) -> ThrottleCallback:
     bucket = TokenBucket(bytes_per_second, time.monotonic())
 
     async def pace(count: int) -> None:
@@ -121,18 +123,18 @@ class VerifyReport:
     """Displays the progress of a verification, up to `limit` findings, and the totals."""
 
     def __init__(self, command: ControlCommand, style: str, limit: int) -> None:
-        self.totals = Totals()
+        self.totals = VerifyTotals()
         self.lost_stores: Sequence[LostStore] = ()
         self._command = command
         self._style = style
         self._limit = limit
         self._rows: list[dict[str, Any]] = []
-        self._left_out = 0
+        self._omitted = 0
         self._progress = progress_line()
 
-    def add(self, finding: Finding) -> None:
+    def add(self, finding: VerifyFinding) -> None:
         if len(self._rows) >= self._limit:
-            self._left_out += 1
+            self._omitted += 1
             return
         row = _row_of(finding)
         self._rows.append(row)
@@ -142,7 +144,7 @@ class VerifyReport:
 
     def end(self, *, complete: bool = True) -> None:
         self._progress("")
-        summary = _summary(self.totals) | {"findings_left_out": self._left_out, "complete": complete}
+        summary = _summary(self.totals) | {"findings_left_out": self._omitted, "complete": complete}
         summary["lost_stores"] = len(self.lost_stores)
         lost = [lost_store_row(store) for store in self.lost_stores]
         match self._style:
@@ -182,7 +184,7 @@ def progress_line() -> Callable[[str], None]:
     return write
 
 
-def _row_of(finding: Finding) -> dict[str, Any]:
+def _row_of(finding: VerifyFinding) -> dict[str, Any]:
     verdict = finding.verdict
     return {
         "state": verdict.state.value,
@@ -212,7 +214,7 @@ def _shards_text(row: dict[str, Any]) -> list[str]:
     return [*shown, f"and {row['shards_left_out']} more"] if row["shards_left_out"] else shown
 
 
-def _summary(totals: Totals) -> dict[str, Any]:
+def _summary(totals: VerifyTotals) -> dict[str, Any]:
     return {
         "objects": totals.objects,
         "uploads": totals.uploads,

@@ -24,26 +24,26 @@ from anvil_site.databases.postgres import (
     socket_url,
 )
 from anvil_site.node.state.primary_store import find_layout
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 
 if TYPE_CHECKING:
     from control.deployment import Deployment
-    from control.explanations import AccessQuestion, Explanation
-    from gossip.view import View
+    from control.explanations import AccessQuery, Explanation
+    from gossip.view import MembershipView
 
-LOOK_SECONDS = 1.0
+MEMBERSHIP_TIMEOUT_SECONDS = 1.0
 """The timeout for fetching the cluster membership from the steward, which has it in memory."""
 
 
-class NothingThere(Exception):
+class StorageNotInitialized(Exception):
     """No node has ever run on the storage path. The message is intended for the operator."""
 
 
-def open_databases(options: Options, *, may_make: bool = False) -> Options:
+def open_databases(options: Options, *, may_create: bool = False) -> Options:
     """Export the database URLs and secrets to the environment for Django's settings, and return the updated options.
 
-    If there is no embedded database, create one if `may_make` is set, and otherwise raise `NothingThere`. May also
-    raise `BadOptions`, `StorageError` or `EmbeddedPostgresError`. Call this from the main thread, before
+    If there is no embedded database, create one if `may_create` is set, and otherwise raise `StorageNotInitialized`.
+    May also raise `InvalidOptions`, `StorageError` or `EmbeddedPostgresError`. Call this from the main thread, before
     `django.setup()`.
     """
     if not options.embedded_database:
@@ -52,19 +52,19 @@ def open_databases(options: Options, *, may_make: bool = False) -> Options:
     layout = find_layout(options.storage_paths)
     socket_dir = running_socket_dir(layout.postgres)
     if socket_dir is None:
-        layout, socket_dir = _run_database(options, may_make=may_make)
+        layout, socket_dir = _run_database(options, may_create=may_create)
     return use_embedded(layout, socket_url(socket_dir, GLOBAL_DATABASE), socket_url(socket_dir, REGIONAL_DATABASE))
 
 
-def _run_database(options: Options, *, may_make: bool) -> tuple[Layout, Path]:
+def _run_database(options: Options, *, may_create: bool) -> tuple[StorageLayout, Path]:
     from anvil_site.node.state.command_database import is_unused, run_database  # noqa: PLC0415 - only without a node
 
     if is_unused(options.storage_paths):
         # If the path is a mistake, a new empty database would give misleading results.
         root = options.storage_paths[0]
-        if not may_make:
+        if not may_create:
             named = "" if os.environ.get("STORAGE_PATH") else ", which is the default here"
-            raise NothingThere(
+            raise StorageNotInitialized(
                 f"No node has served the storage path {root}{named}. Set STORAGE_PATH to that of your node, or start "
                 "a new node there with `anvil serve`."
             )
@@ -72,7 +72,7 @@ def _run_database(options: Options, *, may_make: bool) -> tuple[Layout, Path]:
     return run_database(options.storage_paths)
 
 
-def use_embedded(layout: Layout, global_url: str, regional_url: str) -> Options:
+def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> Options:
     """Export the embedded databases' URLs and the generated secrets to the environment, and reload the options."""
     from anvil_site.node.start.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
 
@@ -96,7 +96,7 @@ def urls_by_alias(options: Options) -> dict[str, str]:
     }
 
 
-def point_django_at(urls: Mapping[str, str]) -> None:
+def configure_django_databases(urls: Mapping[str, str]) -> None:
     """Reconfigure Django's connections in a process that set up Django before the database URLs were known."""
     from django.db import connections  # noqa: PLC0415
 
@@ -110,26 +110,26 @@ def install_deployment(options: Options) -> None:
     from control import deployment  # noqa: PLC0415
     from dataplane.metadata.database import slow_queries  # noqa: PLC0415
 
-    slow_queries.log_from(options.slow_query_seconds)
+    slow_queries.set_slow_query_threshold(options.slow_query_seconds)
 
-    deployment.install_later(lambda: _deployment(options))
+    deployment.install_factory(lambda: _deployment(options))
 
 
 def _deployment(options: Options) -> Deployment:
-    from control.deployment import Deployment, RegionalSide  # noqa: PLC0415
+    from control.deployment import Deployment, RegionalServices  # noqa: PLC0415
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
     from dataplane.metadata.buckets.bucket_states import RegionalBucketStates  # noqa: PLC0415
 
-    layout, tell_nodes = find_layout(options.storage_paths), None
+    layout, notify_nodes = find_layout(options.storage_paths), None
     if options.cluster_secret is not None:
-        from anvil_site.node.cluster.invalidation_broadcast import teller  # noqa: PLC0415 - where there are others
+        from anvil_site.node.cluster.invalidation_broadcast import invalidation_sender  # noqa: PLC0415 - where there are others
 
-        tell_nodes = teller(layout)
+        notify_nodes = invalidation_sender(layout)
     current, keys = options.secret_keys
-    regional = RegionalSide(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options))
+    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options))
     accountless = options.accountless_tenant
 
-    def explain(question: AccessQuestion) -> Explanation:
+    def explain(question: AccessQuery) -> Explanation:
         from anvil_site.explain import explanation  # noqa: PLC0415 - knows the whole S3 gateway
 
         return explanation.explain(question, accountless=accountless, region=options.region)
@@ -137,7 +137,7 @@ def _deployment(options: Options) -> Deployment:
     return Deployment(
         KeyRing(current, keys),
         regional,
-        tell_nodes,
+        notify_nodes,
         lambda: _members(layout),
         explain=explain,
         accountless_tenant=accountless,
@@ -153,13 +153,13 @@ def _reports(options: Options) -> Callable[[Any], list[Any]]:
     return ReplicaReports(options.regional_database_replica_url).rows
 
 
-def _members(layout: Layout) -> View | None:
-    from anvil_site.node.cluster.membership_feed import feed_path, look  # noqa: PLC0415 - asked by few
+def _members(layout: StorageLayout) -> MembershipView | None:
+    from anvil_site.node.cluster.membership_feed import feed_path, fetch_view  # noqa: PLC0415 - asked by few
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
 
     try:
         node = read_running_node(layout)
-        return look(feed_path(node.socket_dir), LOOK_SECONDS) if node.cluster_addresses else None
+        return fetch_view(feed_path(node.socket_dir), MEMBERSHIP_TIMEOUT_SECONDS) if node.cluster_addresses else None
     except (OSError, ValueError):
         return None
 

@@ -8,38 +8,38 @@ from typing import NamedTuple
 
 from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.directory.lookups import DjangoDirectory
 from control.relations.adapter import DjangoPermissions
 from dataplane.metadata.journal.access_log_rows import AccessLogRows
-from dataplane.objects.delegation import Delegates
+from dataplane.objects.delegation import DelegateFactory
 from dataplane.objects.store import writable
 from s3gateway.access_logs.delivery import LogDelivery
-from s3gateway.access_logs.recorder import AccessLogs
+from s3gateway.access_logs.recorder import AccessLogRecorder
 from s3gateway.delegation.delegates import GatewayDelegates
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 
 
 class Delegation(NamedTuple):
-    delegates: Delegates
+    delegates: DelegateFactory
     log_delivery: LogDelivery
 
 
-def open_recorder(
+def open_access_logs(
     options: Options, engine: Engine, directory: DjangoDirectory, settings: GatewaySettings
-) -> AccessLogs:
+) -> AccessLogRecorder:
     """Return the access log recorder of a process. Close it before the engine and the directory."""
     rows = AccessLogRows(engine.metadata.pool)
-    delegates = GatewayDelegates(Services(directory, writable(engine.objects), settings), directory)
+    delegates = GatewayDelegates(GatewayServices(directory, writable(engine.objects), settings), directory)
     delivery = LogDelivery(rows, directory, delegates.put_access_log, region=options.region)
-    return AccessLogs(rows, directory, delivery, settings, roll_seconds=round(options.access_log_roll_seconds))
+    return AccessLogRecorder(rows, directory, delivery, settings, roll_seconds=round(options.access_log_roll_seconds))
 
 
 @asynccontextmanager
 async def open_delegation(options: Options, engine: Engine, node_id: str) -> AsyncIterator[Delegation]:
     """Yield the steward's write path. Its directory gets no change notifications, so it caches for one second."""
-    deployment = installed()
+    deployment = get_deployment()
     directory = DjangoDirectory(
         key_ring=deployment.key_ring, regional=deployment.regional, accountless_tenant=options.accountless_tenant
     )
@@ -52,8 +52,10 @@ async def open_delegation(options: Options, engine: Engine, node_id: str) -> Asy
         host_id=node_id,
         encrypts_at_rest=options.encrypt_at_rest,
     )
-    access_logs = open_recorder(options, engine, directory, settings)
-    services = Services(directory, writable(engine.objects), settings, access_logs=access_logs, permissions=permissions)
+    access_logs = open_access_logs(options, engine, directory, settings)
+    services = GatewayServices(
+        directory, writable(engine.objects), settings, access_logs=access_logs, permissions=permissions
+    )
     try:
         yield Delegation(GatewayDelegates(services, directory), access_logs.delivery)
     finally:

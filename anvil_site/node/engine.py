@@ -11,10 +11,10 @@ from typing import Protocol
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.cluster.peers import KnowPeers, region_transport
+from anvil_site.node.cluster.peers import PeersCallback, region_transport
 from anvil_site.node.database_access import urls_by_alias
-from anvil_site.node.drives.reserved_space import reserves_by_device, room_for_rows
-from anvil_site.node.drives.store_states import StoreWatch
+from anvil_site.node.drives.reserved_space import database_space_check, reserves_by_device
+from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
 from control.directory.lookups import bucket_ids_of
@@ -23,7 +23,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
@@ -38,29 +38,29 @@ from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from dataplane.transport.base import ShardTransport
 from dataplane.transport.local import LocalTransport
-from dataplane.usage.quotas import BucketsOf, QuotaKeeper
+from dataplane.usage.quotas import BucketsOf, QuotaEnforcer
 
 
-class Metadata(ReleasedBlobs, Protocol):
+class EngineMetadata(ReleasedBlobs, Protocol):
     """The part of `MetadataStore` that changes no object."""
 
     @property
     def pool(self) -> MetadataPool: ...
 
     @property
-    def reads(self) -> Reads: ...
+    def reads(self) -> DatabaseReader: ...
 
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    metadata: Metadata
+    metadata: EngineMetadata
     own_stores: LocalTransport
     transport: ShardTransport
     """The transport to all stores of the region. On a standalone node it is `own_stores`."""
     objects: ObjectReader
     """Read access to objects. The gateway and native API get write access from `dataplane.objects.store.writable`."""
-    stores: StoreWatch
-    know_peers: KnowPeers
+    stores: StoreStateCache
+    set_peers: PeersCallback
     """The callback that must be given the region's live nodes, initially and after every change."""
 
 
@@ -82,7 +82,7 @@ async def open_engine(
     own_stores = LocalTransport(_directories(options, node))
     region = region_transport(options, node, own_stores)
     transport = region or own_stores
-    watch = StoreWatch(options.region, transport, grace_seconds=options.repair_grace_seconds)
+    watch = StoreStateCache(options.region, transport, grace_seconds=options.repair_grace_seconds)
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
     writer = ShardWriter(
@@ -97,7 +97,7 @@ async def open_engine(
             transport,
             envelope,
             own_files=own_stores if options.native_reads else None,
-            on_damage=_reporting_to(repairs),
+            on_damage=_damage_reporter(repairs),
         ),
         envelope,
         ObjectSettings(
@@ -105,19 +105,19 @@ async def open_engine(
             encrypt_at_rest=options.encrypt_at_rest,
             class_profiles=dict(options.storage_class_profiles),
         ),
-        require_room=room_for_rows(own_stores, _beside_database(options, node)),
-        quotas=QuotaKeeper(UsageRows(metadata.pool), buckets_of or buckets_in(options.region)),
+        require_room=database_space_check(own_stores, _database_store_number(options, node)),
+        quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )
     try:
         await metadata.open()
         await watch.look()
 
-        def know_peers(peers: Mapping[str, Peer]) -> None:
+        def set_peers(peers: Mapping[str, Peer]) -> None:
             if region is not None:
-                region.know_peers(peers)
-                watch.look_soon()
+                region.set_peers(peers)
+                watch.refresh_soon()
 
-        yield Engine(metadata, own_stores, transport, objects, watch, know_peers)
+        yield Engine(metadata, own_stores, transport, objects, watch, set_peers)
     finally:
         await objects.close()
         await repairs.close()
@@ -131,7 +131,7 @@ def write_settings(options: Options) -> WriteSettings:
     return WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
 
 
-def buckets_in(region: str) -> BucketsOf:
+def tenant_buckets_lookup(region: str) -> BucketsOf:
     """Return the lookup of a tenant's buckets for a process that has no directory."""
 
     async def buckets_of(tenant_id: int) -> Sequence[int]:
@@ -140,7 +140,7 @@ def buckets_in(region: str) -> BucketsOf:
     return buckets_of
 
 
-def _beside_database(options: Options, node: RunningNode) -> int | None:
+def _database_store_number(options: Options, node: RunningNode) -> int | None:
     """Return the number of the store that holds the embedded database, or None if there is none."""
     root = str(find_layout(options.storage_paths).root)
     return next((store.number for store in node.stores if node.embedded_database and store.path == root), None)
@@ -158,7 +158,7 @@ def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord,
     ]
 
 
-def _reporting_to(repairs: RepairQueue) -> OnDamage:
+def _damage_reporter(repairs: RepairQueue) -> OnDamage:
     def report(blob: BlobRecord, index: int, reason: RepairReason) -> None:
         repairs.report(blob.id, index, reason, parity=blob.profile.m)
 

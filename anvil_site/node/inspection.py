@@ -16,12 +16,12 @@ from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.cluster.membership import Membership
-from anvil_site.node.cluster.membership_feed import feed_path, look
+from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
 from anvil_site.node.cluster.peers import region_transport
 from anvil_site.node.database_access import urls_by_alias
 from anvil_site.node.processes.running_node import read_running_node
 from anvil_site.node.state.primary_store import find_layout
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from control.services.topology import nodes
 from control.services.topology import stores as stores_service
 from dataplane.contracts.values import StoreRecord
@@ -38,11 +38,11 @@ from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport
 
 POOL_SIZE = 4
-LOOK_SECONDS = 10.0
+MEMBERSHIP_TIMEOUT_SECONDS = 10.0
 """The timeout for fetching the cluster membership, which a newly started node must discover first."""
 
 
-class NotReadableError(Exception):
+class StoreNotReadable(Exception):
     """This account cannot read a store. The message gives the path and the remedy."""
 
 
@@ -79,15 +79,17 @@ async def _region(options: Options, own: LocalTransport) -> RegionTransport | No
         node = read_running_node(find_layout(options.storage_paths))
         if not node.cluster_addresses:
             return None
-        view = await asyncio.to_thread(look, feed_path(node.socket_dir), LOOK_SECONDS)
+        view = await asyncio.to_thread(fetch_view, feed_path(node.socket_dir), MEMBERSHIP_TIMEOUT_SECONDS)
     except (OSError, ValueError):
         return None
     region = region_transport(options, node, own)
     if region is not None:
         grace_seconds = options.repair_grace_seconds
-        region.obey(await in_thread(lambda: stores_service.conditions(options.region, grace_seconds=grace_seconds)))
+        region.apply_store_states(
+            await in_thread(lambda: stores_service.conditions(options.region, grace_seconds=grace_seconds))
+        )
         membership = Membership()
-        membership.subscribe(region.know_peers)
+        membership.subscribe(region.set_peers)
         membership.show(view)
     return region
 
@@ -95,7 +97,7 @@ async def _region(options: Options, own: LocalTransport) -> RegionTransport | No
 def local_stores(options: Options) -> list[StoreRecord]:
     """Return the records of the stores in STORAGE_PATH, including those whose drive is unavailable.
 
-    This uses Django's database connection. Raise `NotReadableError` if this account cannot read a store.
+    This uses Django's database connection. Raise `StoreNotReadable` if this account cannot read a store.
     """
     numbers = {store.id: store for store in nodes.stores_of(options.region)}
     known = _known_stores(find_layout(options.storage_paths))
@@ -112,36 +114,36 @@ def local_stores(options: Options) -> list[StoreRecord]:
     return found
 
 
-def stores_away(stores: Sequence[StoreRecord]) -> dict[int, str]:
+def unavailable_stores(stores: Sequence[StoreRecord]) -> dict[int, str]:
     """Return the reason for each store whose drive is missing or belongs to another store, by store number."""
-    away = {}
+    unavailable = {}
     for store in stores:
         try:
-            StoreDirectory(store.number, Path(store.path), store.id).require_itself()
+            StoreDirectory(store.number, Path(store.path), store.id).verify_identity()
         except StoreFailed as failure:
-            away[store.number] = str(failure)
-    return away
+            unavailable[store.number] = str(failure)
+    return unavailable
 
 
 def _store_id(path: Path) -> str:
-    """Return the id of the store at `path`, or "" if there is none. Raise `NotReadableError`."""
+    """Return the id of the store at `path`, or "" if there is none. Raise `StoreNotReadable`."""
     try:
         _require_readable(path)
         return read_identity(path).id
     except PermissionError as error:
-        raise NotReadableError(f"{path} cannot be read: run the command as the account that runs the node.") from error
+        raise StoreNotReadable(f"{path} cannot be read: run the command as the account that runs the node.") from error
     except (NotAStore, OSError):
         return ""
 
 
 def _require_readable(path: Path) -> None:
-    """Raise `NotReadableError` if the store is not readable, because all its shards would appear to be lost."""
+    """Raise `StoreNotReadable` if the store is not readable, because all its shards would appear to be lost."""
     for directory in (path, path / SHARDS_DIRECTORY):
         if directory.is_dir() and not os.access(directory, os.R_OK | os.X_OK):
-            raise NotReadableError(f"{directory} cannot be read: run the command as the account that runs the node.")
+            raise StoreNotReadable(f"{directory} cannot be read: run the command as the account that runs the node.")
 
 
-def _known_stores(layout: Layout) -> dict[str, str]:
+def _known_stores(layout: StorageLayout) -> dict[str, str]:
     """Return the node's recorded store ids by path, which identify stores whose drive is unavailable."""
     try:
         return {str(path): str(store_id) for path, store_id in json.loads(layout.known_stores.read_bytes()).items()}

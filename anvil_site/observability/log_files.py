@@ -11,7 +11,7 @@ from typing import Final
 
 LIMIT_BYTES: Final = 1 << 20
 """The maximum size of an uncollected file. Further lines are written only to standard error."""
-_TAKEN: Final = ".taken"
+_ROTATED_SUFFIX: Final = ".taken"
 
 
 class LogFile:
@@ -33,18 +33,18 @@ class LogFile:
         """Do nothing, because writes are not buffered."""
 
 
-def taken_lines(directory: Path) -> Iterator[bytes]:
-    """Yield the lines of the files that `take_files` set aside."""
-    for path in sorted(directory.glob(f"*{_TAKEN}")):
+def read_rotated_lines(directory: Path) -> Iterator[bytes]:
+    """Yield the lines of the files that `rotate_files` set aside."""
+    for path in sorted(directory.glob(f"*{_ROTATED_SUFFIX}")):
         yield from path.read_bytes().splitlines()
 
 
-def take_files(directory: Path) -> None:
+def rotate_files(directory: Path) -> None:
     """Delete the files that were set aside and read, and set aside the current ones.
 
     The interval between calls gives a writer that has a file open time to finish.
     """
-    for path in directory.glob(f"*{_TAKEN}"):
+    for path in directory.glob(f"*{_ROTATED_SUFFIX}"):
         path.unlink()
     for path in directory.glob("*.jsonl"):
-        path.rename(path.with_suffix(_TAKEN))
+        path.rename(path.with_suffix(_ROTATED_SUFFIX))

@@ -40,7 +40,7 @@ request_id: ContextVar[str] = ContextVar("request_id", default="")
 _request_ids: list[ContextVar[str]] = [request_id]
 
 
-def also_read(variable: ContextVar[str]) -> None:
+def register_request_id_var(variable: ContextVar[str]) -> None:
     """Register another context variable from which to read the request id."""
     if variable not in _request_ids:
         _request_ids.append(variable)
@@ -50,7 +50,7 @@ _SECRET_NAME = re.compile(
     r"secret|passw|token|authorization|signature|credential$|cookie|private_key|encryption_key", re.IGNORECASE
 )
 # These match URL passwords, the credentials of presigned URLs, and Authorization header values.
-_SECRET_TEXTS = (
+_SECRET_PATTERNS = (
     (re.compile(r"(\w+://[^/\s:@]*):[^/\s@]+@"), r"\1:[redacted]@"),
     (re.compile(r"(?i)((?:\b|x-amz-)signature=|x-amz-(?:security-token|credential)=)[^&\s\"']+"), r"\1[redacted]"),
     (re.compile(r"(?i)\b(bearer|basic|token|aws4-hmac-sha256)\s+[^\s\"']{8,}"), r"\1 [redacted]"),
@@ -60,7 +60,7 @@ _REDACTED = "[redacted]"
 EventDict = MutableMapping[str, Any]
 
 
-class BoundedStream(logging.Handler):
+class BoundedQueueHandler(logging.Handler):
     """A log handler that formats in the caller's thread and writes in a background thread.
 
     It drops and counts lines when its queue is full.
@@ -117,7 +117,7 @@ def configure(
     value of LOG_FORMAT. If `folder` is given, all lines except the access log are also written there for the console.
     """
     stream = stream or sys.stderr
-    handler = BoundedStream(stream)
+    handler = BoundedQueueHandler(stream)
     as_text = form == "text" or (form == "auto" and stream.isatty())
     handler.setFormatter(_formatter(process, _TEXT if as_text else _JSON))
     root = logging.getLogger()
@@ -126,7 +126,7 @@ def configure(
         old.close()
     root.addHandler(handler)
     if folder is not None:
-        copy = BoundedStream(LogFile(folder / f"{process}.jsonl"))
+        copy = BoundedQueueHandler(LogFile(folder / f"{process}.jsonl"))
         copy.setFormatter(_formatter(process, _JSON))
         copy.addFilter(lambda record: record.name != ACCESS_LOGGER)
         root.addHandler(copy)
@@ -147,26 +147,26 @@ def set_level(level: str, *, access_log: bool = False) -> None:
 
 def redact(_: Any, __: str, event: EventDict) -> EventDict:
     """Remove secrets from the fields and message of an event. This is a structlog processor."""
-    return {name: _clean(name, value) for name, value in event.items()}
+    return {name: _redact_value(name, value) for name, value in event.items()}
 
 
-def _clean(name: str, value: Any) -> Any:
+def _redact_value(name: str, value: Any) -> Any:
     if isinstance(value, str):
         if _SECRET_NAME.search(name):
             return _REDACTED
-        return clean_text(value)
+        return redact_secrets(value)
     if isinstance(value, Mapping):
-        return {key: _clean(str(key), entry) for key, entry in value.items()}
+        return {key: _redact_value(str(key), entry) for key, entry in value.items()}
     if isinstance(value, bytes | bytearray | memoryview):
         return f"[{len(value)} bytes]"
     if isinstance(value, list | tuple):
-        return [_clean(name, entry) for entry in value]
+        return [_redact_value(name, entry) for entry in value]
     return value
 
 
-def clean_text(text: str) -> str:
+def redact_secrets(text: str) -> str:
     """Return `text` with the secrets in URLs and authorization headers redacted."""
-    for pattern, replacement in _SECRET_TEXTS:
+    for pattern, replacement in _SECRET_PATTERNS:
         text = pattern.sub(replacement, text)
     return text
 
@@ -180,7 +180,7 @@ _JSON = (
 _CONTROL = re.compile(r"[^\n\t -~\u00a0-\U0010ffff]")
 
 
-def _for_people(_: Any, __: str, event: EventDict) -> EventDict:
+def _prepare_text_event(_: Any, __: str, event: EventDict) -> EventDict:
     """Prepare an event for text output: show only the time and process name, and escape control characters."""
     event["timestamp"] = datetime.fromisoformat(event["timestamp"]).astimezone().strftime("%H:%M:%S")
     event["logger"] = event.pop("process")
@@ -192,7 +192,7 @@ def _for_people(_: Any, __: str, event: EventDict) -> EventDict:
     }
 
 
-_TEXT = (_for_people, structlog.dev.ConsoleRenderer(colors=False, pad_event_to=0, pad_level=False))
+_TEXT = (_prepare_text_event, structlog.dev.ConsoleRenderer(colors=False, pad_event_to=0, pad_level=False))
 
 
 def _formatter(process: str, rendering: Sequence[structlog.typing.Processor]) -> logging.Formatter:

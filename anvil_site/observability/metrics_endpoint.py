@@ -26,18 +26,18 @@ if TYPE_CHECKING:
 
 DIRECTORY_VARIABLE = "PROMETHEUS_MULTIPROC_DIR"
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-_RENDER_AGAIN_AFTER_SECONDS = 0.5
+_CACHE_SECONDS = 0.5
 
-Members = Callable[[], Mapping[str, int]]
+MemberCountsSource = Callable[[], Mapping[str, int]]
 """A function that returns the number of cluster members in each state."""
-Database = Callable[[], DatabaseStatus | None]
+DatabaseStatusSource = Callable[[], DatabaseStatus | None]
 """Returns the status of the embedded database, or None if the node has none."""
 
 
 class NodeMetric(NamedTuple):
     """The definition of a node-level metric.
 
-    It mirrors `dataplane.telemetry.metrics.Definition`, which must not be imported before multiprocess mode is
+    It mirrors `dataplane.telemetry.metrics.MetricDefinition`, which must not be imported before multiprocess mode is
     selected.
     """
 
@@ -109,17 +109,23 @@ def prepare_directory(directory: Path) -> None:
     directory.mkdir(mode=0o700, parents=True)
 
 
-def forget_process(pid: int, directory: Path) -> None:
+def mark_process_dead(pid: int, directory: Path) -> None:
     """Delete the live gauges of a process that has exited. Its counters remain part of the totals."""
     for path in directory.glob(f"gauge_live*_{pid}.db"):
         path.unlink(missing_ok=True)
 
 
-class Exposition:
+class MetricsRenderer:
     """The renderer of the metrics page. Concurrent or closely spaced requests share one rendering."""
 
     def __init__(
-        self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
+        self,
+        *,
+        region: str,
+        supervisor_pid: int,
+        directory: Path,
+        members: MemberCountsSource,
+        database: DatabaseStatusSource,
     ) -> None:
         """Register the collectors. `directory` is the metrics directory that the supervisor prepared."""
         # Import lazily, because the library selects multiprocess mode at import time.
@@ -144,7 +150,7 @@ class Exposition:
 
     async def page(self) -> bytes:
         async with self._lock:
-            if time.monotonic() - self._rendered_at > _RENDER_AGAIN_AFTER_SECONDS:
+            if time.monotonic() - self._rendered_at > _CACHE_SECONDS:
                 self._page = await asyncio.to_thread(self.render)
                 self._rendered_at = time.monotonic()
             return self._page
@@ -162,7 +168,13 @@ class NodeCollector:
     """A collector that reads build, uptime, process, membership, bucket usage and mirror metrics at each scrape."""
 
     def __init__(
-        self, *, region: str, supervisor_pid: int, directory: Path, members: Members, database: Database
+        self,
+        *,
+        region: str,
+        supervisor_pid: int,
+        directory: Path,
+        members: MemberCountsSource,
+        database: DatabaseStatusSource,
     ) -> None:
         self._region = region
         self._supervisor_pid = supervisor_pid

@@ -23,19 +23,19 @@ from opentelemetry.trace import SpanKind, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from anvil_site import __version__
-from dataplane.telemetry.tracing import PARENT, Attributes, Tracer
+from dataplane.telemetry.tracing import PARENT, SpanAttributes, Tracer
 
 CLOSE_SECONDS: Final = 2.0
 """The timeout for flushing the last spans, so that an unavailable collector does not delay shutdown."""
-SAID_EVERY_SECONDS: Final = 300.0
+LOG_INTERVAL_SECONDS: Final = 300.0
 """The minimum interval between the SDK's log messages. It logs several for each batch while a collector is down."""
-_TALKERS: Final = ("opentelemetry.exporter.otlp.proto.http.trace_exporter", "opentelemetry.sdk._shared_internal")
+_SDK_LOGGERS: Final = ("opentelemetry.exporter.otlp.proto.http.trace_exporter", "opentelemetry.sdk._shared_internal")
 _W3C = TraceContextTextMapPropagator()
 _HEADER = "traceparent"
 
 
-class _Seldom(logging.Filter):
-    """A log filter that passes at most one record every `SAID_EVERY_SECONDS`."""
+class _RateLimitFilter(logging.Filter):
+    """A log filter that passes at most one record every `LOG_INTERVAL_SECONDS`."""
 
     _next = 0.0
 
@@ -43,7 +43,7 @@ class _Seldom(logging.Filter):
         now = time.monotonic()
         if now < self._next:
             return False
-        self._next = now + SAID_EVERY_SECONDS
+        self._next = now + LOG_INTERVAL_SECONDS
         return True
 
 
@@ -56,9 +56,9 @@ class OtlpTracer(Tracer):
         about = {"service.name": "anvil", "service.version": __version__, "service.instance.id": node_id}
         resource = Resource.create({**about, "cloud.region": region}).merge(OTELResourceDetector().detect())
         self._provider = TracerProvider(resource=resource, shutdown_on_exit=False)
-        self._seldom = _Seldom()
-        for name in _TALKERS:
-            logging.getLogger(name).addFilter(self._seldom)
+        self._log_filter = _RateLimitFilter()
+        for name in _SDK_LOGGERS:
+            logging.getLogger(name).addFilter(self._log_filter)
         self._provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
         self._tracer = self._provider.get_tracer("anvil", __version__)
 
@@ -66,8 +66,8 @@ class OtlpTracer(Tracer):
         closing = threading.Thread(target=self._provider.shutdown, name="close-traces", daemon=True)
         closing.start()
         closing.join(CLOSE_SECONDS)
-        for name in _TALKERS:
-            logging.getLogger(name).removeFilter(self._seldom)
+        for name in _SDK_LOGGERS:
+            logging.getLogger(name).removeFilter(self._log_filter)
 
     def request(self, name: str, traceparent: str | None) -> AbstractContextManager[object]:
         if traceparent is None:
@@ -78,7 +78,7 @@ class OtlpTracer(Tracer):
     def is_traced(self) -> bool:
         return trace.get_current_span().is_recording()
 
-    def describe(self, name: str, attributes: Attributes, *, failed: bool) -> None:
+    def describe(self, name: str, attributes: SpanAttributes, *, failed: bool) -> None:
         span = trace.get_current_span()
         span.update_name(name)
         span.set_attributes(attributes)
@@ -100,7 +100,7 @@ class OtlpTracer(Tracer):
             span = self._tracer.start_span(name)
             future.add_done_callback(lambda _: span.end())
 
-    def past(self, name: str, seconds: float, attributes: Attributes) -> None:
+    def past(self, name: str, seconds: float, attributes: SpanAttributes) -> None:
         if self.is_traced():
             began = time.time_ns() - int(seconds * 1e9)
             self._tracer.start_span(name, kind=SpanKind.CLIENT, attributes=attributes, start_time=began).end()

@@ -21,9 +21,9 @@ _PROTOCOL = "http/protobuf"
 
 
 @contextmanager
-def exported_traces(environ: Mapping[str, str], node_id: str, region: str) -> Iterator[None]:
+def export_traces(environ: Mapping[str, str], node_id: str, region: str) -> Iterator[None]:
     """Trace requests within the block, if configured. If tracing cannot be set up, log a warning and continue."""
-    exporting = _made(node_id, region) if _wanted(environ) else None
+    exporting = _create_tracer(node_id, region) if _is_enabled(environ) else None
     if exporting is None:
         yield
         return
@@ -36,7 +36,7 @@ def exported_traces(environ: Mapping[str, str], node_id: str, region: str) -> It
         exporting.close()
 
 
-def _made(node_id: str, region: str) -> OtlpTracer | None:
+def _create_tracer(node_id: str, region: str) -> OtlpTracer | None:
     try:
         from anvil_site.observability.otlp import OtlpTracer  # noqa: PLC0415 - takes a moment, and is an extra
 
@@ -49,7 +49,7 @@ def _made(node_id: str, region: str) -> OtlpTracer | None:
     return None
 
 
-def _wanted(environ: Mapping[str, str]) -> bool:
+def _is_enabled(environ: Mapping[str, str]) -> bool:
     if environ.get("OTEL_SDK_DISABLED", "").lower() == "true" or environ.get("OTEL_TRACES_EXPORTER") == "none":
         return False
     if not any(environ.get(name) for name in _ENDPOINTS):

@@ -25,14 +25,14 @@ STALE_AFTER_SECONDS = 300.0
 _FILE_NAME = "usage.json"
 
 
-class BucketFigures(NamedTuple):
+class BucketUsageEntry(NamedTuple):
     tenant: str
     bucket: str
     bytes: int
     versions: int
 
 
-class TenantFigures(NamedTuple):
+class TenantUsageEntry(NamedTuple):
     tenant: str
     bytes: int
 
@@ -40,8 +40,8 @@ class TenantFigures(NamedTuple):
 class UsageTable(NamedTuple):
     """Usage per bucket and per tenant. Both lists add up to the same number of bytes."""
 
-    buckets: list[BucketFigures]
-    tenants: list[TenantFigures]
+    buckets: list[BucketUsageEntry]
+    tenants: list[TenantUsageEntry]
 
 
 NO_USAGE = UsageTable([], [])
@@ -53,11 +53,11 @@ class UsageSummary:
     def __init__(self, *, max_buckets: int = MAX_BUCKETS, max_tenants: int = MAX_TENANTS) -> None:
         self._max_buckets = max_buckets
         self._max_tenants = max_tenants
-        self._largest: list[tuple[int, BucketFigures]] = []
+        self._largest: list[tuple[int, BucketUsageEntry]] = []
         self._tenant_bytes: defaultdict[str, int] = defaultdict(int)
         self._rest: defaultdict[str, tuple[int, int]] = defaultdict(lambda: (0, 0))
 
-    def add(self, bucket: BucketFigures) -> None:
+    def add(self, bucket: BucketUsageEntry) -> None:
         self._tenant_bytes[bucket.tenant] += bucket.bytes
         if len(self._largest) < self._max_buckets:
             heapq.heappush(self._largest, (bucket.bytes, bucket))
@@ -67,15 +67,17 @@ class UsageSummary:
 
     def table(self) -> UsageTable:
         by_size = sorted(self._tenant_bytes.items(), key=lambda one: (-one[1], one[0]))
-        tenants = [TenantFigures(*one) for one in by_size[: self._max_tenants]]
+        tenants = [TenantUsageEntry(*one) for one in by_size[: self._max_tenants]]
         if hidden := by_size[self._max_tenants :]:
-            tenants.append(TenantFigures(OTHERS, sum(size for _, size in hidden)))
+            tenants.append(TenantUsageEntry(OTHERS, sum(size for _, size in hidden)))
         shown = {one.tenant for one in tenants}
         rest: defaultdict[str, tuple[int, int]] = defaultdict(lambda: (0, 0))
         for tenant, (size, versions) in self._rest.items():
             _add(rest, tenant if tenant in shown else OTHERS, size, versions)
         named = [bucket for _, bucket in sorted(self._largest, key=lambda one: (-one[0], one[1].bucket))]
-        return UsageTable([*named, *(BucketFigures(tenant, OTHERS, *sums) for tenant, sums in rest.items())], tenants)
+        return UsageTable(
+            [*named, *(BucketUsageEntry(tenant, OTHERS, *sums) for tenant, sums in rest.items())], tenants
+        )
 
 
 def _add(sums: defaultdict[str, tuple[int, int]], tenant: str, size: int, versions: int) -> None:
@@ -99,4 +101,4 @@ def read_table(directory: Path) -> UsageTable:
             buckets, tenants = json.load(file)
     except FileNotFoundError:
         return NO_USAGE
-    return UsageTable([BucketFigures(*row) for row in buckets], [TenantFigures(*row) for row in tenants])
+    return UsageTable([BucketUsageEntry(*row) for row in buckets], [TenantUsageEntry(*row) for row in tenants])

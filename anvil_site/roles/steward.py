@@ -20,43 +20,43 @@ from pathlib import Path
 from django.db import Error, close_old_connections
 
 from anvil_site.backup.scheduler import ScheduledBackups
-from anvil_site.configuration.ignored_options import idle_options
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.ignored_options import ignored_option_warnings
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.databases.change_token import DatabaseSnapshot
+from anvil_site.databases.change_token import DatabaseChangeToken
 from anvil_site.databases.db_router import REGIONAL_ALIAS
-from anvil_site.databases.wal_activity import WrittenLog
+from anvil_site.databases.wal_activity import WalActivity
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_delegation
-from anvil_site.node.drives.repair_pause import HealingReport
+from anvil_site.node.drives.repair_pause import RepairProgressReporter
 from anvil_site.node.drives.repairs import open_repairs
 from anvil_site.node.drives.store_passes import open_store_passes
-from anvil_site.node.drives.store_states import StoreSightings
+from anvil_site.node.drives.store_states import StoreHeartbeat
 from anvil_site.node.engine import Engine, open_engine
-from anvil_site.node.features.access_logs import delivery_job
-from anvil_site.node.features.embeddings import embedding
+from anvil_site.node.features.access_logs import access_log_job
+from anvil_site.node.features.embeddings import open_embedding_jobs
 from anvil_site.node.features.lifecycle import lifecycle_job
-from anvil_site.node.features.log_delivery import LogDelivery
-from anvil_site.node.features.notifications import delivery
+from anvil_site.node.features.log_delivery import NodeLogShipper
+from anvil_site.node.features.notifications import open_notification_jobs
 from anvil_site.node.features.personaldb import projections_job
 from anvil_site.node.features.relations import relation_writers_job
-from anvil_site.node.features.remote_copies import RemoteCopies
-from anvil_site.node.features.replication import replication
-from anvil_site.node.features.search_backend import document_words
+from anvil_site.node.features.remote_copies import RemoteDestinations
+from anvil_site.node.features.replication import replication_jobs
+from anvil_site.node.features.search_backend import open_search_backend
 from anvil_site.node.features.statistics import StatisticsJob
 from anvil_site.node.features.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.usage_report import UsageReport
-from anvil_site.node.processes.process_setup import say_ready, settle_garbage
+from anvil_site.node.processes.process_setup import notify_ready, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
 from anvil_site.observability import logs
 from anvil_site.snapshots.job import snapshot_jobs
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.services.buckets import outbox
-from dataplane.jobs.key_usage import KeyUses
-from dataplane.jobs.steward_jobs import node_periodic, region_periodic, steward_tasks
+from dataplane.jobs.key_usage import KeyUsageJob
+from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.journal.usage_rows import UsageRows
@@ -65,12 +65,12 @@ from dataplane.metadata.statistics.log_rows import LogRows
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
-from dataplane.objects.delegation import Delegates
-from dataplane.search.indexer.index_documents import IndexDocuments
-from dataplane.tasks.changes import Changes
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import REST_SECONDS, PeriodicJob, Registry, TaskKind
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
+from dataplane.objects.delegation import DelegateFactory
+from dataplane.search.indexer.index_documents import DocumentIndexer
+from dataplane.tasks.changes import CommitWatcher
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskRegistry
 from dataplane.tasks.worker import run_tasks
 from dataplane.transport.local import LocalTransport
 
@@ -78,33 +78,33 @@ logger = logging.getLogger(__name__)
 
 POOL_SIZE = 4
 """The number of connections to the regional database. It is small so that background work cannot starve requests."""
-OUTBOX_EVERY_SECONDS = 5.0
+OUTBOX_INTERVAL_SECONDS = 5.0
 
 
 async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
     install_deployment(options)
-    for remark in idle_options(os.environ, options, embedded=node.embedded_database):
-        logger.warning(remark)
-    reloaded: list[Callable[[Options], None]] = []
-    stop = _obey_signals(reloaded)
+    for warning in ignored_option_warnings(os.environ, options, embedded=node.embedded_database):
+        logger.warning(warning)
+    reload_callbacks: list[Callable[[Options], None]] = []
+    stop = _install_signal_handlers(reload_callbacks)
     membership = Membership()
     async with AsyncExitStack() as stack:
         engine = await stack.enter_async_context(open_engine(options, node, pool_size=POOL_SIZE))
-        membership.subscribe(engine.know_peers)
+        membership.subscribe(engine.set_peers)
         membership_jobs = await stack.enter_async_context(
             _membership(options, node, engine.own_stores, membership, gossip_fd=arguments.cluster_fd, stop=stop)
         )
         rows = await stack.enter_async_context(_leases(options))
         pool = engine.metadata.pool
         holder = f"{node.node_id}/{os.getpid()}"
-        keeper = LeaseKeeper(rows, holder)
+        keeper = LeaseManager(rows, holder)
         passes = await stack.enter_async_context(open_store_passes(options, node, engine, rows, keeper))
-        reloaded.append(lambda fresh: passes.set_scrub_rate(fresh.scrub_bytes_per_second))
+        reload_callbacks.append(lambda fresh: passes.set_scrub_rate(fresh.scrub_bytes_per_second))
         repairs = await stack.enter_async_context(open_repairs(options, node, engine, leases=rows, keeper=keeper))
-        reloaded.append(repairs.obey)
+        reload_callbacks.append(repairs.apply_store_states)
         delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
-        event_jobs, event_tasks = _of_events(options, engine, delegation.delegates, keeper, stack)
-        uploads, journal = UploadUpkeep(pool), _journal(options, pool)
+        event_jobs, event_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
+        uploads, journal = UploadCleanup(pool), _journal(options, pool)
         tasks = steward_tasks(
             engine.metadata,
             engine.transport,
@@ -116,8 +116,8 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         )
         periodic = [
             *membership_jobs,
-            *node_periodic(engine.own_stores, [Path(store.path) for store in node.stores]),
-            *region_periodic(
+            *node_periodic_jobs(engine.own_stores, [Path(store.path) for store in node.stores]),
+            *region_periodic_jobs(
                 pool,
                 uploads,
                 keeper,
@@ -128,63 +128,63 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             *passes.periodic(),
             *repairs.periodic,
             lifecycle_job(options, pool, rows, keeper).periodic_job(),
-            delivery_job(options, delegation.log_delivery, keeper),
+            access_log_job(options, delegation.log_delivery, keeper),
             *event_jobs,
-            KeyUses(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
+            KeyUsageJob(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
             *snapshot_jobs(options, engine.transport, rows, keeper),
-            *_for_operators(options, node, pool, keeper),
+            *_admin_jobs(options, node, pool, keeper),
         ]
-        settle_garbage()
-        say_ready(arguments.ready_fd)
-        log = WrittenLog(find_layout(options.storage_paths).postgres) if node.embedded_database else None
-        await _work(TaskRows(pool, holder), tasks, periodic, DatabaseSnapshot(pool, log).look, stop)
+        tune_gc()
+        notify_ready(arguments.ready_fd)
+        log = WalActivity(find_layout(options.storage_paths).postgres) if node.embedded_database else None
+        await _run_jobs(TaskRows(pool, holder), tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
 
 
-def _of_events(
-    options: Options, engine: Engine, delegates: Delegates, keeper: LeaseKeeper, stack: AsyncExitStack
-) -> tuple[list[PeriodicJob], list[TaskKind]]:
+def _event_jobs(
+    options: Options, engine: Engine, delegates: DelegateFactory, keeper: LeaseManager, stack: AsyncExitStack
+) -> tuple[list[PeriodicJob], list[TaskDefinition]]:
     """Return the jobs and task kinds that react to object changes, such as notifications, replication and indexing."""
     pool = engine.metadata.pool
-    notifications, notify_webhook = stack.enter_context(delivery(options, pool, keeper))
-    remote = RemoteCopies()
+    notifications, notify_webhook = stack.enter_context(open_notification_jobs(options, pool, keeper))
+    remote = RemoteDestinations()
     stack.push_async_callback(remote.close)
-    replicating, replicate = replication(options, engine, delegates, keeper, remote)
-    embedding_jobs, embedding_tasks = stack.enter_context(embedding(options, pool))
+    replicating, replicate = replication_jobs(options, engine, delegates, keeper, remote)
+    embedding_jobs, embedding_tasks = stack.enter_context(open_embedding_jobs(options, pool))
     projecting = projections_job(engine, delegates, keeper, stack)
-    words = stack.enter_context(document_words(options, pool))
-    indexing = IndexDocuments(pool, engine.objects, words, embeds=bool(embedding_tasks))
+    words = stack.enter_context(open_search_backend(options, pool))
+    indexing = DocumentIndexer(pool, engine.objects, words, embeds=bool(embedding_tasks))
     jobs = [notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
     return jobs, [notify_webhook, *replicate, *embedding_tasks]
 
 
-def _for_operators(options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseKeeper) -> list[PeriodicJob]:
+def _admin_jobs(options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseManager) -> list[PeriodicJob]:
     """Return the administrative jobs: the outbox, scheduled backups, reports, statistics and log delivery."""
     layout = find_layout(options.storage_paths)
     return [
-        PeriodicJob("outbox", work_off_outbox, OUTBOX_EVERY_SECONDS, REST_SECONDS),
+        PeriodicJob("outbox", process_outbox, OUTBOX_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS),
         ScheduledBackups(options, node.node_id).periodic_job(),
-        HealingReport(options.region).periodic_job(),
+        RepairProgressReporter(options.region).periodic_job(),
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
-        LogDelivery(LogRows(pool), node.node_id, layout.logs).periodic_job(),
+        NodeLogShipper(LogRows(pool), node.node_id, layout.logs).periodic_job(),
     ]
 
 
-async def _work(
+async def _run_jobs(
     queue: TaskRows,
-    tasks: Registry,
+    tasks: TaskRegistry,
     periodic: Sequence[PeriodicJob],
-    look: Callable[[], Awaitable[str]],
+    read_token: Callable[[], Awaitable[str]],
     stop: asyncio.Event,
 ) -> None:
     """Run queued tasks and periodic jobs until `stop` is set.
 
-    `look` returns the current database snapshot. Jobs that only read the databases idle while it is unchanged.
+    `read_token` returns the current database snapshot. Jobs that only read the databases idle while it is unchanged.
     """
-    changes = Changes()
+    changes = CommitWatcher()
     async with asyncio.TaskGroup() as group:
-        group.create_task(changes.watch(look, stop))
+        group.create_task(changes.watch(read_token, stop))
         group.create_task(run_tasks(queue, tasks, periodic, stop, changes))
 
 
@@ -206,7 +206,7 @@ async def _membership(
 
     # Report free space first, because peers check it as soon as this node joins.
     with contextlib.suppress(Error):
-        await StoreSightings(options.region, transport, grace_seconds=options.repair_grace_seconds).run()
+        await StoreHeartbeat(options.region, transport, grace_seconds=options.repair_grace_seconds).run()
     async with open_cluster(options, node, transport, membership, gossip_fd=gossip_fd, stop=stop) as jobs:
         yield jobs
 
@@ -225,36 +225,36 @@ async def _leases(options: Options) -> AsyncIterator[LeaseRows]:
         await rows.close()
 
 
-async def work_off_outbox() -> None:
+async def process_outbox() -> None:
     """Complete the changes of requests that crashed after updating only one of the two databases."""
     drained = await asyncio.to_thread(_drain_outbox)
     if drained.done or drained.failed:
         logger.info("Outbox processed", extra={"done": drained.done, "failed": drained.failed})
 
 
-def _drain_outbox() -> outbox.Drained:
+def _drain_outbox() -> outbox.OutboxDrainResult:
     close_old_connections()
     try:
-        return outbox.drain(regional=installed().regional)
+        return outbox.drain(regional=get_deployment().regional)
     finally:
         close_old_connections()
 
 
-def _obey_signals(reloaded: list[Callable[[Options], None]]) -> asyncio.Event:
+def _install_signal_handlers(reload_callbacks: list[Callable[[Options], None]]) -> asyncio.Event:
     """Install the signal handlers and return an event that SIGTERM sets.
 
-    SIGHUP reloads the options and passes them to each callback in `reloaded`.
+    SIGHUP reloads the options and passes them to each callback in `reload_callbacks`.
     """
     stop = asyncio.Event()
 
     def reload() -> None:
         try:
             fresh = load_options(os.environ)
-        except BadOptions:
+        except InvalidOptions:
             return  # The supervisor logs the error.
         logs.set_level(fresh.log_level, access_log=fresh.access_log)
-        for tell in reloaded:
-            tell(fresh)
+        for callback in reload_callbacks:
+            callback(fresh)
 
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGTERM, stop.set)

@@ -25,36 +25,36 @@ from django.core.checks import run_checks
 from django.db import DatabaseError, connections
 
 from anvil_site import checks
-from anvil_site.configuration.option_checks import with_comments
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_checks import variables_with_comments
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options, option_text
 from anvil_site.configuration.options import Options
-from anvil_site.databases.external_checks import UnfitDatabase, require_fit
+from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_site.databases.mirrors.primary import reports_damage
 from anvil_site.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
     EmbeddedPostgresError,
 )
-from anvil_site.drive_calls import on_drive
+from anvil_site.drive_calls import call_on_drive
 from anvil_site.durable_files import make_private_directory
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
-from anvil_site.node.database_access import install_deployment, point_django_at, urls_by_alias, use_embedded
+from anvil_site.node.database_access import configure_django_databases, install_deployment, urls_by_alias, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
-from anvil_site.node.processes.child import Child
+from anvil_site.node.processes.child import ChildProcess
 from anvil_site.node.processes.load_table import create_load_table
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.processes.sockets import CannotBind, Listening, bind, bind_console
+from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning
-from anvil_site.node.start.banner import banner
+from anvil_site.node.start.banner import format_banner
 from anvil_site.node.state.mirrored_server import MirroredServer
-from anvil_site.node.state.node_storage import Failure, NodeStorage
+from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from anvil_site.node.state.primary_store import PRIMARY_STORE_VARIABLE
 from anvil_site.node.state.record import NodeRecord
 from anvil_site.observability import logs, metrics_endpoint
 from anvil_site.snapshots.start_check import hold_unknown_shards, refuse_lost_databases
-from anvil_site.storage_layout import Layout, StorageError
-from control.services.origin import Origin
+from anvil_site.storage_layout import StorageError, StorageLayout
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
@@ -64,10 +64,10 @@ from dataplane.transport.peers.replay_cache import create_nonce_table
 logger = logging.getLogger(__name__)
 
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
-_BEYOND_DRAIN_SECONDS = 5.0
+_SHUTDOWN_GRACE_SECONDS = 5.0
 """The additional time that children get after draining to release their resources."""
-_CONNECTIONS_BESIDE_WORKERS = 40
-_CONNECTIONS_OF_A_WORKER = 24
+_BASE_CONNECTIONS = 40
+_CONNECTIONS_PER_WORKER = 24
 """The number of database connections that a worker needs in addition to its regional pool.
 
 They serve the ORM threads, health checks and the invalidation listener.
@@ -83,7 +83,7 @@ _WNOTHREAD = 0x20000000
 
 The mirror threads need the exit statuses of their own children.
 """
-_NOTICE_FAILURE_SECONDS = 8.0
+_FAILURE_DETECTION_SECONDS = 8.0
 """The time allowed for the store monitor to detect that the primary store has failed."""
 _ABANDON_SECONDS = 2.0
 """The time that children get to exit after a storage failure, and again after being killed."""
@@ -92,7 +92,7 @@ _ABANDON_SECONDS = 2.0
 _ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")
 
 
-class StartFailed(Exception):
+class NodeStartFailed(Exception):
     """The node cannot start. The message is intended for the operator."""
 
 
@@ -109,14 +109,14 @@ class Supervisor:
         self._environ = dict(os.environ)
         self._accept_loss = accept_loss
         self._storage: NodeStorage | None = None
-        self._layout: Layout | None = None
-        self._failure: Failure | None = None
+        self._layout: StorageLayout | None = None
+        self._failure: StorageFailure | None = None
         self._lost_paths: list[str] = []
         self._lock: StorageLock | None = None
-        self._listening: list[Listening] = []
+        self._listening: list[BoundSocket] = []
         self._cluster: ClusterPort | None = None
-        self._children: list[Child] = []
-        self._tables: list[int] = []
+        self._children: list[ChildProcess] = []
+        self._shared_memory_fds: list[int] = []
         """The descriptors of the memory that the children share."""
         self._short_socket_dir: tempfile.TemporaryDirectory[str] | None = None
         self._starting = True
@@ -126,7 +126,7 @@ class Supervisor:
     def run(self) -> int:
         self._catch_signals()
         self._configure_logs()
-        for variable in with_comments(self._options):
+        for variable in variables_with_comments(self._options):
             logger.warning(
                 "An option's value contains ' #', and what follows is part of the value; put comments on lines of "
                 "their own",
@@ -139,11 +139,11 @@ class Supervisor:
             return self._serve()
         except (
             StorageError,
-            CannotBind,
+            BindFailed,
             EmbeddedPostgresError,
-            UnfitDatabase,
-            StartFailed,
-            BadOptions,
+            UnsuitableDatabase,
+            NodeStartFailed,
+            InvalidOptions,
             DomainError,
         ) as error:
             sys.stderr.write(f"anvil: {error}\n")
@@ -175,7 +175,7 @@ class Supervisor:
             logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
             record = self._abandon()
 
-    def _fail_if_storage_failed(self, error: Exception, earlier: Failure | None) -> None:
+    def _fail_if_storage_failed(self, error: Exception, earlier: StorageFailure | None) -> None:
         """Treat the error as a storage failure if the primary store has failed or the database is damaged.
 
         Raise any other error again, and damage that a recovery has not repaired.
@@ -185,8 +185,8 @@ class Supervisor:
             raise error
         if reports_damage(str(error)) and not (earlier is not None and earlier.is_damage):
             message = " ".join(str(error).split())
-            self._failure = Failure(f"The embedded database is damaged: {message}.", is_damage=True)
-        deadline = time.monotonic() + _NOTICE_FAILURE_SECONDS
+            self._failure = StorageFailure(f"The embedded database is damaged: {message}.", is_damage=True)
+        deadline = time.monotonic() + _FAILURE_DETECTION_SECONDS
         while self._failure is None and time.monotonic() < deadline:
             self._wait(deadline - time.monotonic())
         if self._failure is None:
@@ -199,7 +199,7 @@ class Supervisor:
         problems = run_checks(tags=[checks.TAG])
         if problems:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
-            raise StartFailed("\n  ".join(["The node refuses to start:", *lines]))
+            raise NodeStartFailed("\n  ".join(["The node refuses to start:", *lines]))
         self._lock = StorageLock(self._options.storage_paths)
         api = bind(self._options.api_listen, "API_LISTEN_ADDR")
         self._listening.append(api)
@@ -209,19 +209,19 @@ class Supervisor:
             self._cluster = open_cluster_port(self._options.cluster_listen, self._options.public_cluster_addrs)
             self._listening.append(self._cluster.shards)
 
-    def _prepare(self, failure: Failure | None, record: NodeRecord | None) -> RunningNode:
+    def _prepare(self, failure: StorageFailure | None, record: NodeRecord | None) -> RunningNode:
         """Open the storage and databases and register the node. The arguments are passed to `NodeStorage.open`."""
         storage = self._open_storage(failure, record)
         layout, identity, stores = storage.layout, storage.identity, storage.stores
         api, admin = self._listening[:2]
         self._open_databases(storage)
-        origin = Origin(f"node:{identity.node_id}")
+        origin = AuditOrigin(f"node:{identity.node_id}")
         api_url = self._options.public_api or api.url()
         admin_url = f"{admin.url()}/admin/"
         if storage.database is not None:
             provisioning.provision(
                 layout,
-                endpoints=provisioning.Endpoints(api_url, admin_url, self._options.region),
+                endpoints=provisioning.NodeEndpoints(api_url, admin_url, self._options.region),
                 key_ring=KeyRing(*self._options.secret_keys),
                 origin=origin,
             )
@@ -257,16 +257,14 @@ class Supervisor:
         connections.close_all()  # The supervisor needs no connections after this point.
         return node
 
-    def _open_storage(self, failure: Failure | None, record: NodeRecord | None) -> NodeStorage:
+    def _open_storage(self, failure: StorageFailure | None, record: NodeRecord | None) -> NodeStorage:
         """Open the stores and the embedded database, and prepare the primary store for the children."""
         assert self._lock is not None
         options = self._options
-        sessions = _CONNECTIONS_BESIDE_WORKERS + options.workers * (
-            options.database_pool_size + _CONNECTIONS_OF_A_WORKER
-        )
+        sessions = _BASE_CONNECTIONS + options.workers * (options.database_pool_size + _CONNECTIONS_PER_WORKER)
         tuned = dict(setting.split("=", 1) for setting in options.embedded_database_settings)
 
-        def on_failure(found: Failure) -> None:
+        def on_failure(found: StorageFailure) -> None:
             if self._storage is storage and self._failure is None:
                 self._failure = found
                 self._wakeup_writer.send(b"\0")
@@ -302,15 +300,15 @@ class Supervisor:
             self._options = use_embedded(storage.layout, server.url(GLOBAL_DATABASE), server.url(REGIONAL_DATABASE))
         urls = urls_by_alias(self._options)
         if storage.database is None:
-            require_fit(urls)
+            check_external_databases(urls)
         refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
-        point_django_at(urls)
+        configure_django_databases(urls)
         install_deployment(self._options)
         changed = provisioning.migrate(urls)
         if changed:
             logger.info("Database migrations applied", extra={"databases": changed})
 
-    def _make_socket_dir(self, layout: Layout) -> Path:
+    def _make_socket_dir(self, layout: StorageLayout) -> Path:
         """Create the directory for Unix sockets: `run/`, or a private temporary directory if that path is too long."""
         make_private_directory(layout.run)
         if len(os.fsencode(layout.run)) <= _SOCKET_DIR_LIMIT_BYTES:
@@ -322,17 +320,17 @@ class Supervisor:
         assert self._lock is not None
         sockets = [listening.socket.fileno() for listening in self._listening]
         load_table = create_load_table(self._options.workers)
-        self._tables.append(load_table)
+        self._shared_memory_fds.append(load_table)
         inherited = [*sockets, load_table, *self._lock.descriptors]
         command = [*_ENTRY, "worker", "--api-fd", str(sockets[0]), "--admin-fd", str(sockets[1])]
         command += ["--load-fd", str(load_table)]
         if self._cluster is not None:
             nonces = create_nonce_table()
-            self._tables.append(nonces)
+            self._shared_memory_fds.append(nonces)
             inherited.append(nonces)
             command += ["--cluster-fd", str(self._cluster.shards.socket.fileno()), "--nonces-fd", str(nonces)]
         self._children = [
-            Child(f"worker-{slot + 1}", [*command, "--slot", str(slot)], inherited=inherited)
+            ChildProcess(f"worker-{slot + 1}", [*command, "--slot", str(slot)], inherited=inherited)
             for slot in range(self._options.workers)
         ]
         for child in self._children:
@@ -346,12 +344,12 @@ class Supervisor:
             gossip = self._cluster.gossip.fileno()
             command += ["--cluster-fd", str(gossip)]
             inherited.append(gossip)
-        steward = Child("steward", command, inherited=inherited)
+        steward = ChildProcess("steward", command, inherited=inherited)
         self._children.append(steward)
         self._start_child(steward)
 
-    def _start_child(self, child: Child) -> None:
-        child.start(_environment_of_children())
+    def _start_child(self, child: ChildProcess) -> None:
+        child.start(_child_environment())
         assert child.ready_fd is not None
         self._selector.register(child.ready_fd, selectors.EVENT_READ, child)
         logger.info("Process started", extra={"child": child.name, "child_pid": child.pid})
@@ -372,27 +370,27 @@ class Supervisor:
                 return
             if signal.SIGHUP in signals:
                 self._reload()
-            self._replace_postgres(self._storage.database)
+            self._restart_postgres(self._storage.database)
             if self._failure is not None:
                 return
-            self._reap_strangers()
+            self._reap_orphans()
             for child in self._children:
                 if (status := child.exited()) is not None:
-                    self._lost(child, status)
+                    self._on_child_exit(child, status)
                 if child.restart_at is not None and child.restart_at <= time.monotonic():
                     self._start_child(child)
             if not serving and all(child.ready for child in self._children):
                 serving = True
                 self._start_steward()
                 with contextlib.suppress(OSError):  # The node keeps serving if standard output is closed.
-                    sys.stdout.write(banner(node, self._storage.layout, self._options, self._lost_paths))
+                    sys.stdout.write(format_banner(node, self._storage.layout, self._options, self._lost_paths))
                     sys.stdout.flush()
 
-    def _lost(self, child: Child, status: int) -> None:
+    def _on_child_exit(self, child: ChildProcess, status: int) -> None:
         """Log a child's exit and clean up after it.
 
-        Raises `StartFailed` if no child has ever been ready, so that the operator notices. Otherwise the child will be
-        restarted.
+        Raises `NodeStartFailed` if no child has ever been ready, so that the operator notices. Otherwise the child will
+        be restarted.
         """
         reason = f"signal {signal.Signals(-status).name}" if status < 0 else f"status {status}"
         logger.error(
@@ -404,13 +402,14 @@ class Supervisor:
             child.close_pipe()
         assert self._layout is not None
         with contextlib.suppress(OSError):
-            on_drive(
-                self._layout.root, lambda root: metrics_endpoint.forget_process(child.last_pid, Layout(root).metrics)
+            call_on_drive(
+                self._layout.root,
+                lambda root: metrics_endpoint.mark_process_dead(child.last_pid, StorageLayout(root).metrics),
             )
         if not any(each.was_ready for each in self._children):
-            raise StartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
+            raise NodeStartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
 
-    def _replace_postgres(self, database: MirroredServer | None) -> None:
+    def _restart_postgres(self, database: MirroredServer | None) -> None:
         """Restart the embedded PostgreSQL server if it has exited. Workers reconnect automatically."""
         if database is None or database.server.exit_code() is None or self._failure is not None:
             return
@@ -421,12 +420,12 @@ class Supervisor:
             database.restart()
         except EmbeddedPostgresError as error:
             if database.mirrors is None or not database.mirrors.current():
-                raise StartFailed(f"The embedded PostgreSQL exited and cannot be restarted: {error}") from error
-            self._failure = Failure(str(error))
+                raise NodeStartFailed(f"The embedded PostgreSQL exited and cannot be restarted: {error}") from error
+            self._failure = StorageFailure(str(error))
         finally:
             self._starting = False
 
-    def _reap_strangers(self) -> None:
+    def _reap_orphans(self) -> None:
         """Reap the orphaned processes that the supervisor inherits when it runs as PID 1 in a container."""
         if os.getpid() != 1:
             return
@@ -442,7 +441,7 @@ class Supervisor:
         """Apply the reloadable options from ENV_FILE and NAME_FILE files. If a value is invalid, nothing changes."""
         try:
             self._options = load_options(os.environ)
-        except BadOptions as error:
+        except InvalidOptions as error:
             logger.error("Configuration reload failed", extra={"problems": error.problems})
             return
         logs.set_level(self._options.log_level, access_log=self._options.access_log)
@@ -458,25 +457,25 @@ class Supervisor:
         record = self._storage.abandon()
         self._storage = self._layout = None
         self._configure_logs()
-        if self._end_children(_ABANDON_SECONDS):
+        if self._stop_children(_ABANDON_SECONDS):
             raise _StopRequested
         self._children = []
-        while self._tables:
-            os.close(self._tables.pop())
+        while self._shared_memory_fds:
+            os.close(self._shared_memory_fds.pop())
         connections.close_all()
         os.environ.clear()
         os.environ.update(self._environ)
         self._options = load_options(os.environ)
         return record
 
-    def _end_children(self, patience_seconds: float) -> bool:
+    def _stop_children(self, timeout_seconds: float) -> bool:
         """Stop the children, by force after the deadline or a stop signal. Return whether such a signal came."""
         for child in self._children:
             child.send(signal.SIGTERM)
-        deadline, is_hurried = time.monotonic() + patience_seconds, False
+        deadline, is_interrupted = time.monotonic() + timeout_seconds, False
         while any(child.pid is not None and child.exited() is None for child in self._children):
-            is_hurried = bool(self._wait(min(1.0, deadline - time.monotonic())).intersection(_STOP_SIGNALS))
-            if is_hurried or time.monotonic() >= deadline:
+            is_interrupted = bool(self._wait(min(1.0, deadline - time.monotonic())).intersection(_STOP_SIGNALS))
+            if is_interrupted or time.monotonic() >= deadline:
                 for child in self._children:
                     child.kill(_ABANDON_SECONDS)
         for child in self._children:
@@ -486,20 +485,20 @@ class Supervisor:
         if self._short_socket_dir is not None:
             self._short_socket_dir.cleanup()
             self._short_socket_dir = None
-        return is_hurried
+        return is_interrupted
 
     def _stop(self) -> None:
         """Drain the children and release the node's resources. This is also safe after a partial start."""
         for listening in self._listening:
             listening.socket.close()  # Clients are refused once the workers have closed their copies.
-        self._end_children(self._options.drain_notice_seconds + self._options.drain_seconds + _BEYOND_DRAIN_SECONDS)
+        self._stop_children(self._options.drain_notice_seconds + self._options.drain_seconds + _SHUTDOWN_GRACE_SECONDS)
         if self._storage is not None:
             self._storage.close()
         if self._cluster is not None:
             self._cluster.gossip.close()
         if self._layout is not None:
             with contextlib.suppress(OSError):
-                on_drive(self._layout.root, _remove_descriptions)
+                call_on_drive(self._layout.root, _remove_status_files)
         if self._lock is not None:
             self._lock.release()
 
@@ -510,8 +509,8 @@ class Supervisor:
             end.setblocking(False)
         signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
         self._selector.register(self._wakeup, selectors.EVENT_READ, None)
-        for sign in (*_STOP_SIGNALS, signal.SIGHUP, signal.SIGCHLD):
-            signal.signal(sign, self._on_signal)
+        for signum in (*_STOP_SIGNALS, signal.SIGHUP, signal.SIGCHLD):
+            signal.signal(signum, self._on_signal)
 
     def _on_signal(self, number: int, _: FrameType | None) -> None:
         if self._starting and number in _STOP_SIGNALS:
@@ -532,12 +531,12 @@ class Supervisor:
         return signals
 
 
-def _remove_descriptions(root: Path) -> None:
-    for path in (Layout(root).running_node, Layout(root).database_status):
+def _remove_status_files(root: Path) -> None:
+    for path in (StorageLayout(root).running_node, StorageLayout(root).database_status):
         path.unlink(missing_ok=True)
 
 
-def _environment_of_children() -> dict[str, str]:
+def _child_environment() -> dict[str, str]:
     """Return the environment with this code on PYTHONPATH, so that children start from any working directory."""
     paths = [str(settings.BASE_DIR), os.environ.get("PYTHONPATH", "")]
     return {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}

@@ -20,71 +20,71 @@ from typing import Any
 from starlette.types import ASGIApp
 
 from anvil_http.grpc.server import GrpcServer, start_grpc
-from anvil_http.limits import Limits, limits_for
+from anvil_http.limits import ListenerLimits, limits_for
 from anvil_http.multiplexer import mux_protocol
 from anvil_site.asgi import ConsoleApplication, api_application
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.databases.database_urls import to_writable
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.migration_state import expected_migrations
 from anvil_site.databases.mirrors.status import read_database_status
-from anvil_site.node.cluster.membership import Membership, unheard
-from anvil_site.node.cluster.membership_feed import feed_path, follow
+from anvil_site.node.cluster.membership import Membership, initial_wait_reason
+from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
 from anvil_site.node.database_access import install_deployment, urls_by_alias
-from anvil_site.node.delegation import open_recorder
+from anvil_site.node.delegation import open_access_logs
 from anvil_site.node.engine import Engine, open_engine
 from anvil_site.node.features.console_store import store_access
-from anvil_site.node.features.embeddings import embeddings_of
-from anvil_site.node.features.notifications import WebhookDesk
-from anvil_site.node.features.search_backend import document_words
+from anvil_site.node.features.embeddings import create_embedder
+from anvil_site.node.features.notifications import WebhookRegistry
+from anvil_site.node.features.search_backend import open_search_backend
 from anvil_site.node.features.statistics import TrafficWriter
 from anvil_site.node.features.watches import open_watches
 from anvil_site.node.processes.http_servers import HttpServers
 from anvil_site.node.processes.load_table import LoadTable
-from anvil_site.node.processes.process_setup import open_files_limit, say_ready, settle_garbage
+from anvil_site.node.processes.process_setup import notify_ready, open_files_limit, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
 from anvil_site.observability import logs
-from anvil_site.observability.metrics_endpoint import Exposition
-from anvil_site.web.authzen import Evaluations
+from anvil_site.observability.metrics_endpoint import MetricsRenderer
+from anvil_site.web.authzen import AuthZenApplication
 from anvil_site.web.console_address import ConsoleAddress
 from anvil_site.web.health import HealthApplication, Readiness, database_check, members_check, storage_check
-from control.deployment import install, installed
+from control.deployment import get_deployment, install
 from control.directory.invalidation import InvalidationListener
 from control.directory.lookups import DjangoDirectory
-from control.iam.call import Deployment
+from control.iam.call import IamConfig
 from control.iam.dispatcher import DjangoAccounts
 from control.iam.issuers import IssuerKeys
 from control.relations.adapter import DjangoPermissions, DjangoRelations
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.tasks.user_lease_rows import UserLeases
-from dataplane.native.authentication import Callers
+from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.interceptors import native_interceptors
 from dataplane.native.interceptors.request_id import request_id as native_request_id
 from dataplane.native.services import native_services
-from dataplane.objects.long_reads import LOOKS_IN_A_GRACE
+from dataplane.objects.long_reads import CHECKS_PER_GRACE_PERIOD
 from dataplane.objects.store import ObjectStore, writable
-from dataplane.personaldb.groups import PersonalDbs
+from dataplane.personaldb.groups import PersonalDbStore
 from dataplane.personaldb.groups import installed as personaldb_is_installed
 from dataplane.runtime.clock import SYSTEM_CLOCK
-from dataplane.search.semantic import SemanticSearches
-from dataplane.search.service import Searches
+from dataplane.search.semantic import SemanticSearchService
+from dataplane.search.service import SearchService
 from dataplane.search.vectors.store import VectorStore
 from dataplane.tasks.periodic import run_periodically
 from dataplane.tasks.registry import PeriodicJob
-from dataplane.telemetry.metric_values import keep_writing
-from dataplane.watch.watches import Watches
+from dataplane.telemetry.metric_values import flush_periodically
+from dataplane.watch.watches import WatchManager
 from s3gateway.app import S3Gateway
-from s3gateway.regions.relay import Relay
+from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
-from s3gateway.select.queries import Queries
+from s3gateway.select.queries import QueryRunner
 from s3gateway.select.queries import installed as select_is_installed
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger(__name__)
@@ -93,33 +93,33 @@ logger = logging.getLogger(__name__)
 async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
     install_deployment(options)
     async with AsyncExitStack() as stack:
-        await stack.enter_async_context(_beside(keep_writing(), "write-metrics"))
+        await stack.enter_async_context(_background_task(flush_periodically(), "write-metrics"))
         directory, listener = await stack.enter_async_context(_open_directory(options))
         engine = await stack.enter_async_context(
             open_engine(options, node, pool_size=options.database_pool_size, buckets_of=directory.bucket_ids)
         )
-        await stack.enter_async_context(_beside(engine.stores.run(listener.changes), "watch-stores"))
-        await stack.enter_async_context(_beside(_keep_reads(engine, options), "keep-what-is-read"))
+        await stack.enter_async_context(_background_task(engine.stores.run(listener.changes), "watch-stores"))
+        await stack.enter_async_context(_background_task(_protect_active_reads(engine, options), "keep-what-is-read"))
         watches = open_watches(options, engine.metadata.pool)
         regions = RegionEndpoints(options.region)
         await regions.look()
-        await stack.enter_async_context(_beside(regions.run(listener.changes), "see-regions"))
+        await stack.enter_async_context(_background_task(regions.run(listener.changes), "see-regions"))
         gateway = await stack.enter_async_context(
             _open_gateway(options, node, engine, directory, watches=watches, regions=regions)
         )
-        membership = Membership(waiting=unheard(options))
+        membership = Membership(waiting=initial_wait_reason(options))
         exposition = _exposition(options, node, membership)
-        install(replace(installed(), store=store_access(gateway, node, options), metrics=exposition.render))
-        membership.subscribe(engine.know_peers)
+        install(replace(get_deployment(), store=store_access(gateway, node, options), metrics=exposition.render))
+        membership.subscribe(engine.set_peers)
         if options.cluster_secret is not None:
-            following = follow(feed_path(node.socket_dir), membership.show, listener.hear)
-            await stack.enter_async_context(_beside(following, "follow-members"))
+            following = follow_feed(feed_path(node.socket_dir), membership.show, listener.hear)
+            await stack.enter_async_context(_background_task(following, "follow-members"))
         readiness = _readiness(options, node, membership, listener)
         relations = DjangoRelations()
         stack.callback(relations.close)
         assert options.jwt_secret is not None  # The secret is either configured or generated.
-        callers = Callers(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
-        evaluations = Evaluations(relations, callers)
+        callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
+        evaluations = AuthZenApplication(relations, callers)
         health = _health(node, readiness, exposition)
         api = _api(options, node, health, gateway, evaluations)
         limits = _limits(options)
@@ -159,7 +159,7 @@ async def _open_gateway(
     engine: Engine,
     directory: DjangoDirectory,
     *,
-    watches: Watches,
+    watches: WatchManager,
     regions: RegionEndpoints,
 ) -> AsyncIterator[S3Gateway]:
     assert options.jwt_secret is not None  # The secret is either configured or generated.
@@ -168,36 +168,36 @@ async def _open_gateway(
         relay_keys = RelayKeys.of(options.cluster_secret) if options.cluster_secret else None
         relay = None
         if relay_keys is not None and options.cross_region == "proxy":
-            relay = Relay(settings, relay_keys)
+            relay = RegionRelay(settings, relay_keys)
             stack.push_async_callback(relay.close)
-        access_logs = open_recorder(options, engine, directory, settings)
+        access_logs = open_access_logs(options, engine, directory, settings)
         stack.push_async_callback(access_logs.close)
-        queries = Queries() if select_is_installed() else None
+        queries = QueryRunner() if select_is_installed() else None
         if queries is not None:
             stack.push_async_callback(queries.close)
         personal_dbs = None
         if personaldb_is_installed():
-            personal_dbs = PersonalDbs(engine.metadata.pool, KeyRing(*options.secret_keys))
+            personal_dbs = PersonalDbStore(engine.metadata.pool, KeyRing(*options.secret_keys))
             stack.push_async_callback(personal_dbs.close)
-        words = stack.enter_context(document_words(options, engine.metadata.pool))
+        words = stack.enter_context(open_search_backend(options, engine.metadata.pool))
         semantic = None
-        if (embeddings := embeddings_of(options)) is not None:
+        if (embeddings := create_embedder(options)) is not None:
             stack.callback(embeddings.close)
-            semantic = SemanticSearches(engine.metadata.pool, embeddings)
+            semantic = SemanticSearchService(engine.metadata.pool, embeddings)
         permissions = DjangoPermissions()
         stack.callback(permissions.close)
         traffic = TrafficWriter(StatisticsRows(engine.metadata.pool), node.node_id)
-        await stack.enter_async_context(_beside(traffic.run(), "write-statistics"))
-        services = Services(
+        await stack.enter_async_context(_background_task(traffic.run(), "write-statistics"))
+        services = GatewayServices(
             directory,
             writable(engine.objects),
             settings,
             accounts=await stack.enter_async_context(_open_accounts(options, directory)),
             access_logs=access_logs,
-            webhooks=WebhookDesk(engine.metadata.pool),
+            webhooks=WebhookRegistry(engine.metadata.pool),
             watches=watches,
             queries=queries,
-            searches=Searches(engine.metadata.pool, options.jwt_secret, reads=engine.metadata.reads, words=words),
+            searches=SearchService(engine.metadata.pool, options.jwt_secret, reads=engine.metadata.reads, words=words),
             semantic=semantic,
             permissions=permissions,
             vectors=VectorStore(engine.metadata.pool),
@@ -231,7 +231,7 @@ def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoi
     )
 
 
-def _limits(options: Options) -> Limits:
+def _limits(options: Options) -> ListenerLimits:
     open_files = open_files_limit()
     limits = limits_for(
         options.workers,
@@ -250,7 +250,9 @@ def _limits(options: Options) -> Limits:
     return limits
 
 
-async def _run(servers: HttpServers, readiness: Readiness, grpc: GrpcServer, watches: Watches, ready_fd: int) -> None:
+async def _run(
+    servers: HttpServers, readiness: Readiness, grpc: GrpcServer, watches: WatchManager, ready_fd: int
+) -> None:
     """Serve until SIGTERM, then drain. HTTP and gRPC health checks report the drain while requests in flight finish."""
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -259,8 +261,8 @@ async def _run(servers: HttpServers, readiness: Readiness, grpc: GrpcServer, wat
     async with asyncio.TaskGroup() as group:
         group.create_task(servers.serve())
         await servers.started()
-        settle_garbage()
-        say_ready(ready_fd)
+        tune_gc()
+        notify_ready(ready_fd)
         await stop.wait()
         readiness.drain()
         watches.close()
@@ -273,14 +275,14 @@ def _reload(servers: HttpServers) -> None:
     """Reload the configuration and apply the options that can change at run time."""
     try:
         fresh = load_options(os.environ)
-    except BadOptions:
+    except InvalidOptions:
         return  # The supervisor logs the error.
     logs.set_level(fresh.log_level, access_log=fresh.access_log)
     servers.set_drain_seconds(fresh.drain_seconds, notice_seconds=fresh.drain_notice_seconds)
 
 
 @asynccontextmanager
-async def _beside(work: Coroutine[Any, Any, None], name: str) -> AsyncIterator[None]:
+async def _background_task(work: Coroutine[Any, Any, None], name: str) -> AsyncIterator[None]:
     """Run `work` as a background task and cancel it when the context exits."""
     task = asyncio.create_task(work, name=name)
     try:
@@ -291,17 +293,17 @@ async def _beside(work: Coroutine[Any, Any, None], name: str) -> AsyncIterator[N
             await task
 
 
-async def _keep_reads(engine: Engine, options: Options) -> None:
+async def _protect_active_reads(engine: Engine, options: Options) -> None:
     """Periodically protect the data of reads in progress from deletion, until cancelled."""
-    every_seconds = max(0.1, options.delete_grace_seconds / LOOKS_IN_A_GRACE)
-    job = PeriodicJob("keep-what-is-read", engine.objects.keep_what_is_read, every_seconds)
+    every_seconds = max(0.1, options.delete_grace_seconds / CHECKS_PER_GRACE_PERIOD)
+    job = PeriodicJob("keep-what-is-read", engine.objects.protect_active_reads, every_seconds)
     await run_periodically(job, asyncio.Event())
 
 
 @asynccontextmanager
 async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirectory, InvalidationListener]]:
     """Yield the directory and the listener that invalidates its cache."""
-    deployment = installed()
+    deployment = get_deployment()
     directory = DjangoDirectory(
         key_ring=deployment.key_ring,
         regional=deployment.regional,
@@ -311,7 +313,7 @@ async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirecto
     url, direct_url = urls_by_alias(options)[GLOBAL_ALIAS], options.global_database_direct_url or ""
     listener = InvalidationListener(url, directory, listen_url=to_writable(direct_url) if direct_url else "")
     try:
-        async with _beside(listener.run(), "invalidation-listener"):
+        async with _background_task(listener.run(), "invalidation-listener"):
             yield directory, listener
     finally:
         directory.close()
@@ -320,7 +322,7 @@ async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirecto
 @asynccontextmanager
 async def _open_accounts(options: Options, directory: DjangoDirectory) -> AsyncIterator[DjangoAccounts]:
     """Yield the service that implements the IAM and STS APIs."""
-    deployment = Deployment(installed().key_ring, options.accountless_tenant)
+    deployment = IamConfig(get_deployment().key_ring, options.accountless_tenant)
     accounts = DjangoAccounts(deployment, IssuerKeys(options.oidc_plain_http_issuers), directory.forget)
     try:
         yield accounts
@@ -332,13 +334,13 @@ async def _open_accounts(options: Options, directory: DjangoDirectory) -> AsyncI
 async def _open_grpc(
     options: Options,
     directory: DjangoDirectory,
-    limits: Limits,
+    limits: ListenerLimits,
     socket_path: Path,
     *,
     relations: DjangoRelations,
     gateway: S3Gateway,
     objects: ObjectStore,
-    watches: Watches,
+    watches: WatchManager,
     leases: UserLeases,
 ) -> AsyncIterator[GrpcServer]:
     """Run the gRPC server of the native API.
@@ -346,7 +348,7 @@ async def _open_grpc(
     On exit it reports NOT_SERVING and ends its calls before the engine closes.
     """
     assert options.jwt_secret is not None  # The secret is either configured or generated.
-    logs.also_read(native_request_id)
+    logs.register_request_id_var(native_request_id)
     services = native_services(
         directory,
         options.jwt_secret,
@@ -371,7 +373,7 @@ def _readiness(
     return Readiness(
         {
             "global_database": database_check(
-                urls[GLOBAL_ALIAS], expected_migrations(GLOBAL_ALIAS), remark=lambda: listener.trouble
+                urls[GLOBAL_ALIAS], expected_migrations(GLOBAL_ALIAS), remark=lambda: listener.problem
             ),
             "regional_database": database_check(urls[REGIONAL_ALIAS], expected_migrations(REGIONAL_ALIAS)),
             "storage": storage_check(node.stores),
@@ -388,9 +390,9 @@ def _api(options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp,
     return api_application(health, gateway, evaluations, bucket_domains=domains, console_url=console.url_for)
 
 
-def _exposition(options: Options, node: RunningNode, membership: Membership) -> Exposition:
+def _exposition(options: Options, node: RunningNode, membership: Membership) -> MetricsRenderer:
     layout = find_layout(options.storage_paths)
-    return Exposition(
+    return MetricsRenderer(
         region=options.region,
         supervisor_pid=node.pid,
         directory=layout.metrics,
@@ -399,7 +401,7 @@ def _exposition(options: Options, node: RunningNode, membership: Membership) -> 
     )
 
 
-def _health(node: RunningNode, readiness: Readiness, exposition: Exposition) -> ASGIApp:
+def _health(node: RunningNode, readiness: Readiness, exposition: MetricsRenderer) -> ASGIApp:
     about: dict[str, object] = {"node_id": node.node_id, "region": node.region, "stores": len(node.stores)}
     if node.redundancy:
         about["redundancy"] = node.redundancy

@@ -55,15 +55,15 @@ def navigation(request: HttpRequest) -> list[dict[str, Any]]:
 
     This is a callback because Django loads settings before URLs and models.
     """
-    is_offered = import_string("control.admin.tenancy.is_offered")
+    is_offered = import_string("control.admin.tenancy.is_in_menu")
     groups = [
-        {"title": group, "items": [_line(request, *line) for line in lines if is_offered(request, line[2])]}
+        {"title": group, "items": [_navigation_item(request, *line) for line in lines if is_offered(request, line[2])]}
         for group, lines in _NAVIGATION.items()
     ]
     return [group for group in groups if group["items"]]
 
 
-def _line(request: HttpRequest, title: str, icon: str, url_name: str) -> dict[str, Any]:
+def _navigation_item(request: HttpRequest, title: str, icon: str, url_name: str) -> dict[str, Any]:
     url = reverse(f"admin:{url_name}")
     # URLs are nested, so the active entry is the longest one that is a prefix of the path.
     urls = (reverse(f"admin:{name}") for lines in _NAVIGATION.values() for _, _, name in lines)

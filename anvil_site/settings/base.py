@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from anvil_site.databases.database_urls import READS_ONLY_VARIABLE
+from anvil_site.databases.database_urls import READ_ONLY_VARIABLE
 
 BASE_DIR = Path(__file__).resolve().parents[2]
 
@@ -27,7 +27,7 @@ INSTALLED_APPS = [
     "dataplane.metadata",
     "anvil_site",
 ]
-if READS_ONLY_VARIABLE in os.environ:
+if READ_ONLY_VARIABLE in os.environ:
     INSTALLED_APPS = [
         "django.contrib.auth",
         "django.contrib.contenttypes",

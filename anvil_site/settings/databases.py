@@ -13,12 +13,12 @@ DATABASE_ROUTERS = ["anvil_site.databases.db_router.DatabaseRouter"]
 
 def _database(variable: str, name: str) -> dict[str, Any]:
     # Commands that need the database get the real URL from `database_access.py`.
-    nowhere = django_database(f"postgresql:///{name}?host=/nonexistent/anvil-has-no-database-url")
+    placeholder = django_database(f"postgresql:///{name}?host=/nonexistent/anvil-has-no-database-url")
     try:
         url = option_text(variable, os.environ)
-        database = django_database(url, pool_size=int(os.environ.get(POOL_VARIABLE, "0"))) if url else nowhere
+        database = django_database(url, pool_size=int(os.environ.get(POOL_VARIABLE, "0"))) if url else placeholder
     except DatabaseUrlError:
-        database = nowhere  # System check E006 reports the invalid URL.
+        database = placeholder  # System check E006 reports the invalid URL.
     # Server-side cursors need a dedicated session, which a transaction pooler does not provide.
     return {**database, "DISABLE_SERVER_SIDE_CURSORS": True}
 

@@ -10,29 +10,29 @@ from typing import Any, Final
 
 from django.db.models.functions import Now
 
-from anvil.s3.connection import Connection
+from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint
-from anvil.s3.errors import Refused
+from anvil.s3.errors import S3ResponseError
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import DELETED_AT_ONCE, Place, Store
-from anvil_site.smoke.runner import CheckFailed
-from anvil_site.smoke.signed_requests import ask_vectors
-from control.deployment import installed
+from anvil_cli.s3.client import DELETE_BATCH_SIZE, ObjectPath, S3Client
+from anvil_site.smoke.runner import SmokeCheckFailed
+from anvil_site.smoke.signed_requests import call_vectors_api
+from control.deployment import get_deployment
 from control.models import AuditEntry, Tenant
 from control.services.accounts import apps, grants, tenants
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.metadata.models import VectorBucketRow
 
 PREFIX: Final = "smoke-"
 GROUP: Final = "group"
 """The name of the PersonalDB group that the checks create in their bucket."""
-ORIGIN: Final = Origin("command:smoke")
-LEFT_BEHIND: Final = timedelta(hours=1)
+ORIGIN: Final = AuditOrigin("command:smoke")
+STALE_AFTER: Final = timedelta(hours=1)
 """The age after which a smoke tenant is assumed to be left over from a killed run."""
 
 
 @dataclass
-class Trial:
+class SmokeContext:
     url: str
     region: str
     name: str = field(default_factory=lambda: PREFIX + secrets.token_hex(6))
@@ -49,29 +49,29 @@ class Trial:
         return Endpoint(self.url, self.region, self.app)
 
     @property
-    def store(self) -> Store:
-        return store_of(self.url, self.region, self.app)
+    def store(self) -> S3Client:
+        return create_client(self.url, self.region, self.app)
 
     @property
     def bucket(self) -> str:
         if not self.has_bucket:
-            raise CheckFailed("needs the bucket of check 4")
+            raise SmokeCheckFailed("needs the bucket of check 4")
         return self.name
 
     @property
     def app(self) -> Credential:
         if self.credential is None:
-            raise CheckFailed("needs the credentials of check 2")
+            raise SmokeCheckFailed("needs the credentials of check 2")
         return self.credential
 
 
-def store_of(url: str, region: str, credential: Credential) -> Store:
-    return Store(Connection(Endpoint(url, region, credential)))
+def create_client(url: str, region: str, credential: Credential) -> S3Client:
+    return S3Client(S3Connection(Endpoint(url, region, credential)))
 
 
 def new_app(tenant: Tenant, name: str, *, allowed: bool) -> Credential:
     """Create an app and return its credential. It has full access to the tenant if `allowed`, and none otherwise."""
-    issued = apps.create(tenant, name, key_ring=installed().key_ring, origin=ORIGIN)
+    issued = apps.create(tenant, name, key_ring=get_deployment().key_ring, origin=ORIGIN)
     if allowed:
         grants.grant(issued.credential.app, action="*", resource="*", origin=ORIGIN)
     return Credential(issued.access_key, issued.secret_key)
@@ -80,7 +80,7 @@ def new_app(tenant: Tenant, name: str, *, allowed: bool) -> Credential:
 def remove_all(url: str, region: str, name: str) -> list[str]:
     """Delete the tenant `name`, if it exists, and any tenants left by killed runs. Return their names."""
     mine = Tenant.objects.filter(name=name)
-    others = Tenant.objects.filter(name__startswith=PREFIX, created_at__lt=Now() - LEFT_BEHIND)
+    others = Tenant.objects.filter(name__startswith=PREFIX, created_at__lt=Now() - STALE_AFTER)
     found = [*mine, *filter(_was_created_by_a_run, others.exclude(name=name))]
     for tenant in found:
         _remove(url, region, tenant)
@@ -100,35 +100,35 @@ def _remove(url: str, region: str, tenant: Tenant) -> None:
     has_buckets, has_vectors = tenant.buckets.exists(), VectorBucketRow.objects.filter(tenant_id=tenant.pk).exists()
     if has_buckets or has_vectors:  # Otherwise, cleanup works without a running node.
         credential = new_app(tenant, f"cleaner-{secrets.token_hex(4)}", allowed=True)
-        _remove_buckets(store_of(url, region, credential))
+        _remove_buckets(create_client(url, region, credential))
         _remove_vectors(Endpoint(url, region, credential))
     for app in tenant.apps.all():
         apps.delete(app, origin=ORIGIN)
     tenants.delete(tenant, origin=ORIGIN)
 
 
-def _remove_buckets(store: Store) -> None:
+def _remove_buckets(store: S3Client) -> None:
     for bucket, _made in store.buckets():
-        with suppress(Refused):  # The group does not exist, or PersonalDB is unavailable.
+        with suppress(S3ResponseError):  # The group does not exist, or PersonalDB is unavailable.
             store.connection.ask("DELETE", f"/{bucket}/{GROUP}", {"personaldb": ""})
         try:
             _remove_bucket(store, bucket)
-        except Refused as refusal:
+        except S3ResponseError as refusal:
             if refusal.code != "BucketNotEmpty":
                 raise
             _remove_bucket(store, bucket)  # The upload of an interrupted check has finished meanwhile.
 
 
-def _remove_bucket(store: Store, bucket: str) -> None:
-    keys = [entry.key for entry in store.objects(Place(bucket))]
-    for start in range(0, len(keys), DELETED_AT_ONCE):
-        store.delete_many(bucket, keys[start : start + DELETED_AT_ONCE])
+def _remove_bucket(store: S3Client, bucket: str) -> None:
+    keys = [entry.key for entry in store.objects(ObjectPath(bucket))]
+    for start in range(0, len(keys), DELETE_BATCH_SIZE):
+        store.delete_many(bucket, keys[start : start + DELETE_BATCH_SIZE])
     store.remove_bucket(bucket)
 
 
 def _remove_vectors(caller: Endpoint) -> None:
-    buckets: list[dict[str, Any]] = ask_vectors(caller, "ListVectorBuckets", {})["vectorBuckets"]
+    buckets: list[dict[str, Any]] = call_vectors_api(caller, "ListVectorBuckets", {})["vectorBuckets"]
     for name in (bucket["vectorBucketName"] for bucket in buckets):
-        for index in ask_vectors(caller, "ListIndexes", {"vectorBucketName": name})["indexes"]:
-            ask_vectors(caller, "DeleteIndex", {"vectorBucketName": name, "indexName": index["indexName"]})
-        ask_vectors(caller, "DeleteVectorBucket", {"vectorBucketName": name})
+        for index in call_vectors_api(caller, "ListIndexes", {"vectorBucketName": name})["indexes"]:
+            call_vectors_api(caller, "DeleteIndex", {"vectorBucketName": name, "indexName": index["indexName"]})
+        call_vectors_api(caller, "DeleteVectorBucket", {"vectorBucketName": name})

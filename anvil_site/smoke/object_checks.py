@@ -9,85 +9,85 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from anvil.s3.errors import NotThere, Refused
-from anvil_cli.s3.client import Place
-from anvil_site.smoke.context import GROUP, Trial
-from anvil_site.smoke.runner import CheckFailed, NotConfigured
+from anvil.s3.errors import NotFoundError, S3ResponseError
+from anvil_cli.s3.client import ObjectPath
+from anvil_site.smoke.context import GROUP, SmokeContext
+from anvil_site.smoke.runner import NotConfigured, SmokeCheckFailed
 from anvil_site.smoke.signed_requests import put_in_signed_chunks
-from dataplane.native.blocking_client import native_calls
+from dataplane.native.blocking_client import native_client
 
 _LARGE = 1 << 20
 """An object size that is large enough to be stored in shards instead of the database."""
 _CHUNK = 64 << 10
 
 
-def credentials(trial: Trial) -> str:
-    trial.begin()
-    return f"tenant {trial.name} with an app"
+def credentials(context: SmokeContext) -> str:
+    context.begin()
+    return f"tenant {context.name} with an app"
 
 
-def token(trial: Trial) -> str:
-    with native_calls(trial.url) as calls:
+def token(trial: SmokeContext) -> str:
+    with native_client(trial.url) as calls:
         issued = calls.access_token(trial.app.access_key, trial.app.secret_key)
     return f"an access token of {len(issued)} characters"
 
 
-def buckets(trial: Trial) -> str:
-    store, other = trial.store, f"{trial.name}-b"
-    store.make_bucket(trial.name)
-    trial.has_bucket = True
+def buckets(context: SmokeContext) -> str:
+    store, other = context.store, f"{context.name}-b"
+    store.make_bucket(context.name)
+    context.has_bucket = True
     store.make_bucket(other)
-    _require({name for name, _ in store.buckets()}, {trial.name, other}, "buckets after two were created")
+    _require({name for name, _ in store.buckets()}, {context.name, other}, "buckets after two were created")
     store.remove_bucket(other)
-    _require({name for name, _ in store.buckets()}, {trial.name}, "buckets after one was deleted")
+    _require({name for name, _ in store.buckets()}, {context.name}, "buckets after one was deleted")
     return "created, listed, deleted"
 
 
-def objects(trial: Trial) -> str:
-    store, place, body = trial.store, Place(trial.bucket, "folder/object"), secrets.token_bytes(_LARGE)
+def objects(context: SmokeContext) -> str:
+    store, place, body = context.store, ObjectPath(context.bucket, "folder/object"), secrets.token_bytes(_LARGE)
     store.put(place, body, len(body), {"content-type": "application/octet-stream"})
     _require(store.head(place)[0].size, len(body), "the size in HEAD")
     if store.read(place, {})[1] != body:
-        raise CheckFailed("GET returned other bytes than were put")
-    _require([entry.key for entry in store.objects(Place(trial.bucket, "folder/"))], [place.key], "the listing")
+        raise SmokeCheckFailed("GET returned other bytes than were put")
+    _require([entry.key for entry in store.objects(ObjectPath(context.bucket, "folder/"))], [place.key], "the listing")
     store.delete(place)
     try:
         store.head(place)
-    except NotThere:
+    except NotFoundError:
         return f"{len(body):,} bytes put, read, listed, deleted"
-    raise CheckFailed("the object is still there after it was deleted")
+    raise SmokeCheckFailed("the object is still there after it was deleted")
 
 
-def signed_stream(trial: Trial) -> str:
+def signed_stream(context: SmokeContext) -> str:
     chunks = [secrets.token_bytes(_CHUNK), secrets.token_bytes(_CHUNK), b"end"]
-    put_in_signed_chunks(trial.caller, trial.bucket, "streamed", chunks)
-    if trial.store.read(Place(trial.bucket, "streamed"), {})[1] != b"".join(chunks):
-        raise CheckFailed("GET returned other bytes than were streamed")
+    put_in_signed_chunks(context.caller, context.bucket, "streamed", chunks)
+    if context.store.read(ObjectPath(context.bucket, "streamed"), {})[1] != b"".join(chunks):
+        raise SmokeCheckFailed("GET returned other bytes than were streamed")
     return f"{len(chunks)} signed chunks"
 
 
-def reserved_keys(trial: Trial) -> str:
+def reserved_keys(context: SmokeContext) -> str:
     try:
-        trial.store.put(Place(trial.bucket, "_anvil/smoke"), b"x", 1, {})
-    except Refused as refusal:
+        context.store.put(ObjectPath(context.bucket, "_anvil/smoke"), b"x", 1, {})
+    except S3ResponseError as refusal:
         if refusal.http_status == 403:
             return f"refused: {refusal.code}"
         raise
-    raise CheckFailed("a key that begins with _anvil/ was accepted")
+    raise SmokeCheckFailed("a key that begins with _anvil/ was accepted")
 
 
-def native_objects(trial: Trial) -> str:
+def native_objects(context: SmokeContext) -> str:
     body = secrets.token_bytes(_CHUNK)
-    with native_calls(trial.url) as calls:
-        bearer = f"{trial.app.access_key}:{trial.app.secret_key}"
-        calls.put(bearer, trial.bucket, "native", body)
-        found = calls.get(bearer, trial.bucket, "native")
+    with native_client(context.url) as calls:
+        bearer = f"{context.app.access_key}:{context.app.secret_key}"
+        calls.put(bearer, context.bucket, "native", body)
+        found = calls.get(bearer, context.bucket, "native")
     if found != body:
-        raise CheckFailed("GetObject returned other bytes than were put")
+        raise SmokeCheckFailed("GetObject returned other bytes than were put")
     return f"{len(body):,} bytes put and read by gRPC"
 
 
-def personal_databases(trial: Trial) -> str:
+def personal_databases(context: SmokeContext) -> str:
     if find_spec("apsw") is None:
         raise NotConfigured("needs the package apsw on the nodes: pip install 'anvil-store[personaldb]'")
     from anvil.personaldb.engine.errors import SyncError  # noqa: PLC0415
@@ -101,15 +101,15 @@ def personal_databases(trial: Trial) -> str:
             notes.execute("CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT)")
             notes.execute("INSERT INTO notes (text) VALUES ('a note')")
         try:
-            report = SharedFile(path, HttpGroup(trial.store.connection, f"{trial.bucket}/{GROUP}")).create()
+            report = SharedFile(path, HttpGroup(context.store.connection, f"{context.bucket}/{GROUP}")).create()
         except SyncError as error:
-            raise CheckFailed(str(error)) from error
-        proved = verify(path)
-    if proved.faults:
-        raise CheckFailed(f"the signed history of a group is wrong: {proved.faults[0]}")
-    return f"a group opened, entry {report.index} signed by {', '.join(proved.keys)}"
+            raise SmokeCheckFailed(str(error)) from error
+        result = verify(path)
+    if result.faults:
+        raise SmokeCheckFailed(f"the signed history of a group is wrong: {result.faults[0]}")
+    return f"a group opened, entry {report.index} signed by {', '.join(result.keys)}"
 
 
 def _require(found: object, expected: object, what: str) -> None:
     if found != expected:
-        raise CheckFailed(f"{what}: {found}, expected {expected}")
+        raise SmokeCheckFailed(f"{what}: {found}, expected {expected}")

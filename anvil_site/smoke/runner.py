@@ -19,13 +19,13 @@ from dataplane.errors import DomainError
 CHECK_SECONDS: Final = 60.0
 
 
-class State(StrEnum):
+class SmokeStatus(StrEnum):
     PASS = "pass"  # noqa: S105 - not a password
     FAIL = "fail"
     NOT_CONFIGURED = "not configured"
 
 
-class CheckFailed(Exception):
+class SmokeCheckFailed(Exception):
     """A check failed. The message states the actual and the expected result."""
 
 
@@ -34,20 +34,20 @@ class NotConfigured(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
+class SmokeCheck:
     name: str
     run: Callable[[Any], str]
     """The function that performs the check and returns a summary.
 
-    It raises `CheckFailed` or `NotConfigured`, and may propagate other exceptions.
+    It raises `SmokeCheckFailed` or `NotConfigured`, and may propagate other exceptions.
     """
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class SmokeResult:
     number: int
     check: str
-    state: State
+    state: SmokeStatus
     seconds: float
     reason: str
 
@@ -62,32 +62,32 @@ class Outcome:
         }
 
 
-def run_checks(checks: Sequence[Check], subject: Any, *, seconds: float = CHECK_SECONDS) -> Iterator[Outcome]:
+def run_checks(checks: Sequence[SmokeCheck], subject: Any, *, seconds: float = CHECK_SECONDS) -> Iterator[SmokeResult]:
     """Run the checks and yield their outcomes. Call this from the main thread, because timeouts use signals."""
     for number, check in enumerate(checks, start=1):
         began = time.monotonic()
         state, reason = _result(check, subject, seconds)
-        yield Outcome(number, check.name, state, time.monotonic() - began, reason)
+        yield SmokeResult(number, check.name, state, time.monotonic() - began, reason)
 
 
-def _result(check: Check, subject: Any, seconds: float) -> tuple[State, str]:
+def _result(check: SmokeCheck, subject: Any, seconds: float) -> tuple[SmokeStatus, str]:
     try:
         with time_limit(seconds):
-            return State.PASS, check.run(subject)
+            return SmokeStatus.PASS, check.run(subject)
     except NotConfigured as missing:
-        return State.NOT_CONFIGURED, str(missing)
-    except (BackupFailed, CheckFailed, CommandFailed, CommandError, DomainError) as error:
-        return State.FAIL, str(error)
+        return SmokeStatus.NOT_CONFIGURED, str(missing)
+    except (BackupFailed, SmokeCheckFailed, CommandFailed, CommandError, DomainError) as error:
+        return SmokeStatus.FAIL, str(error)
     except Exception as error:  # A bug in one check must not stop the others.
-        return State.FAIL, f"{type(error).__name__}: {error}".strip()
+        return SmokeStatus.FAIL, f"{type(error).__name__}: {error}".strip()
 
 
 @contextmanager
 def time_limit(seconds: float) -> Iterator[None]:
-    """Raise `CheckFailed` inside the block after `seconds`, interrupting any blocking call."""
+    """Raise `SmokeCheckFailed` inside the block after `seconds`, interrupting any blocking call."""
 
     def stop(*_: object) -> None:
-        raise CheckFailed(f"no result within {seconds:g} s")
+        raise SmokeCheckFailed(f"no result within {seconds:g} s")
 
     before = signal.signal(signal.SIGALRM, stop)
     signal.setitimer(signal.ITIMER_REAL, seconds)

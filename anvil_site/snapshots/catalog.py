@@ -18,7 +18,7 @@ _CHECK_SECONDS: Final = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Schedule:
+class SnapshotSchedule:
     interval_seconds: float
     time_percent: float
     scrub_interval_seconds: float
@@ -34,7 +34,7 @@ class Schedule:
 
 
 @dataclass(slots=True)
-class Catalog:
+class SnapshotCatalog:
     lineage: str = field(default_factory=lambda: secrets.token_hex(4))
     """A random ID that distinguishes this database's snapshots from those of another that used the same stores."""
     kept: list[SnapshotLayout] = field(default_factory=list)
@@ -56,7 +56,7 @@ class Catalog:
     scrubbed_at: float = 0.0
 
     @classmethod
-    def from_cursor(cls, cursor: Any) -> Catalog:
+    def from_cursor(cls, cursor: Any) -> SnapshotCatalog:
         if cursor is None:
             return cls()
         known = {name: cursor[name] for name in cls.__slots__ if name in cursor}
@@ -67,13 +67,13 @@ class Catalog:
     def as_cursor(self) -> dict[str, Any]:
         return asdict(self)
 
-    def is_snapshot_due(self, now: float, schedule: Schedule) -> bool:
+    def is_snapshot_due(self, now: float, schedule: SnapshotSchedule) -> bool:
         if self.pending_since is None or now < self.not_before:
             return False
         since = self.pending_since if self.started_at is None else self.started_at
         return self.damaged or now >= since + schedule.interval_seconds
 
-    def is_check_due(self, now: float, schedule: Schedule) -> bool:
+    def is_check_due(self, now: float, schedule: SnapshotSchedule) -> bool:
         return bool(self.kept or self.discarded) and now >= self.checked_at + schedule.check_seconds
 
     def note_change(self, since: float) -> None:

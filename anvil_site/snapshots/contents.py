@@ -9,7 +9,7 @@ from typing import Final
 
 from django.db import connections
 
-from anvil_site.backup.tables import OF_THE_CLUSTER, tables_of
+from anvil_site.backup.tables import TOPOLOGY_TABLES, tables_of
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from dataplane.metadata.database.tables import ACCESS_LOG, BUCKET_USAGE, JOURNAL_SEQUENCE, LEASE, STATISTICS, TASK
 
@@ -41,7 +41,7 @@ class DatabaseState:
 def snapshot_tables() -> dict[str, list[str]]:
     """Return the tables by database alias: those of a backup, and those that describe the cluster itself."""
     return {
-        GLOBAL_ALIAS: sorted([*tables_of(GLOBAL_ALIAS), *OF_THE_CLUSTER]),
+        GLOBAL_ALIAS: sorted([*tables_of(GLOBAL_ALIAS), *TOPOLOGY_TABLES]),
         REGIONAL_ALIAS: sorted([*tables_of(REGIONAL_ALIAS), LEASE]),
     }
 

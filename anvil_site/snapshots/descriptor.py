@@ -15,7 +15,7 @@ from typing import Final
 from anvil_site.backup.manifest import Manifest
 from anvil_site.backup.targets.base import BackupFailed, DamagedFile
 from anvil_site.snapshots.layout import SnapshotLayout, snapshot_name
-from dataplane.crypto.keys import BrokenSeal, KeyRing
+from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 
 FORMAT: Final = 1
@@ -31,7 +31,7 @@ class ListedStore:
 
 
 @dataclass(frozen=True, slots=True)
-class Contents:
+class SnapshotContents:
     """The encrypted part of a descriptor."""
 
     manifest: Manifest
@@ -40,7 +40,7 @@ class Contents:
 
 
 @dataclass(frozen=True, slots=True)
-class Descriptor:
+class SnapshotDescriptor:
     prefix: str
     region: str
     lineage: str
@@ -52,14 +52,14 @@ class Descriptor:
     format: int = FORMAT
 
     @classmethod
-    def seal(cls, contents: Contents, lineage: str, ring: KeyRing) -> Descriptor:
+    def seal(cls, contents: SnapshotContents, lineage: str, ring: KeyRing) -> SnapshotDescriptor:
         manifest, prefix = contents.manifest, contents.layout.prefix
         key_id, sealed = ring.seal(zlib.compress(json.dumps(asdict(contents)).encode()), _context(prefix, lineage))
         text = base64.b64encode(sealed).decode()
         return cls(prefix, manifest.region, lineage, manifest.version, manifest.keys, key_id, text)
 
     @classmethod
-    def decode(cls, prefix: str, data: bytes) -> Descriptor:
+    def decode(cls, prefix: str, data: bytes) -> SnapshotDescriptor:
         """Parse a descriptor.
 
         Raise `DamagedFile` if it is malformed, and `BackupFailed` if its format is unsupported.
@@ -78,15 +78,15 @@ class Descriptor:
     def encode(self) -> bytes:
         return json.dumps(asdict(self)).encode()
 
-    def open(self, ring: KeyRing) -> Contents:
+    def open(self, ring: KeyRing) -> SnapshotContents:
         """Decrypt the contents. Raise `DamagedFile` if that fails; check the keys first to tell the reasons apart."""
         try:
             plain = ring.open(self.key_id, base64.b64decode(self.sealed), _context(self.prefix, self.lineage))
-        except (BrokenSeal, EncryptionKeyMissing) as error:
+        except (DecryptionError, EncryptionKeyMissing) as error:
             raise DamagedFile(f"its descriptor cannot be decrypted: {error}") from error
         fields = json.loads(zlib.decompress(plain))
         stores = tuple(ListedStore(**store) for store in fields["stores"])
-        return Contents(Manifest(**fields["manifest"]), SnapshotLayout.from_json(fields["layout"]), stores)
+        return SnapshotContents(Manifest(**fields["manifest"]), SnapshotLayout.from_json(fields["layout"]), stores)
 
 
 def _context(prefix: str, lineage: str) -> str:

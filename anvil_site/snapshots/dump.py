@@ -12,8 +12,8 @@ from typing import Final
 
 from anvil_site.backup.deployment import regional_database_id
 from anvil_site.backup.manifest import Manifest
-from anvil_site.backup.progress import Progress
-from anvil_site.backup.snapshot import one_instant
+from anvil_site.backup.progress import BackupProgress
+from anvil_site.backup.snapshot import consistent_snapshot
 from anvil_site.backup.table_files import write_tables
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
@@ -52,10 +52,10 @@ async def dump(options: Options, layout: SnapshotLayout, store_piece: Callable[[
 def _read_databases(options: Options, name: str, cutter: _PieceCutter) -> Dump:
     regional_database_id(options)  # It must exist by now, so that a recovered cluster still owns its backups.
     tables = snapshot_tables()
-    with one_instant(urls_by_alias(options), tables[GLOBAL_ALIAS]) as instant:
+    with consistent_snapshot(urls_by_alias(options), tables[GLOBAL_ALIAS]) as instant:
         rows = instant.connections[GLOBAL_ALIAS].execute(_STORES, [options.region, StoreState.REMOVED.value])
         stores = tuple(ListedStore(*row) for row in rows)
-        manifest = write_tables(options, instant, cutter, name, tables=tables, progress=Progress())
+        manifest = write_tables(options, instant, cutter, name, tables=tables, progress=BackupProgress())
     cutter.flush()
     return manifest, stores
 
@@ -78,7 +78,7 @@ class _PieceCutter:
         self._raise_if_cancelled()
         self._buffer += data
         while len(self._buffer) >= self._piece_bytes:
-            self._hand_over()
+            self._emit_piece()
 
     def commit(self) -> None:
         """Do nothing: the next file continues in the same piece."""
@@ -88,13 +88,13 @@ class _PieceCutter:
 
     def flush(self) -> None:
         if self._buffer:
-            self._hand_over()
+            self._emit_piece()
 
     def cancel(self) -> None:
         self._cancelled = True
         self.room.release()
 
-    def _hand_over(self) -> None:
+    def _emit_piece(self) -> None:
         self.room.acquire()
         self._raise_if_cancelled()
         piece = bytes(self._buffer[: self._piece_bytes])

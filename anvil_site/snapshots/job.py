@@ -12,13 +12,13 @@ from typing import Final
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.snapshots.catalog import LEASE_NAME, Catalog, Schedule
+from anvil_site.snapshots.catalog import LEASE_NAME, SnapshotCatalog, SnapshotSchedule
 from anvil_site.snapshots.contents import DatabaseState, read_state
-from anvil_site.snapshots.maintenance import Upkeep
+from anvil_site.snapshots.maintenance import SnapshotMaintenance
 from dataplane.errors import Unavailable
 from dataplane.jobs.scans.passes import PassRows
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
@@ -29,7 +29,7 @@ _TIMEOUT_SECONDS: Final = 24 * 3600
 
 
 def snapshot_jobs(
-    options: Options, transport: ShardTransport, rows: PassRows, keeper: LeaseKeeper
+    options: Options, transport: ShardTransport, rows: PassRows, keeper: LeaseManager
 ) -> list[PeriodicJob]:
     """Return the jobs, or none if snapshots are switched off.
 
@@ -50,26 +50,26 @@ class SnapshotJob:
         self._options = options
         self._transport = transport
         self._rows = rows
-        self._schedule = Schedule(
+        self._schedule = SnapshotSchedule(
             options.metadata_snapshot_interval_seconds,
             options.metadata_snapshot_time_percent,
             options.scrub_interval_seconds,
         )
-        self._noticed: tuple[str, float] | None = None
+        self._first_seen_change: tuple[str, float] | None = None
         """The catalog's fingerprint, and when this node first saw that the databases differ from it."""
         self._pending_monotonic: float | None = None
 
     async def is_due(self) -> bool:
-        catalog, state = await self._look()
+        catalog, state = await self._read_state()
         if catalog.pending_since is None and catalog.fingerprint != state.fingerprint:
             return True  # Record the time of the change for the other nodes.
         return catalog.is_snapshot_due(state.now, self._schedule) or catalog.is_check_due(state.now, self._schedule)
 
     async def work(self, lease: HeldLease) -> None:
-        catalog, state = await self._look()
+        catalog, state = await self._read_state()
         if (since := self._pending_since(catalog, state)) is not None:
             catalog.note_change(since)
-        upkeep = Upkeep(
+        upkeep = SnapshotMaintenance(
             self._options, self._transport, self._rows, lease, schedule=self._schedule, catalog=catalog, state=state
         )
         try:
@@ -84,21 +84,21 @@ class SnapshotJob:
         While the database is down, the age of the last known change keeps growing.
         """
         try:
-            catalog, state = await self._look()
+            catalog, state = await self._read_state()
             since = self._pending_since(catalog, state)
             self._pending_monotonic = None if since is None else time.monotonic() - (state.now - since)
         finally:
             pending = self._pending_monotonic
             metrics.METADATA_SNAPSHOT_AGE.set(0 if pending is None else max(0.0, time.monotonic() - pending))
 
-    def _pending_since(self, catalog: Catalog, state: DatabaseState) -> float | None:
+    def _pending_since(self, catalog: SnapshotCatalog, state: DatabaseState) -> float | None:
         """Return the time of the oldest unsaved change, even if no node has been able to record it."""
         if catalog.pending_since is not None or catalog.fingerprint == state.fingerprint:
             return catalog.pending_since
-        if self._noticed is None or self._noticed[0] != catalog.fingerprint:
-            self._noticed = catalog.fingerprint, state.now
-        return self._noticed[1]
+        if self._first_seen_change is None or self._first_seen_change[0] != catalog.fingerprint:
+            self._first_seen_change = catalog.fingerprint, state.now
+        return self._first_seen_change[1]
 
-    async def _look(self) -> tuple[Catalog, DatabaseState]:
-        catalog = Catalog.from_cursor(await self._rows.read_cursor(LEASE_NAME))
+    async def _read_state(self) -> tuple[SnapshotCatalog, DatabaseState]:
+        catalog = SnapshotCatalog.from_cursor(await self._rows.read_cursor(LEASE_NAME))
         return catalog, await in_thread(read_state, self._options.secret_keys[1])

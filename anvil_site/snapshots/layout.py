@@ -12,13 +12,13 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from anvil_site.backup.manifest import new_id
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 from dataplane.shards.snapshot_ids import piece_id, snapshot_seconds
 
 SEGMENT_BYTES: Final = 1 << 20
 PIECE_BYTES: Final = 8 << 20
 DESCRIPTOR_PIECE: Final = 0
-_FULL_COPY: Final = Profile(1, 0)
+_FULL_COPY: Final = ErasureProfile(1, 0)
 
 
 def snapshot_name(prefix: str) -> str:
@@ -51,8 +51,8 @@ class SnapshotLayout:
         return snapshot_name(self.prefix)
 
     @property
-    def profile(self) -> Profile:
-        return Profile(self.k, self.m)
+    def profile(self) -> ErasureProfile:
+        return ErasureProfile(self.k, self.m)
 
     @property
     def piece_numbers(self) -> range:

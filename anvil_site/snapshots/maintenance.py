@@ -10,9 +10,9 @@ from typing import Final
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.snapshots import storage
-from anvil_site.snapshots.catalog import Catalog, Schedule
+from anvil_site.snapshots.catalog import SnapshotCatalog, SnapshotSchedule
 from anvil_site.snapshots.contents import DatabaseState, read_state
-from anvil_site.snapshots.descriptor import Contents, Descriptor
+from anvil_site.snapshots.descriptor import SnapshotContents, SnapshotDescriptor
 from anvil_site.snapshots.dump import dump
 from anvil_site.snapshots.layout import SnapshotLayout
 from dataplane.crypto.keys import KeyRing
@@ -24,11 +24,11 @@ from dataplane.transport.base import ShardTransport
 
 logger = logging.getLogger(__name__)
 
-_PLACEMENTS: Final = 3
+_MAX_ATTEMPTS: Final = 3
 """The maximum number of snapshot attempts in one run. Each attempt avoids the stores that failed before."""
 
 
-class Upkeep:
+class SnapshotMaintenance:
     """One round of snapshot maintenance by the lease holder. Catalog updates are fenced by the lease's token."""
 
     def __init__(
@@ -38,8 +38,8 @@ class Upkeep:
         rows: PassRows,
         lease: HeldLease,
         *,
-        schedule: Schedule,
-        catalog: Catalog,
+        schedule: SnapshotSchedule,
+        catalog: SnapshotCatalog,
         state: DatabaseState,
     ) -> None:
         self._options = options
@@ -99,12 +99,12 @@ class Upkeep:
         catalog, started = self._catalog, time.monotonic()
         offered = await self._writable()
         avoided: set[int] = set()
-        for attempt in range(1, _PLACEMENTS + 1):
+        for attempt in range(1, _MAX_ATTEMPTS + 1):
             try:
                 snapshot = await self._write(avoided)
                 break
-            except storage.StoresFailed as failure:
-                if attempt == _PLACEMENTS:
+            except storage.SnapshotWriteFailed as failure:
+                if attempt == _MAX_ATTEMPTS:
                     raise
                 logger.warning("Stores failed to take the metadata snapshot", extra={"reason": str(failure)})
                 avoided |= failure.stores
@@ -123,7 +123,7 @@ class Upkeep:
 
     async def _write(self, avoided: set[int]) -> SnapshotLayout:
         catalog = self._catalog
-        layout = await storage.place(
+        layout = await storage.place_snapshot(
             self._transport,
             new_snapshot_prefix(self._now()),
             expected_bytes=catalog.kept[-1].size if catalog.kept else 0,
@@ -142,7 +142,7 @@ class Upkeep:
 
         manifest, stores = await dump(self._options, layout, store_piece)
         ring = KeyRing(*self._options.secret_keys)
-        descriptor = Descriptor.seal(Contents(manifest, layout, stores), catalog.lineage, ring)
+        descriptor = SnapshotDescriptor.seal(SnapshotContents(manifest, layout, stores), catalog.lineage, ring)
         return await storage.write_descriptor(self._transport, layout, descriptor.encode())
 
     async def _delete_discarded(self) -> None:

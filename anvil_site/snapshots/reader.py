@@ -9,11 +9,11 @@ from typing import Protocol
 from uuid import UUID
 
 from anvil_site.backup.targets.base import DamagedFile
-from anvil_site.snapshots.descriptor import Contents, Descriptor
+from anvil_site.snapshots.descriptor import SnapshotContents, SnapshotDescriptor
 from anvil_site.snapshots.layout import DESCRIPTOR_PIECE
 from anvil_site.snapshots.local_files import StorePath, snapshot_files
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.frames import BadFrame, open_frame, shard_seed, unpack_header
 from dataplane.shards.snapshot_ids import piece_id
 
@@ -56,18 +56,18 @@ def finished_prefixes(files: ShardFiles) -> list[str]:
     return sorted((prefix for prefix, piece in files.pieces() if piece == DESCRIPTOR_PIECE), reverse=True)
 
 
-def read_descriptor(files: ShardFiles, prefix: str) -> Descriptor:
+def read_descriptor(files: ShardFiles, prefix: str) -> SnapshotDescriptor:
     """Return the first intact copy. Raise `DamagedFile` if there is none, and `BackupFailed` for a newer format."""
     for file in files.read(prefix, DESCRIPTOR_PIECE):
         with contextlib.suppress(DamagedFile):
-            return Descriptor.decode(prefix, decode_piece(piece_id(prefix, DESCRIPTOR_PIECE), [file]))
+            return SnapshotDescriptor.decode(prefix, decode_piece(piece_id(prefix, DESCRIPTOR_PIECE), [file]))
     raise DamagedFile("no copy of its descriptor is intact")
 
 
 def decode_piece(blob_id: UUID, files: Iterable[bytes]) -> bytes:
     """Decode a piece from the intact frames of its shard files. Raise `DamagedFile` if too few are left."""
     shards: list[tuple[int, memoryview]] = []
-    stripes: Stripes | None = None
+    stripes: StripeLayout | None = None
     for file in files:
         with contextlib.suppress(BadFrame):
             header = unpack_header(file)
@@ -79,7 +79,9 @@ def decode_piece(blob_id: UUID, files: Iterable[bytes]) -> bytes:
     return b"".join(_decode_segment(blob_id, stripes, segment, shards) for segment in range(stripes.segments))
 
 
-def _decode_segment(blob_id: UUID, stripes: Stripes, segment: int, shards: Sequence[tuple[int, memoryview]]) -> bytes:
+def _decode_segment(
+    blob_id: UUID, stripes: StripeLayout, segment: int, shards: Sequence[tuple[int, memoryview]]
+) -> bytes:
     offset, fragments = stripes.frame_offset(segment), {}
     for index, file in shards:
         frame = file[offset : offset + stripes.frame_bytes(segment)]
@@ -93,7 +95,7 @@ def _decode_segment(blob_id: UUID, stripes: Stripes, segment: int, shards: Seque
 class SnapshotSource:
     """The table files of one snapshot, with one piece in memory at a time."""
 
-    def __init__(self, files: ShardFiles, contents: Contents) -> None:
+    def __init__(self, files: ShardFiles, contents: SnapshotContents) -> None:
         self._files = files
         self._layout = contents.layout
         self._extents: dict[str, tuple[int, int]] = {}

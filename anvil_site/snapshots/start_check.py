@@ -13,17 +13,17 @@ from typing import Final
 
 import psycopg
 
-from anvil_site.backup.snapshot import Connection, connected
+from anvil_site.backup.snapshot import Connection, open_connection
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.node.database_access import urls_by_alias
-from anvil_site.snapshots.catalog import LEASE_NAME, Catalog
+from anvil_site.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from anvil_site.snapshots.introspection import has_table, tables_with_rows
 from anvil_site.snapshots.layout import snapshot_name
 from anvil_site.snapshots.local_files import StorePath, find_stores, shards_in
 from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
-from anvil_site.snapshots.recovery.staging import is_under_way
+from anvil_site.snapshots.recovery.staging import is_in_progress
 from anvil_site.storage_layout import StorageError
 from dataplane.contracts.values import StoreRecord
 from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
@@ -42,8 +42,8 @@ def refuse_lost_databases(options: Options, paths: Sequence[Path]) -> None:
     urls = urls_by_alias(options)
     stores, _ = find_stores(paths)
     try:
-        with connected(urls[GLOBAL_ALIAS]) as control, connected(urls[REGIONAL_ALIAS]) as regional:
-            if is_under_way(regional):
+        with open_connection(urls[GLOBAL_ALIAS]) as control, open_connection(urls[REGIONAL_ALIAS]) as regional:
+            if is_in_progress(regional):
                 raise StorageError(
                     "A recovery of the databases was started and has not finished. Run `anvil recover` again: it "
                     f"continues, or names the nodes that it waits for. To abandon it, use new databases ({_GUIDE})."
@@ -59,10 +59,10 @@ def _check_stores(options: Options, stores: Sequence[StorePath], control: Connec
     if has_table(control, "control_store"):
         known = {store_id for (store_id,) in control.execute("SELECT store_id FROM control_store")}
     is_regional_empty = not tables_with_rows(regional, (LEASE, BUCKET_STATE))
-    strangers = [store for store in stores if (is_regional_empty or store.store_id not in known) and _has_data(store)]
-    if not strangers:
+    unknown = [store for store in stores if (is_regional_empty or store.store_id not in known) and _has_data(store)]
+    if not unknown:
         return
-    paths = [str(store.path) for store in strangers]
+    paths = [str(store.path) for store in unknown]
     is_global_empty = not tables_with_rows(control, ("control_bucket",))
     if (is_regional_empty or is_global_empty) and not options.allow_empty_database:
         raise StorageError(
@@ -94,7 +94,7 @@ def _warn_of_later_snapshot(stores: Sequence[StorePath], regional: Connection) -
     if not prefixes or not has_table(regional, LEASE):
         return
     row = regional.execute(f"SELECT cursor FROM {LEASE} WHERE name = %s", [LEASE_NAME]).fetchone()  # noqa: S608
-    catalog = Catalog.from_cursor(row and row[0])
+    catalog = SnapshotCatalog.from_cursor(row and row[0])
     if max(prefixes) > max((layout.prefix for layout in catalog.kept + catalog.discarded), default=""):
         logger.warning(
             "The stores hold a metadata snapshot that is newer than any that the database knows. If the database was "

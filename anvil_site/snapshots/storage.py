@@ -8,20 +8,20 @@ from dataclasses import replace
 
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.snapshots.layout import DESCRIPTOR_PIECE, PIECE_BYTES, SnapshotLayout
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 from dataplane.erasure.codec import codec_for
 from dataplane.placement.domains import domain_count, spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.rebuild import ShardsInWriting
+from dataplane.shards.rebuild import ShardSetWriter
 from dataplane.shards.snapshot_ids import piece_id
-from dataplane.shards.store_selection import fitting_profiles
+from dataplane.shards.store_selection import supported_profiles
 from dataplane.transport.base import ShardFailure, ShardTransport
 
-_COPIES_AT_ONCE = 16
+_CONCURRENT_COPIES = 16
 
 
-class StoresFailed(BackupFailed):
+class SnapshotWriteFailed(BackupFailed):
     """Some stores failed to write their shards. Another attempt may succeed without them."""
 
     def __init__(self, failures: Mapping[int, ShardFailure]) -> None:
@@ -29,17 +29,22 @@ class StoresFailed(BackupFailed):
         self.stores = frozenset(failures)
 
 
-async def place(
-    transport: ShardTransport, prefix: str, *, expected_bytes: int, floor: Profile | None, avoided: Collection[int]
+async def place_snapshot(
+    transport: ShardTransport,
+    prefix: str,
+    *,
+    expected_bytes: int,
+    floor: ErasureProfile | None,
+    avoided: Collection[int],
 ) -> SnapshotLayout:
     """Choose the profile and the stores as for an object of the expected size. Raise `BackupFailed` if none fit."""
     live = [store for store in await transport.writable(0) if store.number not in avoided]
-    profiles = fitting_profiles(live, floor=floor)
+    profiles = supported_profiles(live, floor=floor)
     for profile in profiles:
         needed_bytes = max(expected_bytes, PIECE_BYTES) // profile.k
-        roomy = [store for store in await transport.writable(needed_bytes) if store.number not in avoided]
-        chosen = spread(ranked(prefix.encode(), roomy), profile.shards)
-        if domain_count(roomy) >= profile.shards and len(chosen) == profile.shards:
+        with_space = [store for store in await transport.writable(needed_bytes) if store.number not in avoided]
+        chosen = spread(rank_stores(prefix.encode(), with_space), profile.shards)
+        if domain_count(with_space) >= profile.shards and len(chosen) == profile.shards:
             stores = tuple(store.number for store in chosen)
             copies = tuple(sorted({*stores, *(store.number for store in live)}))
             return SnapshotLayout(prefix, profile.k, profile.m, stores, copies)
@@ -51,33 +56,33 @@ async def place(
 
 
 async def write_blob(transport: ShardTransport, blob: BlobRecord, data: bytes) -> None:
-    """Make all shards of a piece durable. Raise `StoresFailed` if one of them is not."""
+    """Make all shards of a piece durable. Raise `SnapshotWriteFailed` if one of them is not."""
     codec = codec_for(blob.profile)
-    writing = ShardsInWriting(transport, blob, dict(enumerate(blob.stores)), replacing=False)
+    writer = ShardSetWriter(transport, blob, dict(enumerate(blob.stores)), replacing=False)
     try:
         for segment, start in enumerate(range(0, len(data), blob.segment_bytes)):
-            await writing.append(segment, dict(enumerate(codec.encode(data[start : start + blob.segment_bytes]))))
-            if failures := writing.rebuilt.failures:
-                raise StoresFailed({blob.stores[index]: failure for index, failure in failures.items()})
+            await writer.append(segment, dict(enumerate(codec.encode(data[start : start + blob.segment_bytes]))))
+            if failures := writer.rebuilt.failures:
+                raise SnapshotWriteFailed({blob.stores[index]: failure for index, failure in failures.items()})
     except BaseException:
-        await writing.discard()
+        await writer.discard()
         raise
 
 
 async def write_descriptor(transport: ShardTransport, layout: SnapshotLayout, data: bytes) -> SnapshotLayout:
     """Copy the descriptor to the stores, and return the layout with those that took it.
 
-    Raise `StoresFailed` if a store that holds pieces does not take it.
+    Raise `SnapshotWriteFailed` if a store that holds pieces does not take it.
     """
     layout = replace(layout, descriptor_bytes=len(data))
-    room = asyncio.Semaphore(_COPIES_AT_ONCE)
-    failures: dict[int, StoresFailed] = {}
+    semaphore = asyncio.Semaphore(_CONCURRENT_COPIES)
+    failures: dict[int, SnapshotWriteFailed] = {}
 
     async def copy_to(store: int) -> None:
-        async with room:
+        async with semaphore:
             try:
                 await write_blob(transport, layout.descriptor(store), data)
-            except StoresFailed as failure:
+            except SnapshotWriteFailed as failure:
                 failures[store] = failure
 
     await asyncio.gather(*map(copy_to, layout.copies))

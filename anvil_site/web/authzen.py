@@ -17,12 +17,12 @@ from starlette.types import Receive, Scope, Send
 from dataplane import errors
 from dataplane.access.actions import RELATION_READ
 from dataplane.native import client_metadata
-from dataplane.native.authentication import Callers
-from dataplane.relations.api_types import Question
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.relations.api_types import CheckRequest
 from dataplane.relations.bucket_schema import object_id
-from dataplane.relations.evaluate import Answer
-from dataplane.relations.port import Relations
-from dataplane.relations.relationship import Subject, Thing
+from dataplane.relations.evaluate import PermissionResult
+from dataplane.relations.port import RelationshipStore
+from dataplane.relations.relationship import ObjectRef, Subject
 
 logger = logging.getLogger(__name__)
 
@@ -37,10 +37,10 @@ _STATUS: Final[tuple[tuple[type[errors.DomainError], int], ...]] = (
 )
 
 
-class Evaluations:
+class AuthZenApplication:
     """The ASGI application that serves AuthZEN evaluation requests."""
 
-    def __init__(self, relations: Relations, callers: Callers) -> None:
+    def __init__(self, relations: RelationshipStore, callers: CallAuthenticator) -> None:
         self._relations = relations
         self._callers = callers
 
@@ -67,18 +67,18 @@ class Evaluations:
     async def _evaluate(self, request: Request) -> dict[str, Any]:
         metadata = _Metadata(request.scope)
         await self._callers.principal(metadata)  # The body of an unknown caller is not read.
-        question = question_of(await _read(request))
+        question = parse_evaluation(await _read(request))
         principal = await self._callers.require_relations(metadata, [(RELATION_READ, question.thing.type)])
         [found] = await self._relations.check(principal.tenant_id, [question])
-        if not isinstance(found, Answer):
+        if not isinstance(found, PermissionResult):
             raise found
-        answer: dict[str, Any] = {"decision": found.holds is True}
+        response: dict[str, Any] = {"decision": found.holds is True}
         if found.missing:
-            answer["context"] = {"missing_context": sorted(found.missing)}
-        return answer
+            response["context"] = {"missing_context": sorted(found.missing)}
+        return response
 
 
-def question_of(body: bytes) -> Question:
+def parse_evaluation(body: bytes) -> CheckRequest:
     """Parse the body of an evaluation request. Raise `InvalidArgument` if a field is missing or malformed."""
     try:
         document = json.loads(body)
@@ -90,7 +90,7 @@ def question_of(body: bytes) -> Question:
     context = document.get("context") or {}
     if not isinstance(context, dict):
         raise errors.InvalidArgument("context", str(context)[:64], "it must be a JSON object")
-    return Question(Thing(*resource), _text(document, "action", "name"), Subject(*subject), context)
+    return CheckRequest(ObjectRef(*resource), _text(document, "action", "name"), Subject(*subject), context)
 
 
 def _text(document: Any, part: str, name: str) -> str:

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 from django.http.request import validate_host
 
 PROXY_HEADERS: Final = frozenset((b"forwarded", b"via", b"x-forwarded-for", b"x-forwarded-host", b"x-forwarded-proto"))
-_EVERYWHERE: Final = ("0.0.0.0", "::", "")  # noqa: S104 - compared, not bound
+_WILDCARD_HOSTS: Final = ("0.0.0.0", "::", "")  # noqa: S104 - compared, not bound
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,9 +30,9 @@ class ConsoleAddress:
         headers = dict(scope["headers"])
         if scope["method"] != "GET" or b"text/html" not in headers.get(b"accept", b""):
             return ""
-        return self._beside(scope, headers) or next((f"{origin}/admin/" for origin in self.origins), "")
+        return self._same_host_url(scope, headers) or next((f"{origin}/admin/" for origin in self.origins), "")
 
-    def _beside(self, scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> str:
+    def _same_host_url(self, scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> str:
         """Return the console URL on the host that the browser used for the S3 port.
 
         Return "" if the request came through a proxy or the console is bound to another address.
@@ -40,19 +40,21 @@ class ConsoleAddress:
         if scope.get("scheme") != "http" or not PROXY_HEADERS.isdisjoint(headers):
             return ""
         try:
-            asked = urlsplit(f"//{headers.get(b'host', b'').decode('ascii')}")
-            host, port = asked.hostname, asked.port or 80
+            requested = urlsplit(f"//{headers.get(b'host', b'').decode('ascii')}")
+            host, port = requested.hostname, requested.port or 80
         except ValueError:
             return ""
         console, api = urlsplit(f"//{self.console}"), urlsplit(f"//{self.api}")
         if not host or port != api.port or not validate_host(host, list(self.allowed_hosts)):
             return ""
-        if (console.hostname or "") not in _EVERYWHERE and not _is_same(console.hostname or "", scope.get("server")):
+        if (console.hostname or "") not in _WILDCARD_HOSTS and not _is_same_address(
+            console.hostname or "", scope.get("server")
+        ):
             return ""
         return f"http://{f'[{host}]' if ':' in host else host}:{console.port}/admin/"
 
 
-def _is_same(console: str, server: Sequence[Any] | None) -> bool:
+def _is_same_address(console: str, server: Sequence[Any] | None) -> bool:
     """Return whether the request arrived at the IP address that the console is bound to."""
     if not server:
         return False

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 
-class TlsConsole:
+class ConsoleTlsMiddleware:
     """ASGI middleware that sets the scheme of console requests and marks cookies as Secure over HTTPS.
 
     A request for the host of an HTTPS origin in `origins` (ADMIN_TRUSTED_ORIGINS) is treated as HTTPS regardless of

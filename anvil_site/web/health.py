@@ -1,6 +1,6 @@
 """Serves the liveness, readiness, health and metrics endpoints: `/`, `/ready`, `/health*` and `/metrics`.
 
-A check is an async callable that returns a detail message or raises `CheckFailed`. Results are shared between
+A check is an async callable that returns a detail message or raises `HealthCheckFailed`. Results are shared between
 concurrent requests and cached for a second, so frequent probes are cheap.
 """
 
@@ -21,32 +21,32 @@ from starlette.types import Receive, Scope, Send
 
 from anvil_site import __version__
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, missing_migrations
-from anvil_site.observability.logs import clean_text
-from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, Exposition
+from anvil_site.observability.logs import redact_secrets
+from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRenderer
 from anvil_site.observability.process_statistics import age_seconds
 from dataplane.contracts.values import StoreRecord
 from dataplane.shards.store_health import StoreProber
 
-KEEP_SECONDS = 1.0
+CACHE_SECONDS = 1.0
 CHECK_TIMEOUT_SECONDS = 3.0
-ONE_SERVER_TIMEOUT_SECONDS = 2
+CONNECT_TIMEOUT_SECONDS = 2
 """The connection timeout for each server in a database URL, which leaves time to try the next one."""
 STORE_TIMEOUT_SECONDS = 2.0
 """The timeout for probing a store. It is below the check's timeout, so one hung drive does not fail the check."""
 _DETAIL_LIMIT_CHARACTERS = 300
 _NO_STORE = {"cache-control": "no-store"}
 
-Check = Callable[[], Awaitable[str]]
+HealthCheck = Callable[[], Awaitable[str]]
 
 HEALTH_PATHS = frozenset({"/", "/ready", "/health", "/health/live", "/health/ready", "/metrics"})
 
 
-class CheckFailed(Exception):
+class HealthCheckFailed(Exception):
     """A health check failed. The message describes the problem to the operator."""
 
 
 @dataclass(frozen=True, slots=True)
-class CheckResult:
+class HealthCheckResult:
     ok: bool
     detail: str
     milliseconds: float
@@ -55,11 +55,11 @@ class CheckResult:
 class Readiness:
     """Runs the readiness checks concurrently, each with a timeout, and caches the results for `keep_seconds`."""
 
-    def __init__(self, checks: Mapping[str, Check], *, keep_seconds: float = KEEP_SECONDS) -> None:
+    def __init__(self, checks: Mapping[str, HealthCheck], *, keep_seconds: float = CACHE_SECONDS) -> None:
         self._checks = dict(checks)
-        self._keep_seconds = keep_seconds
+        self._cache_seconds = keep_seconds
         self._lock = asyncio.Lock()
-        self._results: dict[str, CheckResult] = {}
+        self._results: dict[str, HealthCheckResult] = {}
         self._checked_at = float("-inf")
         self._draining = False
 
@@ -67,18 +67,18 @@ class Readiness:
         """Report the node as not ready from now on, while it finishes its in-flight requests."""
         self._draining = True
 
-    async def results(self) -> dict[str, CheckResult]:
+    async def results(self) -> dict[str, HealthCheckResult]:
         async with self._lock:
-            if time.monotonic() - self._checked_at > self._keep_seconds:
+            if time.monotonic() - self._checked_at > self._cache_seconds:
                 results = await asyncio.gather(*(_run(check) for check in self._checks.values()))
                 self._results = dict(zip(self._checks, results, strict=True))
                 self._checked_at = time.monotonic()
         if self._draining:
-            return {"serving": CheckResult(False, "the node is draining", 0.0), **self._results}
+            return {"serving": HealthCheckResult(False, "the node is draining", 0.0), **self._results}
         return self._results
 
 
-async def _run(check: Check) -> CheckResult:
+async def _run(check: HealthCheck) -> HealthCheckResult:
     started_at = time.monotonic()
     try:
         async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):
@@ -86,9 +86,9 @@ async def _run(check: Check) -> CheckResult:
     except TimeoutError:
         detail, ok = f"no answer within {CHECK_TIMEOUT_SECONDS:g} s", False
     except Exception as error:  # Any exception fails the check.
-        detail, ok = clean_text(str(error)) or type(error).__name__, False
+        detail, ok = redact_secrets(str(error)) or type(error).__name__, False
     milliseconds = round((time.monotonic() - started_at) * 1000, 1)
-    return CheckResult(ok, " ".join(detail.split())[:_DETAIL_LIMIT_CHARACTERS], milliseconds)
+    return HealthCheckResult(ok, " ".join(detail.split())[:_DETAIL_LIMIT_CHARACTERS], milliseconds)
 
 
 class HealthApplication:
@@ -97,7 +97,7 @@ class HealthApplication:
     def __init__(
         self,
         readiness: Readiness,
-        exposition: Exposition,
+        exposition: MetricsRenderer,
         *,
         about: Mapping[str, Any],
         supervisor_pid: int,
@@ -108,7 +108,7 @@ class HealthApplication:
         """
         self._readiness = readiness
         self._exposition = exposition
-        self._about = dict(about)
+        self._node_info = dict(about)
         self._supervisor_pid = supervisor_pid
         self._router = Router(
             [
@@ -139,7 +139,7 @@ class HealthApplication:
             **_document(all(result.ok for result in results.values()), results),
             "version": __version__,
             "uptime_seconds": round(age_seconds(self._supervisor_pid), 1),
-            **self._about,
+            **self._node_info,
         }
         return _json_response(document)
 
@@ -147,7 +147,7 @@ class HealthApplication:
         return Response(await self._exposition.page(), headers=_NO_STORE, media_type=CONTENT_TYPE)
 
 
-def _document(ready: bool, results: Mapping[str, CheckResult]) -> dict[str, Any]:
+def _document(ready: bool, results: Mapping[str, HealthCheckResult]) -> dict[str, Any]:
     return {
         "status": "ready" if ready else "not ready",
         "checks": {
@@ -165,7 +165,7 @@ def _json_response(document: Mapping[str, Any], status: int = 200) -> Response:
 # Checks
 
 
-def database_check(url: str, expected: frozenset[Migration], *, remark: Callable[[], str] = str) -> Check:
+def database_check(url: str, expected: frozenset[Migration], *, remark: Callable[[], str] = str) -> HealthCheck:
     """Return a check that the database responds and has all `expected` migrations.
 
     `remark` returns extra text for the detail message, or "".
@@ -174,26 +174,26 @@ def database_check(url: str, expected: frozenset[Migration], *, remark: Callable
     async def check() -> str:
         try:
             connection = await psycopg.AsyncConnection.connect(
-                url, autocommit=True, connect_timeout=ONE_SERVER_TIMEOUT_SECONDS, prepare_threshold=None
+                url, autocommit=True, connect_timeout=CONNECT_TIMEOUT_SECONDS, prepare_threshold=None
             )
         except psycopg.OperationalError as error:
-            raise CheckFailed(f"cannot connect: {error}") from error
+            raise HealthCheckFailed(f"cannot connect: {error}") from error
         async with connection:
             try:
                 cursor = await connection.execute(APPLIED_QUERY)
                 applied = [(str(app), str(name)) for app, name in await cursor.fetchall()]
             except psycopg.errors.UndefinedTable:
-                raise CheckFailed("no migration has been applied") from None
+                raise HealthCheckFailed("no migration has been applied") from None
         missing = missing_migrations(expected, applied)
         if missing:
             names = ", ".join(f"{app}.{name}" for app, name in missing[:3])
-            raise CheckFailed(f"{len(missing)} migrations are not applied: {names}")
+            raise HealthCheckFailed(f"{len(missing)} migrations are not applied: {names}")
         return "; ".join(filter(None, ("answers", "migrations applied", remark())))
 
     return check
 
 
-def storage_check(stores: Sequence[StoreRecord]) -> Check:
+def storage_check(stores: Sequence[StoreRecord]) -> HealthCheck:
     """Return a check that at least one store is writable. Its detail message lists those that are not."""
     prober = StoreProber(stores, timeout_seconds=STORE_TIMEOUT_SECONDS)
 
@@ -201,23 +201,23 @@ def storage_check(stores: Sequence[StoreRecord]) -> Check:
         faults = await prober.faults()
         bad = "; ".join(f"{store.path}: {faults[store.number].detail}" for store in stores if store.number in faults)
         if len(faults) == len(stores):
-            raise CheckFailed(f"no store is writable: {bad}")
+            raise HealthCheckFailed(f"no store is writable: {bad}")
         return f"{len(stores) - len(faults)} of {len(stores)} stores writable" + (f"; not {bad}" if bad else "")
 
     return check
 
 
-def members_check(alive: Callable[[], int], waiting: Callable[[], str], apart: Callable[[], int]) -> Check:
+def members_check(alive: Callable[[], int], waiting: Callable[[], str], unreachable: Callable[[], int]) -> HealthCheck:
     """Return a check that the node has joined its cluster, even as the only member.
 
-    `waiting` returns the reason why it has not joined, or "". `apart` returns the number of unreachable peers.
+    `waiting` returns the reason why it has not joined, or "". `unreachable` returns the number of unreachable peers.
     """
 
     async def check() -> str:
         if reason := waiting():
-            raise CheckFailed(reason)
+            raise HealthCheckFailed(reason)
         members = alive()
-        said = f"{members} member{'s' if members != 1 else ''}"
-        return f"{said}; unreachable: {missing} more (anvil cluster status)" if (missing := apart()) else said
+        detail = f"{members} member{'s' if members != 1 else ''}"
+        return f"{detail}; unreachable: {missing} more (anvil cluster status)" if (missing := unreachable()) else detail
 
     return check

@@ -20,43 +20,43 @@ TIMEOUT_SECONDS = 1.0
 class RedisCache(backend.RedisCache):
     """A Redis cache with an in-memory fallback. Entries stored in one of the two are not looked up in the other."""
 
-    _is_away = False
+    _is_unavailable = False
     """Whether Redis is unavailable. This is a class attribute because Django creates one instance per thread."""
 
     def __init__(self, server: str, params: dict[str, Any]) -> None:
         options = {"socket_timeout": TIMEOUT_SECONDS, "socket_connect_timeout": TIMEOUT_SECONDS, **params["OPTIONS"]}
         super().__init__(server, {**params, "OPTIONS": options})
-        self._own = LocMemCache("redis-away", {key: value for key, value in params.items() if key != "OPTIONS"})
+        self._fallback = LocMemCache("redis-away", {key: value for key, value in params.items() if key != "OPTIONS"})
 
     def get(self, key: Any, default: Any = None, version: int | None = None) -> Any:
-        return self._ask("get", key, default, version=version)
+        return self._call("get", key, default, version=version)
 
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
-        return dict(self._ask("get_many", list(keys), version=version))
+        return dict(self._call("get_many", list(keys), version=version))
 
     def set(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> None:
-        self._ask("set", key, value, timeout=timeout, version=version)
+        self._call("set", key, value, timeout=timeout, version=version)
 
     def add(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        return bool(self._ask("add", key, value, timeout=timeout, version=version))
+        return bool(self._call("add", key, value, timeout=timeout, version=version))
 
     def incr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
-        return int(self._ask("incr", key, delta, version=version))
+        return int(self._call("incr", key, delta, version=version))
 
     def delete(self, key: Any, version: int | None = None) -> bool:
-        return bool(self._ask("delete", key, version=version))
+        return bool(self._call("delete", key, version=version))
 
-    def _ask(self, name: str, *args: Any, **options: Any) -> Any:
+    def _call(self, name: str, *args: Any, **options: Any) -> Any:
         # Import lazily, because the client is optional. Check E007 reports when it is missing.
         client_error = importlib.import_module("redis").RedisError
         try:
-            answer = getattr(super(), name)(*args, **options)
+            result = getattr(super(), name)(*args, **options)
         except client_error as error:
-            if not RedisCache._is_away:
-                RedisCache._is_away = True
+            if not RedisCache._is_unavailable:
+                RedisCache._is_unavailable = True
                 logger.warning("Redis does not answer: each worker uses its own cache", extra={"error": str(error)})
-            return getattr(self._own, name)(*args, **options)
-        if RedisCache._is_away:
-            RedisCache._is_away = False
+            return getattr(self._fallback, name)(*args, **options)
+        if RedisCache._is_unavailable:
+            RedisCache._is_unavailable = False
             logger.info("Redis answers again")
-        return answer
+        return result

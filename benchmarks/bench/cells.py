@@ -18,10 +18,10 @@ from benchmarks.bench.loadgen import Driver, Outcome, Request
 from benchmarks.bench.target import Target, TargetRefused
 
 OPERATIONS = ("put", "get", "list", "delete")
-MOST_DIFFERENT_KEYS_READ = 1000
-MOST_BYTES_KEPT = 2 << 30
+MAX_DIFFERENT_KEYS_READ = 1000
+MAX_BYTES_KEPT = 2 << 30
 """Of one size, on each target: what is read and deleted later."""
-MOST_BYTES_LEFT = 1 << 30
+MAX_BYTES_LEFT = 1 << 30
 """Of one size, on a target whose data is removed with it."""
 SYNCED_BYTES = 1 << 20
 SEED_OBJECTS = 64
@@ -130,7 +130,7 @@ class Bench:
                     yield cell
             for target in self._targets:
                 stored = self._stored.pop((target.name, size), [])
-                if not target.disposable or len(stored) * size > MOST_BYTES_LEFT:
+                if not target.disposable or len(stored) * size > MAX_BYTES_LEFT:
                     self._drop(target, size, stored)
 
     def _write_back(self, size: int) -> None:
@@ -180,7 +180,7 @@ class Bench:
         stored = self._stored.setdefault((target.name, size), [])
         # Requests are begun in order, and those under way at the end are awaited.
         stored += keys[: sample.outcome.requests] if not sample.outcome.errors else []
-        kept = max(MOST_BYTES_KEPT // max(size, 1), 1)
+        kept = max(MAX_BYTES_KEPT // max(size, 1), 1)
         self._drop(target, size, stored[kept:])
         del stored[kept:]
         return sample
@@ -208,7 +208,7 @@ class Bench:
             raise TargetRefused(
                 f"{target.name}: GET {keys[0]} gave status {status}, {len(data)} bytes, not what was put"
             )
-        read = keys[:: max(len(keys) // MOST_DIFFERENT_KEYS_READ, 1)][:MOST_DIFFERENT_KEYS_READ]
+        read = keys[:: max(len(keys) // MAX_DIFFERENT_KEYS_READ, 1)][:MAX_DIFFERENT_KEYS_READ]
         requests = [Request(target.head("GET", key), reply_bytes=size) for key in read]
         return self._timed(target, requests, clients, wrap=True, most=self._limits.requests_of(size, clients) * 4)
 

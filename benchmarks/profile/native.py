@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-MOST_LINES = 25
+MAX_LINES = 25
 MISSING = "Shares of native libraries need perf: install linux-perf (Debian), linux-tools-generic (Ubuntu) or perf."
 
 
@@ -42,7 +42,7 @@ def recording(file: Path, pids: set[int]) -> Iterator[list[str]]:
         said.append(f"{'native code of all processes, by perf':<100}{'share':>8}")
         said += [
             f"{library.strip()[:35]:<36}{symbol.strip()[4:66]:<64}{share.strip():>8}"
-            for share, library, symbol, *_ in lines[:MOST_LINES]
+            for share, library, symbol, *_ in lines[:MAX_LINES]
         ]
     else:
         said.append(f"perf recorded nothing: {log.read_text().strip() or shown.stderr.strip()}")

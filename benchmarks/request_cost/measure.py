@@ -23,7 +23,7 @@ from dataplane.metadata.database.direct_statements import DirectStatements
 from dataplane.metadata.store import MetadataStore
 from dataplane.transport.local import LocalLimits
 from s3gateway.app import S3Gateway
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.engine import make_stores, running_engine
@@ -118,7 +118,7 @@ async def gateway(regional_url: str, folder: Path) -> AsyncIterator[S3Gateway]:
     await metadata.open()
     try:
         async with running_engine(folder, metadata, stores=make_stores(folder, STORES, limits=LocalLimits())) as engine:
-            yield S3Gateway(Services(directory, engine.objects, GatewaySettings()))
+            yield S3Gateway(GatewayServices(directory, engine.objects, GatewaySettings()))
     finally:
         await metadata.close()
 

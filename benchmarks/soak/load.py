@@ -26,7 +26,7 @@ from benchmarks.soak.s3_client import Endpoint, S3Client
 from benchmarks.soak.user import PLAIN, VERSIONED, XML, Material, User, WrongAnswer
 
 TICK_SECONDS = 5.0
-MOST_BEHIND_SECONDS = 1.0
+MAX_BEHIND_SECONDS = 1.0
 """A user that was held up longer does not make up for it: the load is steady, not a flood."""
 ERRORS_SHOWN = 20
 FAILURES = (WrongAnswer, OSError, http.client.HTTPException)
@@ -75,7 +75,7 @@ def run_user(user: User, tally: Tally, stop: threading.Event, every_seconds: flo
     due = time.monotonic() + random.random() * every_seconds
     while not stop.wait(max(0.0, due - time.monotonic())):
         began = time.monotonic()
-        due = max(due, began - MOST_BEHIND_SECONDS) + every_seconds
+        due = max(due, began - MAX_BEHIND_SECONDS) + every_seconds
         try:
             tally.add(user.act(), time.monotonic() - began)
         except FAILURES as error:
@@ -110,7 +110,7 @@ class Load:
         for thread in self._threads:
             thread.start()
 
-    def obey(self, order: str) -> dict[str, Any]:
+    def apply_store_states(self, order: str) -> dict[str, Any]:
         match order:
             case "stop":
                 self._stop.set()
@@ -173,10 +173,10 @@ def main() -> None:
     threading.Thread(target=tell, daemon=True).start()
     for line in sys.stdin:
         try:
-            say({"done": line.strip(), **load.obey(line.strip())})
+            say({"done": line.strip(), **load.apply_store_states(line.strip())})
         except FAILURES as error:
             say({"failed": line.strip(), "reason": f"{type(error).__name__}: {error}"})
-    load.obey("stop")
+    load.apply_store_states("stop")
 
 
 if __name__ == "__main__":

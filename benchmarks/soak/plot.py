@@ -15,11 +15,11 @@ from benchmarks.soak.judge import Point, shown
 COLUMNS = 2
 WIDTH, HEIGHT = 430, 190
 LEFT, RIGHT, TOP, BOTTOM = 62, 12, 42, 24
-MOST_POINTS = 120
+MAX_POINTS = 120
 """Of one line: more cannot be told apart and only make the file large."""
 DIVISIONS = 4
 MINUTE_STEPS = (0.5, 1, 2, 5, 10, 20, 60, 240)
-MOST_MINUTE_LABELS = 7
+MAX_MINUTE_LABELS = 7
 
 LIGHT = ("#1f6fd1", "#c2571a", "#23863a", "#8a4bbf", "#b3234f")
 DARK = ("#6cabf7", "#f0965c", "#6fcf85", "#c498ee", "#f07b9c")
@@ -89,7 +89,7 @@ def _panel(panel: Panel, warm_up_share: float) -> list[str]:
         drawn.append(f'<line class="grid" x1="{LEFT}" x2="{LEFT + wide}" y1="{y:.1f}" y2="{y:.1f}"/>')
         drawn.append(f'<text class="axis" x="{LEFT - 5}" y="{y + 4:.1f}" text-anchor="end">{label}</text>')
     minutes = last / 60
-    each = next((step for step in MINUTE_STEPS if minutes / step <= MOST_MINUTE_LABELS), MINUTE_STEPS[-1])
+    each = next((step for step in MINUTE_STEPS if minutes / step <= MAX_MINUTE_LABELS), MINUTE_STEPS[-1])
     for number in range(int(minutes / each) + 1):
         x = LEFT + number * each / minutes * wide
         label = f"{number * each:g}{' min' if number == 0 else ''}"
@@ -102,7 +102,7 @@ def _panel(panel: Panel, warm_up_share: float) -> list[str]:
     return drawn
 
 
-def thinned(points: Sequence[Point], most: int = MOST_POINTS) -> list[Point]:
+def thinned(points: Sequence[Point], most: int = MAX_POINTS) -> list[Point]:
     """Every n-th point, and of each stretch between them its highest: no peak is hidden."""
     if len(points) <= most:
         return list(points)

@@ -14,42 +14,44 @@ from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html
 from unfold.widgets import UnfoldAdminSelectWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm, origin_of, rows_of
+from control.admin.base import ConsoleAdmin, ServiceForm, origin_of, related_rows_link
 from control.admin.identity.access_check import access_check_urls
 from control.admin.identity.fields import (
     OwnerAdmin,
-    attach_only,
-    bound_by,
-    many,
-    one,
+    multi_select_field,
     policy_choices,
     policy_value,
+    select_field,
+    set_attached_policies,
+    update_boundary,
 )
-from control.admin.secrets import Issued, shown_once
-from control.deployment import installed
+from control.admin.secrets import IssuedSecret, render_secret
+from control.deployment import get_deployment
 from control.models import App, Credential, Grant
 from control.services.accounts import apps, credentials, grants
-from control.services.origin import Origin
-from dataplane.access.actions import ACTIONS, EVERYTHING, FAMILIES
+from control.services.origin import AuditOrigin
+from dataplane.access.actions import ACTIONS, FAMILIES, WILDCARD
 
 
-class IssuingForm(ServiceForm):
-    issued: Issued
+class CredentialIssueForm(ServiceForm):
+    issued: IssuedSecret
 
 
-class AppAddForm(IssuingForm):
+class AppAddForm(CredentialIssueForm):
     class Meta:
         model = App
         fields = ["tenant", "name"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> App:
-        self.issued = issued = apps.create(given["tenant"], given["name"], key_ring=installed().key_ring, origin=origin)
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> App:
+        self.issued = issued = apps.create(
+            given["tenant"], given["name"], key_ring=get_deployment().key_ring, origin=origin
+        )
         return issued.credential.app
 
 
 class AppChangeForm(ServiceForm):
-    attached = many("Policies", help_text="Of IAM. They and the grants say together what the app may do.")
-    bounded = one("Permissions boundary", help_text="What this policy does not allow, nothing else allows.")
+    attached = multi_select_field("Policies", help_text="Of IAM. They and the grants say together what the app may do.")
+    bounded = select_field("Permissions boundary", help_text="What this policy does not allow, nothing else allows.")
 
     class Meta:
         model = App
@@ -64,27 +66,27 @@ class AppChangeForm(ServiceForm):
         self.initial["bounded"] = policy_value(app.boundary)
 
     @transaction.atomic
-    def change(self, row: App, given: dict[str, Any], origin: Origin) -> App:
-        attach_only(row, given["attached"], origin)
-        bound_by(row, given["bounded"], origin)
+    def change(self, row: App, given: dict[str, Any], origin: AuditOrigin) -> App:
+        set_attached_policies(row, given["attached"], origin)
+        update_boundary(row, given["bounded"], origin)
         return apps.set_enabled(row, enabled=given["enabled"], origin=origin)
 
 
-class IssuingAdmin(ConsoleAdmin):
+class CredentialIssueAdmin(ConsoleAdmin):
     """An admin that displays the newly issued secret after an object is added."""
 
     def save_form(self, request: HttpRequest, form: Any, change: bool) -> Any:
-        if isinstance(form, IssuingForm):
+        if isinstance(form, CredentialIssueForm):
             request.anvil_issued = form.issued  # type: ignore[attr-defined]
         return super().save_form(request, form, change)
 
     def response_add(self, request: HttpRequest, obj: Any, post_url_continue: str | None = None) -> HttpResponse:
         back_url = reverse(f"admin:control_{self.opts.model_name}_change", args=[obj.pk])
-        return shown_once(self, request, request.anvil_issued, back_url=back_url)  # type: ignore[attr-defined]
+        return render_secret(self, request, request.anvil_issued, back_url=back_url)  # type: ignore[attr-defined]
 
 
 @admin.register(App)
-class AppAdmin(OwnerAdmin, IssuingAdmin):
+class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
     list_display = ("name", "tenant", "enabled", "created_at")
     list_filter = ("enabled", "tenant")
     list_select_related = ("tenant",)
@@ -102,27 +104,27 @@ class AppAdmin(OwnerAdmin, IssuingAdmin):
 
     @admin.display(description="Credentials")
     def keys(self, app: App) -> str:
-        return rows_of(app, "credential", app.credentials.all(), "key")
+        return related_rows_link(app, "credential", app.credentials.all(), "key")
 
     @admin.display(description="Grants")
     def rights(self, app: App) -> str:
-        return rows_of(app, "grant", app.grants.all(), "grant")
+        return related_rows_link(app, "grant", app.grants.all(), "grant")
 
     @admin.display(description="Groups")
     def groups(self, app: App) -> str:
         return ", ".join(app.iam_groups.values_list("name", flat=True)) or "none"
 
-    def remove(self, row: App, origin: Origin) -> None:
+    def remove(self, row: App, origin: AuditOrigin) -> None:
         apps.delete(row, origin=origin)
 
 
-class CredentialAddForm(IssuingForm):
+class CredentialAddForm(CredentialIssueForm):
     class Meta:
         model = Credential
         fields = ["app"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> Credential:
-        self.issued = issued = credentials.issue(given["app"], key_ring=installed().key_ring, origin=origin)
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> Credential:
+        self.issued = issued = credentials.issue(given["app"], key_ring=get_deployment().key_ring, origin=origin)
         return issued.credential
 
 
@@ -131,12 +133,12 @@ class CredentialChangeForm(ServiceForm):
         model = Credential
         fields = ["enabled"]
 
-    def change(self, row: Credential, given: dict[str, Any], origin: Origin) -> Credential:
+    def change(self, row: Credential, given: dict[str, Any], origin: AuditOrigin) -> Credential:
         return credentials.set_enabled(row, enabled=given["enabled"], origin=origin)
 
 
 @admin.register(Credential)
-class CredentialAdmin(IssuingAdmin):
+class CredentialAdmin(CredentialIssueAdmin):
     list_display = ("access_key", "app", "enabled", "rotated_at")
     list_filter = ("enabled", "app__tenant")
     list_select_related = ("app__tenant",)
@@ -170,8 +172,8 @@ class CredentialAdmin(IssuingAdmin):
             raise PermissionDenied
         back_url = reverse("admin:control_credential_change", args=[pk])
         if request.method == "POST":
-            issued = credentials.reset_secret(credential, key_ring=installed().key_ring, origin=origin_of(request))
-            return shown_once(self, request, issued, back_url=back_url)
+            issued = credentials.reset_secret(credential, key_ring=get_deployment().key_ring, origin=origin_of(request))
+            return render_secret(self, request, issued, back_url=back_url)
         context = {
             **self.admin_site.each_context(request),
             "title": "Reset a secret",
@@ -181,13 +183,13 @@ class CredentialAdmin(IssuingAdmin):
         }
         return TemplateResponse(request, "control/admin/reset_secret.html", context)
 
-    def remove(self, row: Credential, origin: Origin) -> None:
+    def remove(self, row: Credential, origin: AuditOrigin) -> None:
         credentials.delete(row, origin=origin)
 
 
 class GrantAddForm(ServiceForm):
     action = forms.ChoiceField(
-        choices=[(action, action) for action in (EVERYTHING, *sorted(FAMILIES), *sorted(ACTIONS))],
+        choices=[(action, action) for action in (WILDCARD, *sorted(FAMILIES), *sorted(ACTIONS))],
         widget=UnfoldAdminSelectWidget,
         help_text="object:* is all that concerns objects; * is everything, in the app's own tenant.",
     )
@@ -197,7 +199,7 @@ class GrantAddForm(ServiceForm):
         fields = ["app", "action", "resource"]
         help_texts = {"resource": "BUCKET, BUCKET/KEY, a prefix that ends in *, or * for all of the tenant's."}
 
-    def create(self, given: dict[str, Any], origin: Origin) -> Grant:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> Grant:
         grant, _ = grants.grant(given["app"], action=given["action"], resource=given["resource"], origin=origin)
         return grant
 
@@ -216,5 +218,5 @@ class GrantAdmin(ConsoleAdmin):
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest) -> bool:
         return lookup == "app__id__exact" or super().lookup_allowed(lookup, value, request)
 
-    def remove(self, row: Grant, origin: Origin) -> None:
+    def remove(self, row: Grant, origin: AuditOrigin) -> None:
         grants.revoke(row.app, action=row.action, resource=row.resource, origin=origin)

@@ -21,40 +21,46 @@ from django.views.decorators.csrf import csrf_protect
 from unfold.admin import ModelAdmin
 from unfold.decorators import display
 
-from control.admin.tenancy import TenantPages
+from control.admin.tenancy import TenantScopedAdmin
 from control.models import AdminUser
 from control.request_ids import request_id_of
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import DomainError
 
-Shown = TypeVar("Shown", bound=Callable[..., str])
+DisplayMethod = TypeVar("DisplayMethod", bound=Callable[..., str])
 
 
-def origin_of(request: HttpRequest) -> Origin:
+def origin_of(request: HttpRequest) -> AuditOrigin:
     user = cast(AdminUser, request.user)
-    return Origin(actor=f"user:{user.get_username()}", request_id=request_id_of(request))
+    return AuditOrigin(actor=f"user:{user.get_username()}", request_id=request_id_of(request))
 
 
-def labelled(description: str, colours: dict[str, str], *, ordering: str | None = None) -> Callable[[Shown], Shown]:
+def label_column(
+    description: str, colors: dict[str, str], *, ordering: str | None = None
+) -> Callable[[DisplayMethod], DisplayMethod]:
     """Return a decorator that shows a column's values as coloured labels: `success`, `info`, `warning` or `danger`."""
-    return cast(Callable[[Shown], Shown], display(description=description, label=colours, ordering=ordering))
+    return cast(
+        Callable[[DisplayMethod], DisplayMethod], display(description=description, label=colors, ordering=ordering)
+    )
 
 
-def counted(number: int, what: str) -> str:
+def count_label(number: int, what: str) -> str:
     return f"{number:,} {what}{'' if number == 1 else 's'}"
 
 
-def rows_of(owner: models.Model, model: str, rows: models.QuerySet[Any], what: str, *, field: str = "") -> str:
+def related_rows_link(
+    owner: models.Model, model: str, rows: models.QuerySet[Any], what: str, *, field: str = ""
+) -> str:
     """Return a link to the rows of `model` that belong to `owner`, labelled with their count.
 
     `field` names the foreign key if it differs from the owner's model name.
     """
     url = reverse(f"admin:control_{model}_changelist")
     query = f"{field or owner._meta.model_name}__id__exact={owner.pk}"
-    return format_html('<a href="{}?{}">{}</a>', url, query, counted(rows.count(), what))
+    return format_html('<a href="{}?{}">{}</a>', url, query, count_label(rows.count(), what))
 
 
-class _ServicesOwnTransactions(StockModelAdmin):  # type: ignore[type-arg]
+class _NonAtomicAdmin(StockModelAdmin):  # type: ignore[type-arg]
     """An admin whose change and delete views are not wrapped in a transaction.
 
     A service that spans both databases commits step by step, and a later failure in the view must not roll back its
@@ -91,10 +97,10 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
 
     request: HttpRequest
 
-    def create(self, given: dict[str, Any], origin: Origin) -> models.Model:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> models.Model:
         raise PermissionError(f"{self._meta.model.__name__} rows cannot be created manually")
 
-    def change(self, row: Any, given: dict[str, Any], origin: Origin) -> models.Model:
+    def change(self, row: Any, given: dict[str, Any], origin: AuditOrigin) -> models.Model:
         raise PermissionError(f"{self._meta.model.__name__} rows cannot be changed manually")
 
     def _post_clean(self) -> None:
@@ -116,7 +122,7 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
         """Do nothing, because the service has already saved all relations."""
 
 
-class ConsoleAdmin(TenantPages, ModelAdmin, _ServicesOwnTransactions):  # type: ignore[misc]
+class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ignore[misc]
     """The base class of the console's model admins.
 
     It is read-only unless a subclass sets `add_form_class` or `change_form_class`, or sets `removable` and implements
@@ -143,10 +149,10 @@ class ConsoleAdmin(TenantPages, ModelAdmin, _ServicesOwnTransactions):  # type: 
         return listing
 
     def render_change_form(self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
-        one_way_on = {"show_save_and_continue": False, "show_save_and_add_another": False}
-        return super().render_change_form(request, context | one_way_on, *args, **kwargs)
+        hidden_buttons = {"show_save_and_continue": False, "show_save_and_add_another": False}
+        return super().render_change_form(request, context | hidden_buttons, *args, **kwargs)
 
-    def remove(self, row: Any, origin: Origin) -> None:
+    def remove(self, row: Any, origin: AuditOrigin) -> None:
         raise PermissionError(f"{self.model.__name__} rows cannot be deleted manually")
 
     def get_form(

@@ -24,19 +24,19 @@ from control.admin.base import origin_of
 from control.admin.object_browser.views import FOLDER, BucketView, may_write
 from control.bucket_settings.elements import UnreadableDocument
 from control.bucket_settings.fields import (
-    Tab,
-    about_bucket,
-    apply,
+    SettingsTab,
+    apply_form,
+    is_empty_document,
     new_rule_inputs,
     rule_inputs,
-    says_nothing,
+    tab_for_bucket,
     tab_inputs,
 )
 from control.bucket_settings.quotas import parse_quota
 from control.bucket_settings.tabs import QUOTA, TABS
 from control.models import Bucket, Webhook
 from control.object_access import audit_trail
-from control.object_access.client import StoreRefusal
+from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
 from dataplane.errors import DomainError
@@ -47,13 +47,13 @@ DELETION: Final = "deletion"
 
 `FORM` saves the form, and any other value saves the raw document.
 """
-MOST_SUGGESTED: Final = 200
-LEAST_ROWS: Final = 12
-MOST_ROWS: Final = 40
+MAX_SUGGESTED: Final = 200
+MIN_ROWS: Final = 12
+MAX_ROWS: Final = 40
 """The maximum height of the document editor, in lines."""
 
 
-class Link(NamedTuple):
+class TabLink(NamedTuple):
     title: str
     url: str
     current: bool
@@ -75,15 +75,15 @@ def settings_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
     ]
 
 
-def tab_links(bucket: Bucket, current: str, query: str = "") -> list[Link]:
+def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
     """Return the links to a bucket's tabs. `query` is the query string that selects the acting identity."""
-    overview = Link("Overview", reverse("admin:control_bucket_change", args=[bucket.pk]), current == "")
-    objects = Link("Objects", reverse(f"admin:{FOLDER}", args=[bucket.name]) + query, False)
+    overview = TabLink("Overview", reverse("admin:control_bucket_change", args=[bucket.pk]), current == "")
+    objects = TabLink("Objects", reverse(f"admin:{FOLDER}", args=[bucket.name]) + query, False)
     return [
         overview,
         objects,
         *(
-            Link(tab.title, reverse(f"admin:{url_name(tab.name)}", args=[bucket.name]) + query, tab.name == current)
+            TabLink(tab.title, reverse(f"admin:{url_name(tab.name)}", args=[bucket.name]) + query, tab.name == current)
             for tab in TABS.values()
         ),
     ]
@@ -93,29 +93,29 @@ class SettingsView(BucketView):
     tab: Any = None  # `as_view` sets this.
 
     def get(self, request: HttpRequest) -> HttpResponse:
-        return self._show(request, self.stored())
+        return self._render_tab(request, self.stored())
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
         """Save the submitted form or document. If the store rejects it, display it again with the error."""
         if not may_write(request):
             raise PermissionDenied
-        stored, typed, root = self.stored(), request.POST.get("document", ""), None
-        if request.POST.get("seen") != _mark(stored):
+        stored, submitted, root = self.stored(), request.POST.get("document", ""), None
+        if request.POST.get("seen") != _digest(stored):
             refusal = "Somebody else has changed these settings meanwhile. This is how they are now."
-            return self._show(request, stored, refusal=refusal, status=HTTPStatus.CONFLICT)
+            return self._render_tab(request, stored, refusal=refusal, status=HTTPStatus.CONFLICT)
         try:
             if request.POST.get("what") == FORM:
-                root = self._filled(request, typed)
-                typed = "" if self.tab.removable and says_nothing(self.tab, root) else self.tab.write(root)
+                root = self._apply_form(request, submitted)
+                submitted = "" if self.tab.removable and is_empty_document(self.tab, root) else self.tab.write(root)
             elif request.POST.get("what") == DELETION:
-                typed = ""
-            self.save(request, typed)
-        except StoreRefusal as refusal:
-            said = f"{refusal.code}: {refusal}" if refusal.code else str(refusal)
-            return self._show(request, stored, typed, root, refusal=said, status=refusal.status)
+                submitted = ""
+            self.save(request, submitted)
+        except GatewayError as refusal:
+            message = f"{refusal.code}: {refusal}" if refusal.code else str(refusal)
+            return self._render_tab(request, stored, submitted, root, refusal=message, status=refusal.status)
         except (UnreadableDocument, DomainError) as error:
-            return self._show(request, stored, typed, root, refusal=str(error), status=HTTPStatus.BAD_REQUEST)
+            return self._render_tab(request, stored, submitted, root, refusal=str(error), status=HTTPStatus.BAD_REQUEST)
         messages.success(request, f"{self.tab.title} of {self.bucket.name} was saved.")
         return HttpResponseRedirect(self.address(url_name(self.tab.name)))
 
@@ -123,7 +123,7 @@ class SettingsView(BucketView):
         """Return the bucket's configuration document for this tab, or an empty string if it has none."""
         try:
             return self.objects.ask("GET", query=[(self.tab.parameter, "")]).body.decode()
-        except StoreRefusal as refusal:
+        except GatewayError as refusal:
             if refusal.status == HTTPStatus.NOT_FOUND and refusal.code != "NoSuchBucket":
                 return ""
             raise
@@ -132,52 +132,52 @@ class SettingsView(BucketView):
         """Store the configuration document and write an audit entry. Empty text deletes a removable configuration."""
         method = "PUT" if text or not self.tab.removable else "DELETE"
         self.objects.ask(method, query=[(self.tab.parameter, "")], body=text.encode())
-        audit_trail.note(
+        audit_trail.record(
             origin_of(request), "bucket.change_settings", self.bucket, self.tab.name, identity=self.acting_as
         )
 
-    def _filled(self, request: HttpRequest, base: str) -> Element:
+    def _apply_form(self, request: HttpRequest, base: str) -> Element:
         """Apply the submitted fields to `base`, the document from which the form was rendered, and return the
         result.
         """
-        tab: Tab = about_bucket(self.tab, self.bucket.name)
+        tab: SettingsTab = tab_for_bucket(self.tab, self.bucket.name)
         removed = request.POST.get("remove", "")
         root = tab.read(base or tab.empty)
         given = {name: [str(each) for each in values] for name, values in request.POST.lists()}
         remove = int(removed) if removed.isdecimal() and len(removed) < 6 else None
-        apply(tab, root, given, add="add" in request.POST, remove=remove)
+        apply_form(tab, root, given, add="add" in request.POST, remove=remove)
         return root
 
-    def _show(
+    def _render_tab(
         self,
         request: HttpRequest,
         stored: str,
-        typed: str | None = None,
+        submitted: str | None = None,
         root: Element | None = None,
         *,
         refusal: str = "",
         status: int = 200,
     ) -> HttpResponse:
-        """Render the tab. After a failed save, `typed` and `root` hold the rejected input as text and as a tree."""
-        tab: Tab = about_bucket(self.tab, self.bucket.name)
+        """Render the tab. After a failed save, `submitted` and `root` hold the rejected input as text and as a tree."""
+        tab: SettingsTab = tab_for_bucket(self.tab, self.bucket.name)
         assert self.admin is not None
-        text = stored if typed is None else typed
+        text = stored if submitted is None else submitted
         is_readable = True
         if root is None:
             try:
                 root = tab.read(text or tab.empty)
-                text = tab.write(root) if stored and typed is None else text
+                text = tab.write(root) if stored and submitted is None else text
             except UnreadableDocument:
                 root, is_readable = tab.read(tab.empty), False
         context = {
             "title": f"{tab.title} of {self.bucket.name}",
             "tab": tab,
             "refusal": refusal,
-            "seen": _mark(stored),
+            "seen": _digest(stored),
             "is_stored": bool(stored),
             "document": text,
             "example": tab.write(tab.read(tab.example)) if tab.example else "",
-            "document_rows": min(max(LEAST_ROWS, text.count("\n") + 2), MOST_ROWS),
+            "document_rows": min(max(MIN_ROWS, text.count("\n") + 2), MAX_ROWS),
             "is_readable": is_readable,
             "inputs": tab_inputs(tab, root),
             "rules": list(rule_inputs(tab, root)),
@@ -205,13 +205,13 @@ class SettingsView(BucketView):
         match what:
             case "webhooks":
                 prefix = f"arn:aws:sns:{self.bucket.region.name}:{tenant.name}:"
-                rows = tenant.webhooks.values_list("name", "url")[:MOST_SUGGESTED]
+                rows = tenant.webhooks.values_list("name", "url")[:MAX_SUGGESTED]
                 return [(prefix + name, url) for name, url in rows]
             case "keys":
-                names = tenant.encryption_keys.values_list("name", flat=True)[:MOST_SUGGESTED]
+                names = tenant.encryption_keys.values_list("name", flat=True)[:MAX_SUGGESTED]
                 return [(f"alias/{name}", "") for name in names]
             case _:
-                others = tenant.buckets.order_by("name").values_list("name", flat=True)[:MOST_SUGGESTED]
+                others = tenant.buckets.order_by("name").values_list("name", flat=True)[:MAX_SUGGESTED]
                 return [(name, "") for name in others]
 
 
@@ -228,6 +228,6 @@ class QuotaView(SettingsView):
         buckets.set_quota(self.bucket, parse_quota(text), origin=origin_of(request))
 
 
-def _mark(stored: str) -> str:
+def _digest(stored: str) -> str:
     """Return a document's digest, which is used to detect changes since the page was rendered."""
     return hashlib.sha256(stored.encode()).hexdigest()

@@ -13,18 +13,18 @@ from django.urls import URLPattern, reverse
 from django.utils.html import format_html
 from unfold.widgets import UnfoldBooleanSwitchWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm, labelled
+from control.admin.base import ConsoleAdmin, ServiceForm, label_column
 from control.admin.bucket_settings import settings_urls, tab_links
 from control.admin.charts import ChartedAdmin
 from control.admin.object_browser.folders import object_urls
 from control.admin.object_browser.views import FOLDER
 from control.admin.tenancy import tenant_of
-from control.admin.usage import beside, learn_usage, usage_of
-from control.deployment import installed
+from control.admin.usage import attach_usage, format_with_quota, usage_of
+from control.deployment import get_deployment
 from control.models import Bucket
 from control.relations import bucket_relations
 from control.services.buckets import buckets
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 
 
 class BucketAddForm(ServiceForm):
@@ -32,14 +32,14 @@ class BucketAddForm(ServiceForm):
         model = Bucket
         fields = ["name", "tenant", "region"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> Bucket:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> Bucket:
         return buckets.create(
             given["name"],
             tenant_id=given["tenant"].pk,
             region=given["region"].name,
             object_lock=False,
             origin=origin,
-            regional=installed().regional,
+            regional=get_deployment().regional,
         )
 
 
@@ -53,7 +53,7 @@ class BucketChangeForm(ServiceForm):
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self.initial["relations"] = bucket_relations.is_on(self.instance)
+        self.initial["relations"] = bucket_relations.is_enabled(self.instance)
         if tenant_of(self.request) is not None:  # The profile affects the capacity that all tenants share.
             profile = self.fields["profile"]
             profile.disabled = True
@@ -71,8 +71,8 @@ class BucketChangeForm(ServiceForm):
         }
 
     @transaction.atomic
-    def change(self, row: Bucket, given: dict[str, Any], origin: Origin) -> Bucket:
-        row = bucket_relations.switch(row, on=given["relations"], origin=origin)
+    def change(self, row: Bucket, given: dict[str, Any], origin: AuditOrigin) -> Bucket:
+        row = bucket_relations.set_enabled(row, on=given["relations"], origin=origin)
         row = buckets.set_profile(row, given["profile"] or buckets.DEFAULT_PROFILE, origin=origin)
         return buckets.set_public_access(row, allowed=given["public_read"], origin=origin)
 
@@ -107,22 +107,22 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
     def browse(self, row: Bucket) -> str:
         return format_html('<a href="{}">browse</a>', reverse(f"admin:{FOLDER}", args=[row.name]))
 
-    def remove(self, row: Bucket, origin: Origin) -> None:
-        buckets.delete(row, origin=origin, regional=installed().regional)
+    def remove(self, row: Bucket, origin: AuditOrigin) -> None:
+        buckets.delete(row, origin=origin, regional=get_deployment().regional)
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         listing = super().get_changelist_instance(request)
         listing.result_list = list(listing.result_list)
-        learn_usage(listing.result_list)
+        attach_usage(listing.result_list)
         return listing
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Bucket | None:
         row: Bucket | None = super().get_object(request, object_id, from_field)
         if row is not None:
-            learn_usage([row])
+            attach_usage([row])
         return row
 
-    @labelled("Read by", {"everybody": "warning", "its apps": "info"}, ordering="public_read")
+    @label_column("Read by", {"everybody": "warning", "its apps": "info"}, ordering="public_read")
     def access(self, row: Bucket) -> str:
         return "everybody" if row.public_read else "its apps"
 
@@ -133,9 +133,11 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
     @admin.display(description="Versions")
     def versions(self, row: Bucket) -> str | None:
         usage = usage_of(row)
-        return None if usage is None else beside(usage.versions, row.quota_objects, "{:,}".format)
+        return None if usage is None else format_with_quota(usage.versions, row.quota_objects, "{:,}".format)
 
     @admin.display(description="Size")
     def size(self, row: Bucket) -> str | None:
         usage = usage_of(row)
-        return None if usage is None else beside(filesizeformat(usage.bytes), row.quota_bytes, filesizeformat)
+        return (
+            None if usage is None else format_with_quota(filesizeformat(usage.bytes), row.quota_bytes, filesizeformat)
+        )

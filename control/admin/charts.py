@@ -11,12 +11,12 @@ from django.db.models import Sum
 from django.http import HttpRequest, HttpResponse
 
 from control.admin.usage import usage_of
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import Bucket, Node, Store, Tenant
-from control.services.topology.capacity import room_of
-from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, Line, draw, moment_text, ticks
-from control.statistics.forecast import full_text
-from control.statistics.history import SPANS, History, Point, Span, history_of, joined
+from control.services.topology.capacity import total_capacity
+from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, ChartSeries, draw, format_step_time, ticks
+from control.statistics.forecast import format_forecast
+from control.statistics.history import SPANS, HistoryPoint, HistorySpan, StatisticsHistory, history_of, merge_points
 from control.statistics.number_format import count_text, seconds_text, size_text
 from dataplane.contracts.values import StoreState
 from dataplane.metadata.models import BucketUsageRow
@@ -30,7 +30,7 @@ _PERIODS = {
 """The label format and grouping function for the rows of the data table, by time span."""
 
 
-class Subject(NamedTuple):
+class ChartSubject(NamedTuple):
     """The region, bucket, tenant or node that charts describe, with its current usage and limits."""
 
     name: str
@@ -42,7 +42,9 @@ class Subject(NamedTuple):
 
 def region_charts(request: HttpRequest) -> dict[str, Any]:
     """Return the template context for the region's charts on the overview page."""
-    return _panel(request, lambda: _with_drives(REGION, Store.objects.filter(region__name=_region()), _held(None)))
+    return _panel(
+        request, lambda: _with_drives(REGION, Store.objects.filter(region__name=_region()), _stored_bytes(None))
+    )
 
 
 def charts_of(request: HttpRequest, row: Any) -> dict[str, Any]:
@@ -51,30 +53,30 @@ def charts_of(request: HttpRequest, row: Any) -> dict[str, Any]:
 
 
 def _region() -> str:
-    return installed().regional.region
+    return get_deployment().regional.region
 
 
-def _held(bucket_ids: Sequence[int] | None) -> int:
+def _stored_bytes(bucket_ids: Sequence[int] | None) -> int:
     rows = BucketUsageRow.objects.all() if bucket_ids is None else BucketUsageRow.objects.filter(pk__in=bucket_ids)
     return int(rows.aggregate(bytes=Sum("bytes"))["bytes"] or 0)
 
 
-def _with_drives(name: str, stores: Any, stored_bytes: int | None = None) -> Subject:
-    room = room_of(stores.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0, last_seen_at__isnull=False))
-    if not room.capacity_bytes:
-        return Subject(name, stored_bytes)
-    return Subject(name, stored_bytes, None, room.used_bytes, room.capacity_bytes)
+def _with_drives(name: str, stores: Any, stored_bytes: int | None = None) -> ChartSubject:
+    capacity = total_capacity(stores.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0, last_seen_at__isnull=False))
+    if not capacity.capacity_bytes:
+        return ChartSubject(name, stored_bytes)
+    return ChartSubject(name, stored_bytes, None, capacity.used_bytes, capacity.capacity_bytes)
 
 
-def _subject_of(row: Any) -> Subject | None:
+def _subject_of(row: Any) -> ChartSubject | None:
     """Return the chart subject for a row, or None if it belongs to another region, which stores its history."""
     match row:
         case Bucket() if row.region.name == _region():
             usage = usage_of(row)
-            return Subject(bucket_subject(row.pk), None if usage is None else usage.bytes, row.quota_bytes)
+            return ChartSubject(bucket_subject(row.pk), None if usage is None else usage.bytes, row.quota_bytes)
         case Tenant():
             ours = list(row.buckets.filter(region__name=_region()).values_list("pk", flat=True))
-            return Subject(tenant_subject(row.pk), _held(ours), row.quota_bytes)
+            return ChartSubject(tenant_subject(row.pk), _stored_bytes(ours), row.quota_bytes)
         case Node() if row.region.name == _region():
             return _with_drives(node_subject(row.node_id), row.stores)
     return None
@@ -105,7 +107,7 @@ def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
         history = history_of(subject.name, span, now)
     except (DatabaseError, InterfaceError):
         return {"charts_silent": True}
-    _bring_up_to_date(history, subject, now)
+    _add_current_usage(history, subject, now)
     charts = _charts(history, subject, now)
     starts = [point.starts for point in history.points]
     return {
@@ -114,14 +116,14 @@ def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
         "chart_spans": [{"name": name, "current": name == span.name} for name in SPANS],
         "chart_ticks": ticks(starts, span),
         "chart_texts": {
-            "moments": [moment_text(start, span) for start in starts],
+            "moments": [format_step_time(start, span) for start in starts],
             "charts": [chart.texts for chart in charts],
         },
         "chart_table": _table(history, span),
     }
 
 
-def _bring_up_to_date(history: History, subject: Subject, now: datetime) -> None:
+def _add_current_usage(history: StatisticsHistory, subject: ChartSubject, now: datetime) -> None:
     """Put the current usage into the last data point, because history is only recorded every few minutes."""
     last = history.points[-1]
     if subject.stored_bytes is not None:
@@ -130,7 +132,7 @@ def _bring_up_to_date(history: History, subject: Subject, now: datetime) -> None
         last.used_bytes, last.capacity_bytes = subject.used_bytes, subject.capacity_bytes
 
 
-def _charts(history: History, subject: Subject, now: datetime) -> list[Chart]:
+def _charts(history: StatisticsHistory, subject: ChartSubject, now: datetime) -> list[Chart]:
     points, total = history.points, history.total
     drawn = _request_charts(points, total, history.span) if total.requests else []
     if subject.stored_bytes is not None:
@@ -140,9 +142,13 @@ def _charts(history: History, subject: Subject, now: datetime) -> list[Chart]:
         drawn.append(
             draw(
                 "Stored",
-                [Line("stored", [point.stored_bytes for point in points], "is-first", size_text(subject.stored_bytes))],
+                [
+                    ChartSeries(
+                        "stored", [point.stored_bytes for point in points], "is-first", size_text(subject.stored_bytes)
+                    )
+                ],
                 SIZE,
-                note=f"of {size_text(quota)} allowed, {full_text(levels, quota, now)}" if quota else "",
+                note=f"of {size_text(quota)} allowed, {format_forecast(levels, quota, now)}" if quota else "",
                 empty="Nothing is stored yet.",
             )
         )
@@ -152,30 +158,36 @@ def _charts(history: History, subject: Subject, now: datetime) -> list[Chart]:
         drawn.append(
             draw(
                 "Drives",
-                [Line("used", [point.used_bytes for point in points], "is-first", size_text(subject.used_bytes))],
+                [
+                    ChartSeries(
+                        "used", [point.used_bytes for point in points], "is-first", size_text(subject.used_bytes)
+                    )
+                ],
                 SIZE,
-                note=f"of {size_text(subject.capacity_bytes)}, {full_text(levels, subject.capacity_bytes, now)}",
+                note=f"of {size_text(subject.capacity_bytes)}, {format_forecast(levels, subject.capacity_bytes, now)}",
                 top=subject.capacity_bytes,
             )
         )
     return drawn
 
 
-def _request_charts(points: Sequence[Point], total: Point, span: Span) -> list[Chart]:
+def _request_charts(points: Sequence[HistoryPoint], total: HistoryPoint, span: HistorySpan) -> list[Chart]:
     errors = total.client_errors + total.server_errors
     return [
         draw(
             "Requests",
-            [Line("requests", [point.requests for point in points], "is-first", count_text(total.requests))],
+            [ChartSeries("requests", [point.requests for point in points], "is-first", count_text(total.requests))],
             COUNT,
         ),
         draw(
             "Errors",
             [
-                Line(
+                ChartSeries(
                     "client", [point.client_errors for point in points], "is-warning", count_text(total.client_errors)
                 ),
-                Line("server", [point.server_errors for point in points], "is-bad", count_text(total.server_errors)),
+                ChartSeries(
+                    "server", [point.server_errors for point in points], "is-bad", count_text(total.server_errors)
+                ),
             ],
             COUNT,
             note=f"{100 * errors / total.requests:.2g} % of requests" if errors else "",
@@ -192,8 +204,10 @@ def _request_charts(points: Sequence[Point], total: Point, span: Span) -> list[C
         draw(
             "Transferred",
             [
-                Line("in", [point.received_bytes for point in points], "is-first", size_text(total.received_bytes)),
-                Line("out", [point.sent_bytes for point in points], "is-second", size_text(total.sent_bytes)),
+                ChartSeries(
+                    "in", [point.received_bytes for point in points], "is-first", size_text(total.received_bytes)
+                ),
+                ChartSeries("out", [point.sent_bytes for point in points], "is-second", size_text(total.sent_bytes)),
             ],
             SIZE,
             empty=f"No bytes in or out in the last {span.name}.",
@@ -201,19 +215,19 @@ def _request_charts(points: Sequence[Point], total: Point, span: Span) -> list[C
     ]
 
 
-def _latency(name: str, share: float, colour: str, points: Sequence[Point], total: Point) -> Line:
+def _latency(name: str, share: float, color: str, points: Sequence[HistoryPoint], total: HistoryPoint) -> ChartSeries:
     whole = total.latency_seconds(share)
     values = [point.latency_seconds(share) for point in points]
-    return Line(name, values, colour, "" if whole is None else seconds_text(whole))
+    return ChartSeries(name, values, color, "" if whole is None else seconds_text(whole))
 
 
-def _table(history: History, span: Span) -> list[dict[str, str]]:
+def _table(history: StatisticsHistory, span: HistorySpan) -> list[dict[str, str]]:
     """Return the rows of the data table, newest first, omitting periods without requests."""
     form, period = _PERIODS[span.name]
-    return [_row(point, form) for point in reversed(joined(history.points, period)) if point.requests]
+    return [_row(point, form) for point in reversed(merge_points(history.points, period)) if point.requests]
 
 
-def _row(point: Point, form: str) -> dict[str, str]:
+def _row(point: HistoryPoint, form: str) -> dict[str, str]:
     p50, p99 = point.latency_seconds(0.5), point.latency_seconds(0.99)
     return {
         "from": f"{point.starts:{form}}",

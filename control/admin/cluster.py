@@ -15,20 +15,20 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from control.admin.base import counted, origin_of
-from control.admin.repair import duration, may_change
-from control.deployment import installed
+from control.admin.base import count_label, origin_of
+from control.admin.repair import format_duration, is_super_admin
+from control.deployment import get_deployment
 from control.management.cluster_rows import healing_row, redundancy_row
 from control.services import cluster_status
-from control.services.cluster_status import ClusterStatus, NodeStatus, unusual
-from control.services.origin import Origin
+from control.services.cluster_status import ClusterStatus, NodeStatus, store_condition
+from control.services.origin import AuditOrigin
 from control.services.repair import repair_pause
 from control.services.topology import node_lifecycle
 from dataplane.contracts.values import StoreState
 from dataplane.errors import DomainError
 
 NAME = "control_cluster"
-_QUESTIONS = {
+_CONFIRMATIONS = {
     "pause": (
         "Pause all repairs and rebalancing on all nodes?",
         "Objects that lose shards stay degraded until repairs are resumed, and drains stop.",
@@ -70,30 +70,30 @@ class ClusterView(View):
             **self.admin.admin_site.each_context(request),
             "title": "Cluster",
             "status": status,
-            "may_change": may_change(request),
-            **(_shown(status) if status else {}),
+            "may_change": is_super_admin(request),
+            **(_status_context(status) if status else {}),
         }
         return TemplateResponse(request, "control/admin/cluster.html", context)
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
-        if not may_change(request):
+        if not is_super_admin(request):
             raise PermissionDenied
         action = request.POST.get("action", "")
         try:
-            if action in _QUESTIONS and "sure" not in request.POST:
-                return self._ask(request, action)
-            messages.success(request, _do(action, request.POST, _origin(request)))
+            if action in _CONFIRMATIONS and "sure" not in request.POST:
+                return self._confirm(request, action)
+            messages.success(request, _perform_action(action, request.POST, _origin(request)))
         except DomainError as error:
             messages.error(request, str(error))
         return HttpResponseRedirect(reverse(f"admin:{NAME}"))
 
-    def _ask(self, request: HttpRequest, action: str) -> HttpResponse:
+    def _confirm(self, request: HttpRequest, action: str) -> HttpResponse:
         """Render the confirmation page for an action. Raises `DomainError` if the node cannot be found."""
         assert self.admin is not None
-        question, consequence, button = _QUESTIONS[action]
+        question, consequence, button = _CONFIRMATIONS[action]
         named = request.POST.get("node", "")
-        node = node_lifecycle.node_named(named, region=installed().regional.region) if action != "pause" else None
+        node = node_lifecycle.get_node(named, region=get_deployment().regional.region) if action != "pause" else None
         try:
             now = str(cluster_status.status().redundancy)
         except (DatabaseError, InterfaceError):
@@ -112,14 +112,14 @@ class ClusterView(View):
         return TemplateResponse(request, "control/admin/cluster_question.html", context)
 
 
-def _origin(request: HttpRequest) -> Origin:
+def _origin(request: HttpRequest) -> AuditOrigin:
     by = origin_of(request)
-    return Origin(by.actor, request.POST.get("reason", "")[:1000], by.request_id)
+    return AuditOrigin(by.actor, request.POST.get("reason", "")[:1000], by.request_id)
 
 
-def _do(action: str, given: Any, origin: Origin) -> str:
+def _perform_action(action: str, given: Any, origin: AuditOrigin) -> str:
     """Perform a cluster action and return a confirmation message. Raises `DomainError` if it is rejected."""
-    region = installed().regional.region
+    region = get_deployment().regional.region
     match action:
         case "pause":
             repair_pause.pause(region, origin=origin)
@@ -127,7 +127,7 @@ def _do(action: str, given: Any, origin: Origin) -> str:
         case "resume":
             repair_pause.resume(region, origin=origin)
             return "Repairs resume within seconds."
-    node = node_lifecycle.node_named(given.get("node", ""), region=region)
+    node = node_lifecycle.get_node(given.get("node", ""), region=region)
     name = node.hostname or node.node_id
     match action:
         case "drain":
@@ -142,7 +142,7 @@ def _do(action: str, given: Any, origin: Origin) -> str:
     raise PermissionDenied
 
 
-def _shown(status: ClusterStatus) -> dict[str, Any]:
+def _status_context(status: ClusterStatus) -> dict[str, Any]:
     """Return the template context derived from the cluster status."""
     healing = healing_row(status.healing)
     left = status.healing.left
@@ -153,17 +153,17 @@ def _shown(status: ClusterStatus) -> dict[str, Any]:
         "database": status.database,
         "redundancy": redundancy_row(status.redundancy),
         "to_repair": healing["missing"] + healing["corrupt"] + healing["unreachable"],
-        "left": duration(status.healing.left_seconds) if left.shards else "nothing to do",
-        "nodes": [_line(node, status) for node in status.nodes],
-        "room_note": counted(status.room.drives, "drive"),
+        "left": format_duration(status.healing.left_seconds) if left.shards else "nothing to do",
+        "nodes": [_node_row(node, status) for node in status.nodes],
+        "room_note": count_label(status.room.drives, "drive"),
     }
 
 
-def _line(node: NodeStatus, status: ClusterStatus) -> dict[str, Any]:
-    states = {store.number: unusual(store) for store in status.repair.stores}
+def _node_row(node: NodeStatus, status: ClusterStatus) -> dict[str, Any]:
+    states = {store.number: store_condition(store) for store in status.repair.stores}
     return {
         "node": node,
-        "kind": _kind(node),
+        "kind": _label_style(node),
         "stores": [
             {"row": store, "state": "removed" if store.state == StoreState.REMOVED else states.get(store.number, "")}
             for store in node.stores
@@ -171,7 +171,7 @@ def _line(node: NodeStatus, status: ClusterStatus) -> dict[str, Any]:
     }
 
 
-def _kind(node: NodeStatus) -> str:
+def _label_style(node: NodeStatus) -> str:
     if node.member not in ("", "alive"):
         return "warning" if node.member == "suspect" else "danger"
     return "success" if node.state == "active" else "warning"

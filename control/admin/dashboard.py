@@ -10,14 +10,14 @@ from django.http import HttpRequest
 from django.template.defaultfilters import filesizeformat
 from django.urls import reverse
 
-from control.admin.base import counted
+from control.admin.base import count_label
 from control.admin.charts import charts_of, region_charts
-from control.admin.getting_started import FEW_VERSIONS, first_steps
+from control.admin.getting_started import SETUP_COLLAPSE_VERSIONS, setup_context
 from control.admin.repair import repair_card
 from control.admin.tenancy import tenant_of
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
-from control.services.topology.capacity import room_of
+from control.services.topology.capacity import total_capacity
 from dataplane.contracts.values import StoreState
 from dataplane.metadata.models import BucketUsageRow
 
@@ -28,31 +28,31 @@ FULL_PERCENT = 90
 def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     """Add the overview's data to the template context. This is django-unfold's DASHBOARD_CALLBACK."""
     if (tenant_id := tenant_of(request)) is not None:
-        return context | _of_tenant(request, Tenant.objects.get(pk=tenant_id))
-    held = _held(BucketUsageRow.objects.all())
-    context["cards"] = [_stored(held), _room(), _buckets(), _tenants()]
-    context |= first_steps(request)
-    context["setup_is_open"] = held is not None and held["versions"] < FEW_VERSIONS
+        return context | _tenant_context(request, Tenant.objects.get(pk=tenant_id))
+    usage = _usage_totals(BucketUsageRow.objects.all())
+    context["cards"] = [_stored_card(usage), _free_space_card(), _buckets_card(), _tenants_card()]
+    context |= setup_context(request)
+    context["setup_is_open"] = usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS
     context["redundancy"] = repair_card()
-    context["database"] = installed().database()
+    context["database"] = get_deployment().database()
     context |= region_charts(request)
     context["last_changes"] = AuditEntry.objects.all()[:LAST_CHANGES]
     return context
 
 
-def _of_tenant(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
+def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
     """Return the overview's context for a tenant administrator."""
     buckets = list(tenant.buckets.values_list("pk", flat=True))
-    held = _held(BucketUsageRow.objects.filter(pk__in=buckets))
+    usage = _usage_totals(BucketUsageRow.objects.filter(pk__in=buckets))
     keys = Credential.objects.filter(enabled=True, app__tenant=tenant).count()
     return {
         "cards": [
-            _stored(held),
+            _stored_card(usage),
             _card("Buckets", f"{len(buckets):,}", f"of {tenant.bucket_limit:,} allowed", "bucket"),
-            _card("Apps", f"{tenant.apps.count():,}", f"{counted(keys, 'key')} in use", "app"),
+            _card("Apps", f"{tenant.apps.count():,}", f"{count_label(keys, 'key')} in use", "app"),
         ],
-        **first_steps(request),
-        "setup_is_open": held is not None and held["versions"] < FEW_VERSIONS,
+        **setup_context(request),
+        "setup_is_open": usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS,
         **charts_of(request, tenant),
     }
 
@@ -61,41 +61,41 @@ def _card(title: str, value: object, note: str, model: str, query: str = "") -> 
     return {"title": title, "value": value, "note": note, "url": reverse(f"admin:control_{model}_changelist") + query}
 
 
-def _held(rows: QuerySet[BucketUsageRow]) -> dict[str, int] | None:
+def _usage_totals(rows: QuerySet[BucketUsageRow]) -> dict[str, int] | None:
     """Return the total versions and bytes of the usage rows, or None if the regional database is unavailable."""
     try:
-        held = rows.aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
+        usage = rows.aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
     except (DatabaseError, InterfaceError):
         return None
-    return {name: value or 0 for name, value in held.items()}
+    return {name: value or 0 for name, value in usage.items()}
 
 
-def _stored(held: dict[str, int] | None) -> dict[str, Any]:
-    if held is None:
+def _stored_card(usage: dict[str, int] | None) -> dict[str, Any]:
+    if usage is None:
         return _card("Stored", "unknown", "the regional database is unreachable", "bucket")
-    return _card("Stored", filesizeformat(held["bytes"]), counted(held["versions"], "object version"), "bucket")
+    return _card("Stored", filesizeformat(usage["bytes"]), count_label(usage["versions"], "object version"), "bucket")
 
 
-def _room() -> dict[str, Any]:
+def _free_space_card() -> dict[str, Any]:
     """Return the card that shows the free space for new shards. Stores that are being removed do not count."""
     stores = list(Store.objects.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0, last_seen_at__isnull=False))
-    room, where = room_of(stores), counted(len(stores), "store")
-    if not room.capacity_bytes:
+    capacity, where = total_capacity(stores), count_label(len(stores), "store")
+    if not capacity.capacity_bytes:
         return _card("Free space", "unknown", "stores are measured within a minute of their start", "store")
-    if room.drives < len(stores):
-        where = f"{where}, {counted(room.drives, 'drive')}"
-    note = f"of {filesizeformat(room.capacity_bytes)} on {where}"
-    card = _card("Free space", filesizeformat(room.free_bytes), note, "store")
-    return card | {"used_percent": room.used_percent, "full_percent": FULL_PERCENT}
+    if capacity.drives < len(stores):
+        where = f"{where}, {count_label(capacity.drives, 'drive')}"
+    note = f"of {filesizeformat(capacity.capacity_bytes)} on {where}"
+    card = _card("Free space", filesizeformat(capacity.free_bytes), note, "store")
+    return card | {"used_percent": capacity.used_percent, "full_percent": FULL_PERCENT}
 
 
-def _buckets() -> dict[str, Any]:
+def _buckets_card() -> dict[str, Any]:
     public = Bucket.objects.filter(public_read=True).count()
     note = f"{public:,} readable by everyone" if public else "none is public"
     return _card("Buckets", f"{Bucket.objects.count():,}", note, "bucket", "?public_read__exact=1" if public else "")
 
 
-def _tenants() -> dict[str, Any]:
+def _tenants_card() -> dict[str, Any]:
     keys = Credential.objects.filter(enabled=True).count()
-    note = f"{counted(App.objects.count(), 'app')}, {counted(keys, 'key')} in use"
+    note = f"{count_label(App.objects.count(), 'app')}, {count_label(keys, 'key')} in use"
     return _card("Tenants", f"{Tenant.objects.count():,}", note, "tenant")

@@ -6,11 +6,11 @@ from typing import Any
 
 from django.contrib import admin
 
-from control.admin.base import ConsoleAdmin, ServiceForm, counted
-from control.deployment import installed
+from control.admin.base import ConsoleAdmin, ServiceForm, count_label
+from control.deployment import get_deployment
 from control.models import EncryptionKey
 from control.services.accounts import encryption_keys
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 
 
 class KeyAddForm(ServiceForm):
@@ -19,8 +19,8 @@ class KeyAddForm(ServiceForm):
         fields = ["tenant", "name"]
         help_texts = {"name": "aws/s3, the default for requests without a key, is created on first use."}
 
-    def create(self, given: dict[str, Any], origin: Origin) -> EncryptionKey:
-        return encryption_keys.create(given["tenant"], given["name"], key_ring=installed().key_ring, origin=origin)
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> EncryptionKey:
+        return encryption_keys.create(given["tenant"], given["name"], key_ring=get_deployment().key_ring, origin=origin)
 
 
 class KeyChangeForm(ServiceForm):
@@ -29,7 +29,7 @@ class KeyChangeForm(ServiceForm):
         fields = ["enabled"]
         help_texts = {"enabled": "Objects under a disabled key can be neither read nor written."}
 
-    def change(self, row: EncryptionKey, given: dict[str, Any], origin: Origin) -> EncryptionKey:
+    def change(self, row: EncryptionKey, given: dict[str, Any], origin: AuditOrigin) -> EncryptionKey:
         return encryption_keys.set_enabled(row, enabled=given["enabled"], origin=origin)
 
 
@@ -47,7 +47,7 @@ class EncryptionKeyAdmin(ConsoleAdmin):
 
     @admin.display(description="Versions")
     def kept_versions(self, key: EncryptionKey) -> str:
-        return counted(key.versions.count(), "version")
+        return count_label(key.versions.count(), "version")
 
-    def remove(self, row: EncryptionKey, origin: Origin) -> None:
+    def remove(self, row: EncryptionKey, origin: AuditOrigin) -> None:
         encryption_keys.delete(row, origin=origin)

@@ -13,14 +13,14 @@ from django.template.response import TemplateResponse
 from django.urls import URLPattern, path
 from django.views.generic import View
 
-from control.admin.repair import may_change
+from control.admin.repair import is_super_admin
 from control.models import Node
 from control.statistics.log_lines import LEVELS, level_name, log_lines
 from dataplane.errors import DomainError
 from dataplane.metadata.models.trace import LogLineRow
 
 NAME = "control_logs"
-LINES_AT_ONCE = 100
+PAGE_SIZE = 100
 FIELDS = ("node", "process", "level", "text")
 
 
@@ -34,31 +34,31 @@ class LogView(View):
 
     def get(self, request: HttpRequest) -> HttpResponse:
         assert self.admin is not None
-        if not may_change(request):
+        if not is_super_admin(request):
             raise PermissionDenied
-        asked = {name: request.GET.get(name, "").replace("\0", "").strip()[:200] for name in FIELDS}
+        filters = {name: request.GET.get(name, "").replace("\0", "").strip()[:200] for name in FIELDS}
         before = request.GET.get("before", "")
         lines: list[LogLineRow] = []
         problem = ""
         try:
             number = int(before) if before.isascii() and before.isdecimal() and len(before) < 19 else 0
-            lines = list(log_lines(**asked, before=number)[: LINES_AT_ONCE + 1])
+            lines = list(log_lines(**filters, before=number)[: PAGE_SIZE + 1])
         except DomainError as error:
             problem = str(error)
         except (DatabaseError, InterfaceError):
             problem = "The regional database is unreachable. Each node has its lines on standard error."
         nodes = list(Node.objects.order_by("hostname", "node_id"))
         hosts = {node.node_id: node.hostname for node in nodes}
-        shown = lines[:LINES_AT_ONCE]
-        following = {name: value for name, value in asked.items() if value}
+        shown = lines[:PAGE_SIZE]
+        next_params = {name: value for name, value in filters.items() if value}
         context = {
             **self.admin.admin_site.each_context(request),
             "title": "Logs",
-            "asked": asked,
+            "asked": filters,
             "levels": LEVELS,
             "nodes": nodes,
             "problem": problem,
             "lines": [(line, level_name(line.level), hosts.get(line.node) or line.node[:8]) for line in shown],
-            "older": urlencode({**following, "before": shown[-1].pk}) if len(lines) > LINES_AT_ONCE else "",
+            "older": urlencode({**next_params, "before": shown[-1].pk}) if len(lines) > PAGE_SIZE else "",
         }
         return TemplateResponse(request, "control/admin/logs.html", context)

@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from anvil.personaldb.format.entries import GENESIS, BadEntry, Statement, check_entry, read_statement, sha256
+from anvil.personaldb.format.entries import GENESIS, BadEntry, EntryStatement, check_entry, read_statement, sha256
 from control.admin.base import ConsoleAdmin
 from control.models import Bucket
 from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
@@ -39,13 +39,13 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
 
     @admin.display(description="Last change")
     def last_change(self, group: PersonalDbGroupRow) -> str:
-        return next((f"{_moment(found)} by {found.author}" for found in _entries(group, 1)), "-")
+        return next((f"{_format_time(found)} by {found.author}" for found in _entries(group, 1)), "-")
 
     @admin.display(description="Chain")
     def chain(self, group: PersonalDbGroupRow) -> str:
         first = max(group.head_index - CHECKED_ENTRIES + 1, 1)
         try:
-            _check(group, first)
+            _verify_chain(group, first)
         except BadEntry as fault:
             return f"Damaged: {fault}. Restore the regional database from a backup."
         return (
@@ -56,20 +56,21 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
     @admin.display(description="Who sent changes lately")
     def members(self, group: PersonalDbGroupRow) -> SafeString:
         last = {found.author: found for found in reversed(_entries(group, CHECKED_ENTRIES))}
-        rows = ((author, _moment(found), found.index) for author, found in sorted(last.items()))
+        rows = ((author, _format_time(found), found.index) for author, found in sorted(last.items()))
         lines = format_html_join("", "<tr><td>{}</td><td>{}</td><td>entry {}</td></tr>", rows)
         return format_html("<table>{}</table>", lines)
 
     @admin.display(description="Last entries")
     def history(self, group: PersonalDbGroupRow) -> SafeString:
         rows = (
-            (found.index, _moment(found), found.author, found.kind.value) for found in _entries(group, SHOWN_ENTRIES)
+            (found.index, _format_time(found), found.author, found.kind.value)
+            for found in _entries(group, SHOWN_ENTRIES)
         )
         lines = format_html_join("", "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>", rows)
         return format_html("<table>{}</table>", lines)
 
 
-def _entries(group: PersonalDbGroupRow, count: int) -> list[Statement]:
+def _entries(group: PersonalDbGroupRow, count: int) -> list[EntryStatement]:
     """Return the statements of the last `count` entries, newest first. Unreadable ones are skipped."""
     rows = PersonalDbEntryRow.objects.filter(group_id=group.pk).order_by("-index").values_list("statement", flat=True)
     found = []
@@ -79,7 +80,7 @@ def _entries(group: PersonalDbGroupRow, count: int) -> list[Statement]:
     return found
 
 
-def _check(group: PersonalDbGroupRow, first: int) -> None:
+def _verify_chain(group: PersonalDbGroupRow, first: int) -> None:
     """Verify the entries from `first` to the head. Raises `BadEntry` if one is missing or invalid."""
     keys = {name: bytes(key) for name, key in PersonalDbKeyRow.objects.values_list("name", "public_key")}
     digest = Func("payload", template="encode(sha256(%(expressions)s), 'hex')", output_field=CharField())
@@ -98,5 +99,5 @@ def _check(group: PersonalDbGroupRow, first: int) -> None:
         raise BadEntry(f"entry {group.head_index}: it is not the group's head")
 
 
-def _moment(statement: Statement) -> str:
+def _format_time(statement: EntryStatement) -> str:
     return f"{datetime.fromtimestamp(statement.time / 1e6, UTC):%Y-%m-%d %H:%M}"

@@ -9,10 +9,10 @@ from django.contrib import admin
 from unfold.widgets import UnfoldAdminPasswordWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import Remote
 from control.services.accounts import remotes
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 
 
 class RemoteAddForm(ServiceForm):
@@ -31,9 +31,9 @@ class RemoteAddForm(ServiceForm):
             "region": f"For signatures; mostly {remotes.DEFAULT_REGION}.",
         }
 
-    def create(self, given: dict[str, Any], origin: Origin) -> Remote:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> Remote:
         chosen = {name: given[name] for name in remotes.FIELDS}
-        return remotes.create(given["tenant"], given["name"], chosen, key_ring=installed().key_ring, origin=origin)
+        return remotes.create(given["tenant"], given["name"], chosen, key_ring=get_deployment().key_ring, origin=origin)
 
 
 class RemoteChangeForm(ServiceForm):
@@ -49,9 +49,9 @@ class RemoteChangeForm(ServiceForm):
         fields = ["url", "region", "access_key", "paused"]
         help_texts = {"paused": "Nothing is sent, and replication waits. A restore pauses all remotes."}
 
-    def change(self, row: Remote, given: dict[str, Any], origin: Origin) -> Remote:
+    def change(self, row: Remote, given: dict[str, Any], origin: AuditOrigin) -> Remote:
         chosen = {name: given[name] for name in remotes.FIELDS if name != "secret_key" or given[name]}
-        return remotes.update(row, chosen, key_ring=installed().key_ring, origin=origin, paused=given["paused"])
+        return remotes.update(row, chosen, key_ring=get_deployment().key_ring, origin=origin, paused=given["paused"])
 
 
 @admin.register(Remote)
@@ -65,7 +65,7 @@ class RemoteAdmin(ConsoleAdmin):
     change_form_class = RemoteChangeForm
     removable = True
     tenant_paths = ("tenant",)
-    changed_by_tenants = False  # Only operators may choose where nodes send requests.
+    editable_by_tenants = False  # Only operators may choose where nodes send requests.
 
-    def remove(self, row: Remote, origin: Origin) -> None:
+    def remove(self, row: Remote, origin: AuditOrigin) -> None:
         remotes.delete(row, origin=origin)

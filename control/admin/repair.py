@@ -18,10 +18,10 @@ from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
 from control.admin.base import origin_of
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import AdminUser, Role
 from control.services.repair import repair, repair_status
-from control.services.repair.repair_status import counted
+from control.services.repair.repair_status import format_blob_count
 from dataplane.errors import DomainError
 
 NAME = "control_repair"
@@ -37,18 +37,20 @@ def repair_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
 
 def headline(status: repair_status.RepairStatus) -> dict[str, str]:
     """Return a one-sentence summary of the repair status, with a severity of `success`, `warning` or `danger`."""
-    waiting = f"{counted(status.repairs_waiting)} {_verb(status.repairs_waiting, 'waits', 'wait')} for repair"
+    waiting = (
+        f"{format_blob_count(status.repairs_waiting)} {_pluralize(status.repairs_waiting, 'waits', 'wait')} for repair"
+    )
     if status.unreadable:
         return {
             "kind": "danger",
-            "text": f"{counted(status.unreadable)} cannot be read: too few shards are left or reachable.",
+            "text": f"{format_blob_count(status.unreadable)} cannot be read: too few shards are left or reachable.",
             "more": f"{waiting} in all. Nothing is deleted: the objects become readable when their stores return.",
         }
     if status.without_spare:
-        has = _verb(status.without_spare, "has", "have")
+        has = _pluralize(status.without_spare, "has", "have")
         return {
             "kind": "danger",
-            "text": f"{counted(status.without_spare)} {has} no redundancy left.",
+            "text": f"{format_blob_count(status.without_spare)} {has} no redundancy left.",
             "more": f"{waiting}; those without redundancy come first.",
         }
     if status.repairs_waiting:
@@ -68,13 +70,13 @@ def headline(status: repair_status.RepairStatus) -> dict[str, str]:
     if status.lost:
         return {
             "kind": "warning",
-            "text": f"{_stores(len(status.lost), 'lost')}.",
+            "text": f"{_describe_stores(len(status.lost), 'lost')}.",
             "more": "Shards on a read-only drive are still read, but new objects may get less redundancy.",
         }
     if status.full:
         return {
             "kind": "warning",
-            "text": f"{_stores(len(status.full), 'full')}.",
+            "text": f"{_describe_stores(len(status.full), 'full')}.",
             "more": "New shards go to the other stores while they have free space. Add a store, or delete objects.",
         }
     if len(status.stores) == 1:
@@ -96,30 +98,30 @@ def repair_card() -> dict[str, Any]:
     """Return the overview's repair card: a summary, the lost stores and a link. It uses only cheap queries."""
     url = reverse(f"admin:{NAME}")
     try:
-        seen = repair_status.glance(installed().regional.region)
+        summary = repair_status.summarize(get_deployment().regional.region)
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
-    text = f"{_SINGLE_STORE} {_MORE_STORES}" if seen.single_store else "Nothing waits for repair."
-    if seen.waiting == repair_status.GLANCE_LIMIT:
-        text = f"{seen.waiting:,} or more objects or parts wait for repair."
-    elif seen.waiting:
-        text = f"{counted(seen.waiting)} {_verb(seen.waiting, 'waits', 'wait')} for repair."
-    if seen.unreadable:
+    text = f"{_SINGLE_STORE} {_MORE_STORES}" if summary.single_store else "Nothing waits for repair."
+    if summary.waiting == repair_status.SUMMARY_LIMIT:
+        text = f"{summary.waiting:,} or more objects or parts wait for repair."
+    elif summary.waiting:
+        text = f"{format_blob_count(summary.waiting)} {_pluralize(summary.waiting, 'waits', 'wait')} for repair."
+    if summary.unreadable:
         text = f"Some objects cannot be read. {text}"
-    if seen.lost:
-        text = f"{_stores(len(seen.lost), 'lost')}. {text}"
-    if seen.full:
-        text = f"{_stores(seen.full, 'full')}. {text}"
-    if seen.paused:
+    if summary.lost:
+        text = f"{_describe_stores(len(summary.lost), 'lost')}. {text}"
+    if summary.full:
+        text = f"{_describe_stores(summary.full, 'full')}. {text}"
+    if summary.paused:
         text = f"Repairs are paused. {text}"
     kind = (
         "danger"
-        if seen.without_spare or seen.unreadable
+        if summary.without_spare or summary.unreadable
         else "warning"
-        if seen.waiting or seen.lost or seen.full or seen.paused or seen.single_store
+        if summary.waiting or summary.lost or summary.full or summary.paused or summary.single_store
         else "success"
     )
-    return {"kind": kind, "url": url, "text": text, "lost": seen.lost}
+    return {"kind": kind, "url": url, "text": text, "lost": summary.lost}
 
 
 class RepairView(View):
@@ -131,7 +133,7 @@ class RepairView(View):
             raise PermissionDenied
         status = None
         try:
-            status = repair_status.status(installed().regional.region)
+            status = repair_status.status(get_deployment().regional.region)
         except (DatabaseError, InterfaceError) as error:
             messages.error(request, f"The regional database is unreachable: {error}")
         context = {
@@ -139,16 +141,16 @@ class RepairView(View):
             "title": "Repair",
             "status": status,
             "headline": headline(status) if status else None,
-            "left": duration(status.left_seconds) if status and status.repairs_waiting else "-",
+            "left": format_duration(status.left_seconds) if status and status.repairs_waiting else "-",
             "dead": sum(line.dead for line in status.queue) if status else 0,
-            "may_change": may_change(request),
+            "may_change": is_super_admin(request),
             "scrubs": [(store, _scrub_text(store.scrub)) for store in status.stores] if status else [],
         }
         return TemplateResponse(request, "control/admin/repair.html", context)
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
-        if not may_change(request):
+        if not is_super_admin(request):
             raise PermissionDenied
         try:
             if request.POST.get("action") == "requeue":
@@ -162,38 +164,38 @@ class RepairView(View):
 
     def _run(self, request: HttpRequest) -> None:
         numbers = [int(number) for number in request.POST.getlist("store") if number.isdigit()]
-        busy = repair.run(installed().regional.region, origin=origin_of(request), numbers=numbers)
+        busy = repair.run(get_deployment().regional.region, origin=origin_of(request), numbers=numbers)
         if busy:
             messages.warning(request, f"Already running: {', '.join(busy)}. The others start within seconds.")
         else:
             messages.success(request, "Requested; it starts within seconds.")
 
 
-def _stores(count: int, state: str) -> str:
-    return f"{count} {_verb(count, 'store is', 'stores are')} {state}"
+def _describe_stores(count: int, state: str) -> str:
+    return f"{count} {_pluralize(count, 'store is', 'stores are')} {state}"
 
 
-def _verb(count: int, one: str, more: str) -> str:
+def _pluralize(count: int, one: str, more: str) -> str:
     return one if count == 1 else more
 
 
-def may_change(request: HttpRequest) -> bool:
+def is_super_admin(request: HttpRequest) -> bool:
     return isinstance(request.user, AdminUser) and request.user.role == Role.SUPER_ADMIN
 
 
-def _scrub_text(scrub: repair_status.Pass) -> str:
+def _scrub_text(scrub: repair_status.ScanStatus) -> str:
     ended = f"last complete one ended {timesince(scrub.ended, depth=1)} ago" if scrub.ended else "none is complete yet"
     match scrub.state:
         case "never":
             return "asked for" if scrub.requested else "not yet"
         case "running" | "waiting":
             share = "" if scrub.share is None else f", {scrub.share:.0%}"
-            left = f", {duration(scrub.left_seconds)} left" if scrub.left_seconds else ""
+            left = f", {format_duration(scrub.left_seconds)} left" if scrub.left_seconds else ""
             return f"{scrub.state}{share}{left}; {ended}"
     return ended
 
 
-def duration(seconds: float | None) -> str:
+def format_duration(seconds: float | None) -> str:
     """Format a duration in its two largest units, such as `3 h 20 min`."""
     if seconds is None:
         return "unknown"

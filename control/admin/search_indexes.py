@@ -16,7 +16,7 @@ from django.views.generic import View
 
 from control.admin.tenancy import tenant_of
 from control.models import Bucket, Tenant
-from dataplane.metadata.journal.horizon import SLACK
+from dataplane.metadata.journal.horizon import TIME_SLACK
 from dataplane.metadata.models import (
     IndexDocumentRow,
     IndexPassageRow,
@@ -30,11 +30,11 @@ from dataplane.search.postgres.changed_keys import NAME as READER
 
 INDEXES: Final = "control_indexes"
 PAGE_LENGTH: Final = 50
-MOST_COUNTED: Final = 100_000
+MAX_COUNTED: Final = 100_000
 """The maximum number of entries that are counted per index. Counting a million takes a second."""
 
 
-class TextLine(NamedTuple):
+class TextIndexSummary(NamedTuple):
     bucket: str
     tenant: str
     prefix: str
@@ -44,7 +44,7 @@ class TextLine(NamedTuple):
     failed: str
 
 
-class VectorLine(NamedTuple):
+class VectorIndexSummary(NamedTuple):
     bucket: str
     tenant: str
     name: str
@@ -67,7 +67,7 @@ class IndexesView(View):
             raise PermissionDenied
         context = {**self.admin.admin_site.each_context(request), "title": "Search indexes"}
         try:
-            context |= _text_context(_number(request, "texts")) | _vector_context(_number(request, "vectors"))
+            context |= _text_context(_int_param(request, "texts")) | _vector_context(_int_param(request, "vectors"))
         except (DatabaseError, InterfaceError) as error:
             context["refusal"] = f"The regional database cannot be asked: {error}"
         return TemplateResponse(request, "control/admin/indexes.html", context)
@@ -77,18 +77,18 @@ def _text_context(after: int) -> dict[str, Any]:
     rows = list(TextIndexRow.objects.filter(pk__gt=after).order_by("pk")[: PAGE_LENGTH + 1])
     buckets = Bucket.objects.select_related("tenant").in_bulk([row.bucket_id for row in rows])
     return {
-        "texts": [_text_line(row, buckets[row.bucket_id]) for row in rows[:PAGE_LENGTH] if row.bucket_id in buckets],
+        "texts": [_text_summary(row, buckets[row.bucket_id]) for row in rows[:PAGE_LENGTH] if row.bucket_id in buckets],
         "next_texts": rows[PAGE_LENGTH - 1].pk if len(rows) > PAGE_LENGTH else None,
-        "text_bytes": _bytes_of(IndexDocumentRow) + _bytes_of(IndexPassageRow),
+        "text_bytes": _table_bytes(IndexDocumentRow) + _table_bytes(IndexPassageRow),
         "lag_seconds": _lag_seconds([row.bucket_id for row in rows]),
     }
 
 
-def _text_line(row: TextIndexRow, bucket: Bucket) -> TextLine:
-    answering = row.active or row.generation
-    documents = IndexDocumentRow.objects.filter(index_id=row.pk, generation=answering or row.building or 0)
-    state = "Being built" if not answering else "Ready" if row.building in (None, answering) else "Being built again"
-    return TextLine(
+def _text_summary(row: TextIndexRow, bucket: Bucket) -> TextIndexSummary:
+    serving = row.active or row.generation
+    documents = IndexDocumentRow.objects.filter(index_id=row.pk, generation=serving or row.building or 0)
+    state = "Being built" if not serving else "Ready" if row.building in (None, serving) else "Being built again"
+    return TextIndexSummary(
         bucket.name,
         bucket.tenant.name,
         row.definition.get("prefix", ""),
@@ -108,12 +108,12 @@ def documents_built(bucket: Bucket) -> str:
 
 
 def _vector_context(after: int) -> dict[str, Any]:
-    there = VectorIndexRow.objects.filter(pk__gt=after, bucket__isnull=False).select_related("bucket").order_by("pk")
-    rows = list(there[: PAGE_LENGTH + 1])
+    indexes = VectorIndexRow.objects.filter(pk__gt=after, bucket__isnull=False).select_related("bucket").order_by("pk")
+    rows = list(indexes[: PAGE_LENGTH + 1])
     tenants = Tenant.objects.in_bulk([row.bucket.tenant_id for row in rows if row.bucket])
     return {
         "vectors": [
-            VectorLine(
+            VectorIndexSummary(
                 row.bucket.name,
                 str(tenants.get(row.bucket.tenant_id, "")),
                 row.name,
@@ -125,16 +125,16 @@ def _vector_context(after: int) -> dict[str, Any]:
             if row.bucket
         ],
         "next_vectors": rows[PAGE_LENGTH - 1].pk if len(rows) > PAGE_LENGTH else None,
-        "vector_bytes": _bytes_of(VectorItemRow),
+        "vector_bytes": _table_bytes(VectorItemRow),
     }
 
 
 def _count(entries: QuerySet[Any]) -> str:
-    found = entries.values("key")[: MOST_COUNTED + 1].count()
-    return f"{found:,}" if found <= MOST_COUNTED else f"over {MOST_COUNTED:,}"
+    found = entries.values("key")[: MAX_COUNTED + 1].count()
+    return f"{found:,}" if found <= MAX_COUNTED else f"over {MAX_COUNTED:,}"
 
 
-def _bytes_of(model: type[IndexDocumentRow | IndexPassageRow | VectorItemRow]) -> int:
+def _table_bytes(model: type[IndexDocumentRow | IndexPassageRow | VectorItemRow]) -> int:
     """Return the size of the model's table and its database indexes in bytes, for all buckets together."""
     with connections[router.db_for_read(model)].cursor() as cursor:
         cursor.execute("SELECT pg_total_relation_size(%s::regclass)", [model._meta.db_table])
@@ -143,16 +143,16 @@ def _bytes_of(model: type[IndexDocumentRow | IndexPassageRow | VectorItemRow]) -
 
 def _lag_seconds(bucket_ids: list[int]) -> int:
     """Return the age in seconds of the oldest change in these buckets that has not been indexed yet."""
-    place = JournalCursorRow.objects.filter(name=READER).first()
-    if place is None or place.position_created is None:
+    cursor = JournalCursorRow.objects.filter(name=READER).first()
+    if cursor is None or cursor.position_created is None:
         return 0
     waiting = JournalRow.objects.filter(
-        created__gte=place.position_created - SLACK, xid__gt=place.position_xid, bucket_id__in=bucket_ids
+        created__gte=cursor.position_created - TIME_SLACK, xid__gt=cursor.position_xid, bucket_id__in=bucket_ids
     )
     first = waiting.order_by("xid", "id").values_list("created", flat=True).first()
     return 0 if first is None else max(0, int((datetime.now(UTC) - first).total_seconds()))
 
 
-def _number(request: HttpRequest, name: str) -> int:
+def _int_param(request: HttpRequest, name: str) -> int:
     given = request.GET.get(name, "")
     return int(given) if given.isdecimal() and len(given) < 19 else 0

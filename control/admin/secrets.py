@@ -9,21 +9,21 @@ from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import reverse
 
-from control.admin.getting_started import first_steps
+from control.admin.getting_started import setup_context
 from control.services.accounts.credentials import IssuedCredential
 from control.services.accounts.webhooks import IssuedWebhook
 
-Issued = IssuedCredential | IssuedWebhook
+IssuedSecret = IssuedCredential | IssuedWebhook
 
 
-def shown_once(
+def render_secret(
     admin: ModelAdmin,  # type: ignore[type-arg]
     request: HttpRequest,
-    issued: Issued,
+    issued: IssuedSecret,
     *,
     back_url: str,
 ) -> HttpResponse:
-    title, values = _described(issued)
+    title, values = _title_and_values(issued)
     context = {
         **admin.admin_site.each_context(request),
         "title": title,
@@ -36,7 +36,7 @@ def shown_once(
     return TemplateResponse(request, "control/admin/secret_shown_once.html", context)
 
 
-def _next_steps(request: HttpRequest, issued: Issued) -> dict[str, Any]:
+def _next_steps(request: HttpRequest, issued: IssuedSecret) -> dict[str, Any]:
     """Return the context for client setup instructions that include the new credential.
 
     If the app has no grants, it includes a link for adding one first, because its requests would be denied.
@@ -46,12 +46,12 @@ def _next_steps(request: HttpRequest, issued: Issued) -> dict[str, Any]:
     app = issued.credential.app
     grant_url = "" if app.grants.exists() else f"{reverse('admin:control_grant_add')}?app={app.pk}"
     return {
-        **first_steps(request, access_key=issued.access_key, secret_key=issued.secret_key),
+        **setup_context(request, access_key=issued.access_key, secret_key=issued.secret_key),
         "grant_url": grant_url,
     }
 
 
-def _described(issued: Issued) -> tuple[str, list[tuple[str, str, str]]]:
+def _title_and_values(issued: IssuedSecret) -> tuple[str, list[tuple[str, str, str]]]:
     """Return the page title and the values to display, each as element ID, label and value."""
     if isinstance(issued, IssuedWebhook):
         return f"Webhook {issued.webhook}", [("webhook-secret", "Secret that signs its messages", issued.secret)]

@@ -12,8 +12,8 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from unfold.widgets import UnfoldBooleanSwitchWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm, labelled
-from control.services.origin import Origin
+from control.admin.base import ConsoleAdmin, ServiceForm, label_column
+from control.services.origin import AuditOrigin
 from control.services.repair import tasks
 from dataplane.metadata.models import LeaseRow, TaskRow
 
@@ -25,11 +25,11 @@ class StateFilter(admin.SimpleListFilter):
     parameter_name = "state"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
-        return [(state.value, state.value) for state in tasks.State]
+        return [(state.value, state.value) for state in tasks.TaskDisplayState]
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[TaskRow]) -> QuerySet[TaskRow]:
         value = self.value()
-        return queryset if value not in set(tasks.State) else queryset.filter(tasks.condition(value))
+        return queryset if value not in set(tasks.TaskDisplayState) else queryset.filter(tasks.state_filter(value))
 
 
 class TaskChangeForm(ServiceForm):
@@ -43,7 +43,7 @@ class TaskChangeForm(ServiceForm):
         model = TaskRow
         fields: list[str] = []
 
-    def change(self, row: TaskRow, given: dict[str, Any], origin: Origin) -> TaskRow:
+    def change(self, row: TaskRow, given: dict[str, Any], origin: AuditOrigin) -> TaskRow:
         return tasks.requeue(row.pk, origin=origin) if given["try_again"] else row
 
 
@@ -59,10 +59,10 @@ class TaskAdmin(ConsoleAdmin):
     change_form_class = TaskChangeForm
     removable = True
 
-    def remove(self, row: TaskRow, origin: Origin) -> None:
+    def remove(self, row: TaskRow, origin: AuditOrigin) -> None:
         tasks.discard(row.pk, origin=origin)
 
-    @labelled("State", {"pending": "info", "running": "success", "waiting": "warning", "dead": "danger"})
+    @label_column("State", {"pending": "info", "running": "success", "waiting": "warning", "dead": "danger"})
     def state(self, task: TaskRow) -> str:
         return tasks.state_of(task).value
 
@@ -82,7 +82,7 @@ class LeaseAdmin(ConsoleAdmin):
     readonly_fields = ("name", "state", "holder", "token", "expires", "progress")
     ordering = ("name",)
 
-    @labelled("State", {"held": "success", "free": "info"})
+    @label_column("State", {"held": "success", "free": "info"})
     def state(self, lease: LeaseRow) -> str:
         return "held" if tasks.is_held(lease) else "free"
 

@@ -16,7 +16,7 @@ from django.http import HttpRequest
 
 from control.models import AdminUser, Role
 
-_NONE: Final = 0
+_NO_TENANT: Final = 0
 """A sentinel ID that matches no tenant."""
 _OPEN_VIEWS: Final = frozenset(("index", "control_objects", "control_access_check"))
 """The menu pages that are not model lists and that enforce tenant isolation themselves."""
@@ -25,53 +25,57 @@ _OPEN_VIEWS: Final = frozenset(("index", "control_objects", "control_access_chec
 def tenant_of(request: HttpRequest) -> int | None:
     """Return the ID of the tenant to which the user is restricted, or None for a deployment-wide user."""
     user = request.user
-    return (user.tenant_id or _NONE) if isinstance(user, AdminUser) and user.role == Role.TENANT_ADMIN else None
+    return (user.tenant_id or _NO_TENANT) if isinstance(user, AdminUser) and user.role == Role.TENANT_ADMIN else None
 
 
-def is_offered(request: HttpRequest, url_name: str) -> bool:
+def is_in_menu(request: HttpRequest, url_name: str) -> bool:
     """Return whether the page appears in the user's menu."""
     if tenant_of(request) is None or url_name in _OPEN_VIEWS:
         return True
-    found = (pages for pages in admin.site._registry.values() if url_name == f"{_name(pages.model)}_changelist")
-    return any(pages.has_view_permission(request) for pages in found)
+    found = (
+        model_admin
+        for model_admin in admin.site._registry.values()
+        if url_name == f"{_name(model_admin.model)}_changelist"
+    )
+    return any(model_admin.has_view_permission(request) for model_admin in found)
 
 
 def _name(model: type[Model]) -> str:
     return f"{model._meta.app_label}_{model._meta.model_name}"
 
 
-class TenantPages(ModelAdmin):  # type: ignore[type-arg]
+class TenantScopedAdmin(ModelAdmin):  # type: ignore[type-arg]
     """An admin that limits tenant administrators to their tenant. Other users have the permissions of their role."""
 
     tenant_paths: tuple[str, ...] = ()
     """The ORM lookup paths from a row to its tenant's ID. A row is visible if any of them matches."""
-    changed_by_tenants = True
+    editable_by_tenants = True
     shared_by_tenants = False
     """Whether every tenant may view all rows and select them in forms."""
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         rows, tenant_id = super().get_queryset(request), tenant_of(request)
-        return rows if tenant_id is None else rows.filter(self._belongs_to(tenant_id))
+        return rows if tenant_id is None else rows.filter(self._tenant_filter(tenant_id))
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         tenant_id = tenant_of(request)
-        return super().has_view_permission(request, obj) if tenant_id is None else self._opens(tenant_id, obj)
+        return super().has_view_permission(request, obj) if tenant_id is None else self._can_view(tenant_id, obj)
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         tenant_id = tenant_of(request)
-        return super().has_add_permission(request) if tenant_id is None else self._changes(tenant_id, None)
+        return super().has_add_permission(request) if tenant_id is None else self._can_change(tenant_id, None)
 
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         tenant_id = tenant_of(request)
-        return super().has_change_permission(request, obj) if tenant_id is None else self._changes(tenant_id, obj)
+        return super().has_change_permission(request, obj) if tenant_id is None else self._can_change(tenant_id, obj)
 
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         tenant_id = tenant_of(request)
-        return super().has_delete_permission(request, obj) if tenant_id is None else self._changes(tenant_id, obj)
+        return super().has_delete_permission(request, obj) if tenant_id is None else self._can_change(tenant_id, obj)
 
     def has_module_permission(self, request: HttpRequest) -> bool:
         tenant_id = tenant_of(request)
-        return super().has_module_permission(request) if tenant_id is None else self._opens(tenant_id, None)
+        return super().has_module_permission(request) if tenant_id is None else self._can_view(tenant_id, None)
 
     def get_list_filter(self, request: HttpRequest) -> Any:
         """Return the list filters, omitting those that could show a tenant administrator other tenants' rows.
@@ -79,14 +83,18 @@ class TenantPages(ModelAdmin):  # type: ignore[type-arg]
         Django takes filter choices from the whole table.
         """
         filters = super().get_list_filter(request)
-        return filters if tenant_of(request) is None else [each for each in filters if self._is_own_filter(each)]
+        return filters if tenant_of(request) is None else [each for each in filters if self._is_safe_filter(each)]
 
     def get_field_queryset(self, db: str | None, db_field: Any, request: HttpRequest) -> QuerySet[Any] | None:
         """Limit the choices of a relation field to the rows that the user may see."""
         if tenant_of(request) is None:
             return super().get_field_queryset(db, db_field, request)
-        pages = self._pages_of(db_field.remote_field.model)
-        return db_field.remote_field.model._default_manager.none() if pages is None else pages.get_queryset(request)
+        model_admin = self._admin_for(db_field.remote_field.model)
+        return (
+            db_field.remote_field.model._default_manager.none()
+            if model_admin is None
+            else model_admin.get_queryset(request)
+        )
 
     def formfield_for_foreignkey(self, db_field: ForeignKey[Any, Any], request: HttpRequest, **options: Any) -> Any:
         """Return the form field. For tenant administrators, a sole choice such as their tenant is preselected."""
@@ -96,20 +104,20 @@ class TenantPages(ModelAdmin):  # type: ignore[type-arg]
             field.initial = offered[0] if len(offered) == 1 else None
         return field
 
-    def _pages_of(self, model: type[Model]) -> TenantPages | None:
-        pages = self.admin_site._registry.get(model)
-        return pages if isinstance(pages, TenantPages) else None
+    def _admin_for(self, model: type[Model]) -> TenantScopedAdmin | None:
+        model_admin = self.admin_site._registry.get(model)
+        return model_admin if isinstance(model_admin, TenantScopedAdmin) else None
 
-    def _is_own_filter(self, name: Any) -> bool:
+    def _is_safe_filter(self, name: Any) -> bool:
         if not isinstance(name, str) or LOOKUP_SEP in name:
             return False
         related = self.model._meta.get_field(name).related_model
         if not isinstance(related, type):
             return True
-        pages = self._pages_of(related)
-        return pages is not None and pages.shared_by_tenants
+        model_admin = self._admin_for(related)
+        return model_admin is not None and model_admin.shared_by_tenants
 
-    def _belongs_to(self, tenant_id: int) -> Q:
+    def _tenant_filter(self, tenant_id: int) -> Q:
         if self.shared_by_tenants:
             return Q()
         found = Q(pk__in=())
@@ -117,10 +125,10 @@ class TenantPages(ModelAdmin):  # type: ignore[type-arg]
             found |= Q(**{path: tenant_id})
         return found
 
-    def _opens(self, tenant_id: int, row: Model | None) -> bool:
+    def _can_view(self, tenant_id: int, row: Model | None) -> bool:
         if row is None or row.pk is None:
             return self.shared_by_tenants or bool(self.tenant_paths)
-        return bool(self.model._default_manager.filter(self._belongs_to(tenant_id), pk=row.pk).exists())
+        return bool(self.model._default_manager.filter(self._tenant_filter(tenant_id), pk=row.pk).exists())
 
-    def _changes(self, tenant_id: int, row: Model | None) -> bool:
-        return self.changed_by_tenants and not self.shared_by_tenants and self._opens(tenant_id, row)
+    def _can_change(self, tenant_id: int, row: Model | None) -> bool:
+        return self.editable_by_tenants and not self.shared_by_tenants and self._can_view(tenant_id, row)

@@ -7,13 +7,13 @@ from typing import Any
 from django.contrib import admin
 from django.db import transaction
 
-from control.admin.base import ConsoleAdmin, ServiceForm, rows_of
+from control.admin.base import ConsoleAdmin, ServiceForm, related_rows_link
 from control.admin.charts import ChartedAdmin
-from control.admin.usage import SizeField, usage_of_tenant
+from control.admin.usage import SizeField, format_tenant_usage
 from control.models import Tenant
 from control.services.accounts import tenants
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 
 
 class TenantAddForm(ServiceForm):
@@ -21,7 +21,7 @@ class TenantAddForm(ServiceForm):
         model = Tenant
         fields = ["name", "bucket_limit", "email"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> Tenant:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> Tenant:
         return tenants.create(given["name"], bucket_limit=given["bucket_limit"], email=given["email"], origin=origin)
 
 
@@ -41,7 +41,7 @@ class TenantChangeForm(ServiceForm):
         }
 
     @transaction.atomic
-    def change(self, row: Tenant, given: dict[str, Any], origin: Origin) -> Tenant:
+    def change(self, row: Tenant, given: dict[str, Any], origin: AuditOrigin) -> Tenant:
         tenants.set_quota(row, {field: given[field] for field in QUOTA_FIELDS}, origin=origin)
         tenants.set_rates(row, {field: given[field] for field in RATE_FIELDS}, origin=origin)
         return tenants.update(
@@ -70,19 +70,19 @@ class TenantAdmin(ChartedAdmin, ConsoleAdmin):
     change_form_class = TenantChangeForm
     removable = True
     tenant_paths = ("pk",)
-    changed_by_tenants = False
+    editable_by_tenants = False
 
     @admin.display(description="Apps")
     def its_apps(self, tenant: Tenant) -> str:
-        return rows_of(tenant, "app", tenant.apps.all(), "app")
+        return related_rows_link(tenant, "app", tenant.apps.all(), "app")
 
     @admin.display(description="Buckets")
     def its_buckets(self, tenant: Tenant) -> str:
-        return rows_of(tenant, "bucket", tenant.buckets.all(), "bucket")
+        return related_rows_link(tenant, "bucket", tenant.buckets.all(), "bucket")
 
     @admin.display(description="Holds")
     def held(self, tenant: Tenant) -> str | None:
-        return usage_of_tenant(tenant)
+        return format_tenant_usage(tenant)
 
-    def remove(self, row: Tenant, origin: Origin) -> None:
+    def remove(self, row: Tenant, origin: AuditOrigin) -> None:
         tenants.delete(row, origin=origin)

@@ -10,14 +10,14 @@ from django.template.defaultfilters import filesizeformat
 from django.urls import URLPattern
 from unfold.widgets import UnfoldAdminSelectWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm, labelled
+from control.admin.base import ConsoleAdmin, ServiceForm, label_column
 from control.admin.charts import ChartedAdmin
 from control.admin.cluster import cluster_urls
 from control.admin.log_lines import log_urls
 from control.admin.repair import repair_urls
 from control.admin.trace import trace_urls
 from control.models import Cell, Node, Region, Store
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
 from control.services.topology.lost_stores import down_nodes, loss_of
 from dataplane.contracts.values import StoreState
@@ -28,7 +28,7 @@ class RegionAddForm(ServiceForm):
         model = Region
         fields = ["name"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> Region:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> Region:
         return regions.create(given["name"], origin=origin)
 
 
@@ -41,7 +41,7 @@ class RegionAdmin(ConsoleAdmin):
     removable = True
     shared_by_tenants = True
 
-    def remove(self, row: Region, origin: Origin) -> None:
+    def remove(self, row: Region, origin: AuditOrigin) -> None:
         regions.delete(row, origin=origin)
 
 
@@ -89,7 +89,7 @@ class StoreChangeForm(ServiceForm):
             "fixed_weight": "Twice the weight, twice the shards. Empty: its capacity in TiB.",
         }
 
-    def change(self, row: Store, given: dict[str, Any], origin: Origin) -> Store:
+    def change(self, row: Store, given: dict[str, Any], origin: AuditOrigin) -> Store:
         row = stores.reweight(row, given["fixed_weight"], origin=origin)
         row = stores.set_read_only(row, read_only=given["read_only"], origin=origin)
         match given["removal"]:
@@ -114,7 +114,7 @@ class StoreAdmin(ConsoleAdmin):
     def get_urls(self) -> list[URLPattern]:
         return [*repair_urls(self), *super().get_urls()]
 
-    @labelled(
+    @label_column(
         "State", {"works": "success", "read-only": "info", "lost": "danger", "leaving": "warning", "removed": "info"}
     )
     def condition(self, store: Store) -> str:

@@ -15,8 +15,8 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from control.admin.repair import may_change
-from control.statistics.tracing import traced, wanted_of, watch
+from control.admin.repair import is_super_admin
+from control.statistics.tracing import parse_filter, poll_trace, start_trace
 from dataplane.errors import DomainError
 
 NAME = "control_trace"
@@ -31,7 +31,7 @@ class TraceView(View):
     admin: ModelAdmin[Any] | None = None
 
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
-        if not may_change(request):
+        if not is_super_admin(request):
             raise PermissionDenied
         return super().dispatch(request, *args, **kwargs)
 
@@ -44,14 +44,14 @@ class TraceView(View):
     def post(self, request: HttpRequest) -> HttpResponse:
         """Start a trace, or return the requests recorded since the previous poll."""
         try:
-            asked = json.loads(request.body)
-            if "watcher" not in asked:
-                return JsonResponse({"watcher": watch(wanted_of(asked)), "after": 0})
-            after, lines, left_out = traced(int(asked["watcher"]), int(asked["after"]))
+            body = json.loads(request.body)
+            if "watcher" not in body:
+                return JsonResponse({"watcher": start_trace(parse_filter(body)), "after": 0})
+            after, lines, dropped = poll_trace(int(body["watcher"]), int(body["after"]))
         except DomainError as error:
             return JsonResponse({"error": str(error)}, status=400)
         except (ValueError, TypeError, AttributeError, KeyError):
             return JsonResponse({"error": "The question is not understood: load the page again."}, status=400)
         except (DatabaseError, InterfaceError):
             return JsonResponse({"error": "The regional database is unreachable."}, status=503)
-        return JsonResponse({"after": after, "lines": lines, "left_out": left_out})
+        return JsonResponse({"after": after, "lines": lines, "left_out": dropped})

@@ -12,14 +12,14 @@ from django.db.models import Sum
 from django.template.defaultfilters import filesizeformat
 from unfold.widgets import UnfoldAdminTextInputWidget
 
-from control.admin.base import counted
-from control.deployment import installed
+from control.admin.base import count_label
+from control.deployment import get_deployment
 from control.models import Tenant
-from control.sizes import parse_size, spell_size
-from control.statistics.bucket_usage import SILENCE, learn_usage, usage_of
+from control.sizes import format_exact_size, parse_size
+from control.statistics.bucket_usage import USAGE_UNAVAILABLE, attach_usage, usage_of
 from dataplane.metadata.models import BucketUsageRow
 
-__all__ = ["SizeField", "beside", "learn_usage", "usage_of", "usage_of_tenant"]
+__all__ = ["SizeField", "attach_usage", "format_tenant_usage", "format_with_quota", "usage_of"]
 
 logger = logging.getLogger(__name__)
 
@@ -40,20 +40,20 @@ class SizeField(forms.CharField):
             raise ValidationError(f"{text} {error}.") from error
 
     def prepare_value(self, value: Any) -> Any:
-        return spell_size(value) if isinstance(value, int) else value
+        return format_exact_size(value) if isinstance(value, int) else value
 
 
-def usage_of_tenant(tenant: Tenant) -> str | None:
+def format_tenant_usage(tenant: Tenant) -> str | None:
     """Format the tenant's usage in this region with its quota. Return None if the database is unavailable."""
-    ours = list(tenant.buckets.filter(region__name=installed().regional.region).values_list("pk", flat=True))
+    bucket_ids = list(tenant.buckets.filter(region__name=get_deployment().regional.region).values_list("pk", flat=True))
     try:
-        held = BucketUsageRow.objects.filter(pk__in=ours).aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
+        usage = BucketUsageRow.objects.filter(pk__in=bucket_ids).aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
     except (DatabaseError, InterfaceError):
-        logger.warning(SILENCE, exc_info=True)
+        logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return None
-    versions = beside(counted(held["versions"] or 0, "version"), tenant.quota_objects, "{:,}".format)
-    return f"{beside(filesizeformat(held['bytes'] or 0), tenant.quota_bytes, filesizeformat)}; {versions}"
+    versions = format_with_quota(count_label(usage["versions"] or 0, "version"), tenant.quota_objects, "{:,}".format)
+    return f"{format_with_quota(filesizeformat(usage['bytes'] or 0), tenant.quota_bytes, filesizeformat)}; {versions}"
 
 
-def beside(held: object, quota: int | None, spelled: Any) -> str:
-    return str(held) if quota is None else f"{held} of {spelled(quota)} allowed"
+def format_with_quota(held: object, quota: int | None, formatter: Any) -> str:
+    return str(held) if quota is None else f"{held} of {formatter(quota)} allowed"

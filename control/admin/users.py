@@ -13,7 +13,7 @@ from unfold.widgets import UnfoldAdminPasswordWidget
 from control.admin.base import ConsoleAdmin, ServiceForm
 from control.models import AdminUser, Role
 from control.services.accounts import admin_users
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 
 admin.site.unregister(Group)  # Permissions come from roles, so groups have no effect.
 admin.site.unregister(TokenProxy)  # This page would show all tokens to every viewer, including those of super admins.
@@ -30,7 +30,7 @@ class UserAddForm(ServiceForm):
         fields = ["username", "email", "role", "tenant"]
         help_texts = _HELP
 
-    def create(self, given: dict[str, Any], origin: Origin) -> AdminUser:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> AdminUser:
         return admin_users.create(
             given["username"],
             password=given["password"],
@@ -54,7 +54,7 @@ class UserChangeForm(ServiceForm):
         fields = ["email", "role", "tenant", "is_active"]
         help_texts = _HELP
 
-    def change(self, row: AdminUser, given: dict[str, Any], origin: Origin) -> AdminUser:
+    def change(self, row: AdminUser, given: dict[str, Any], origin: AuditOrigin) -> AdminUser:
         if given["new_password"]:
             admin_users.set_password(row, password=given["new_password"], origin=origin)
         return admin_users.update(
@@ -78,5 +78,5 @@ class AdminUserAdmin(ConsoleAdmin):
     change_form_class = UserChangeForm
     removable = True
 
-    def remove(self, row: AdminUser, origin: Origin) -> None:
+    def remove(self, row: AdminUser, origin: AuditOrigin) -> None:
         admin_users.delete(row, origin=origin)

@@ -6,23 +6,23 @@ from typing import Any
 
 from django.contrib import admin
 
-from control.admin.apps import IssuingAdmin, IssuingForm
+from control.admin.apps import CredentialIssueAdmin, CredentialIssueForm
 from control.admin.base import ServiceForm
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import Webhook
 from control.services.accounts import webhooks
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 
 
-class WebhookAddForm(IssuingForm):
+class WebhookAddForm(CredentialIssueForm):
     class Meta:
         model = Webhook
         fields = ["tenant", "name", "url"]
         help_texts = {"name": "Buckets name it as arn:aws:sns:REGION:TENANT:NAME."}
 
-    def create(self, given: dict[str, Any], origin: Origin) -> Webhook:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> Webhook:
         self.issued = issued = webhooks.create(
-            given["tenant"], given["name"], given["url"], key_ring=installed().key_ring, origin=origin
+            given["tenant"], given["name"], given["url"], key_ring=get_deployment().key_ring, origin=origin
         )
         return issued.webhook
 
@@ -36,12 +36,12 @@ class WebhookChangeForm(ServiceForm):
             "paused": "Nothing is sent, and events are queued. A restore pauses all webhooks.",
         }
 
-    def change(self, row: Webhook, given: dict[str, Any], origin: Origin) -> Webhook:
+    def change(self, row: Webhook, given: dict[str, Any], origin: AuditOrigin) -> Webhook:
         return webhooks.update(row, url=given["url"], enabled=given["enabled"], paused=given["paused"], origin=origin)
 
 
 @admin.register(Webhook)
-class WebhookAdmin(IssuingAdmin):
+class WebhookAdmin(CredentialIssueAdmin):
     list_display = ("name", "tenant", "url", "enabled", "paused")
     list_filter = ("enabled", "paused", "tenant")
     list_select_related = ("tenant",)
@@ -51,7 +51,7 @@ class WebhookAdmin(IssuingAdmin):
     change_form_class = WebhookChangeForm
     removable = True
     tenant_paths = ("tenant",)
-    changed_by_tenants = False  # Only operators may choose where nodes send requests.
+    editable_by_tenants = False  # Only operators may choose where nodes send requests.
 
-    def remove(self, row: Webhook, origin: Origin) -> None:
+    def remove(self, row: Webhook, origin: AuditOrigin) -> None:
         webhooks.delete(row, origin=origin)

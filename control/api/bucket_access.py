@@ -9,11 +9,11 @@ from typing import Final
 from rest_framework.exceptions import APIException
 from rest_framework.request import Request
 
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import AdminUser, Bucket
-from control.object_access.client import BucketObjects, StoreRefusal
-from control.object_access.identities import Identity, identities_of, identity_named, signing_key
-from control.object_access.port import StoreSilent
+from control.object_access.client import BucketClient, GatewayError
+from control.object_access.identities import ActingIdentity, get_identity, list_identities, signing_key
+from control.object_access.port import StoreTimeout
 from dataplane.errors import NoSuchResource, Unavailable
 
 SIGNED_SECONDS: Final = 60
@@ -23,39 +23,41 @@ IDENTITY_HELP: Final = (
 )
 
 
-def identity_of(bucket: Bucket, identity: str) -> Identity:
+def resolve_identity(bucket: Bucket, identity: str) -> ActingIdentity:
     """Return the named identity, or the tenant's default one if the name is empty. Raises `NoSuchResource`."""
     if identity:
-        return identity_named(bucket.tenant_id, identity)
-    if found := identities_of(bucket.tenant_id):
+        return get_identity(bucket.tenant_id, identity)
+    if found := list_identities(bucket.tenant_id):
         return found[0]
     raise NoSuchResource("app with an enabled credential in the tenant", bucket.tenant.name)
 
 
-def objects_of(request: Request, bucket: Bucket, identity: str = "", *, seconds: int = SIGNED_SECONDS) -> BucketObjects:
+def bucket_client(
+    request: Request, bucket: Bucket, identity: str = "", *, seconds: int = SIGNED_SECONDS
+) -> BucketClient:
     """Return a client for the bucket that acts as `identity` and is valid for `seconds`.
 
     Raises `NoSuchResource` if there is no such identity, and `Unavailable` if this process does not serve objects.
     """
-    deployment = installed()
+    deployment = get_deployment()
     if deployment.store is None:
         raise Unavailable("This process does not serve objects.")
-    chosen = identity_of(bucket, identity)
+    chosen = resolve_identity(bucket, identity)
     assert isinstance(request.user, AdminUser), "only they are let in"
     key = signing_key(
         chosen, request.user, region=deployment.store.region, key_ring=deployment.key_ring, seconds=seconds
     )
-    return BucketObjects(bucket.name, key, deployment.store, request.META.get("REMOTE_ADDR", ""))
+    return BucketClient(bucket.name, key, deployment.store, request.META.get("REMOTE_ADDR", ""))
 
 
 @contextmanager
-def refusals() -> Iterator[None]:
+def translate_s3_errors() -> Iterator[None]:
     """Translate S3 errors to REST API errors with the same HTTP status."""
     try:
         yield
-    except StoreSilent as error:
+    except StoreTimeout as error:
         raise Unavailable(str(error)) from error
-    except StoreRefusal as error:
+    except GatewayError as error:
         refusal = APIException(str(error), code=error.code)
         refusal.status_code = error.status
         raise refusal from error

@@ -74,7 +74,7 @@ _TRUST: Final = {
 }
 _OWNER: Final = {"path": "/", "policies": ["aws/AmazonS3ReadOnlyAccess"], "inline_policies": {"read-photos": _POLICY}}
 
-_OF_SCHEMAS: Final[dict[str, dict[str, Any]]] = {
+_SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "App": {"name": "web"},
     "AuditEntry": {
         "action": "bucket.create", "target": "photos", "actor": "user:ada", "reason": "ticket 42", "before": None,
@@ -119,7 +119,7 @@ _OF_SCHEMAS: Final[dict[str, dict[str, Any]]] = {
 }  # fmt: skip
 """Example values for specific schemas, keyed by schema name without `Patched`, `Change` and `Request`."""
 
-_WHOLE: Final[dict[str, dict[str, Any]]] = {
+_FIXED_EXAMPLES: Final[dict[str, dict[str, Any]]] = {
     "PatchedBucketChangeRequest": {"public_read": True, "quota_bytes": 1_099_511_627_776},
     "PatchedTenantChangeRequest": {"quota_bytes": 1_099_511_627_776, "requests_per_second": 500},
     "PatchedUserChangeRequest": {"role": "ReadOnlyViewer"},
@@ -139,37 +139,37 @@ _WHOLE: Final[dict[str, dict[str, Any]]] = {
 
 def example_of(name: str, schemas: Schemas) -> Any:
     """Return an example for the component schema `name`."""
-    if name in _WHOLE:
-        return _WHOLE[name]
+    if name in _FIXED_EXAMPLES:
+        return _FIXED_EXAMPLES[name]
     schema = schemas[name]
     if "enum" in schema:
         return schema["enum"][0]
     subject = name.removeprefix("Patched").removesuffix("Request").removesuffix("Change")
-    own = _OF_SCHEMAS.get(subject, {})
-    return {field: _value(field, own, each, schemas) for field, each in schema.get("properties", {}).items()}
+    overrides = _SCHEMA_VALUES.get(subject, {})
+    return {field: _value(field, overrides, each, schemas) for field, each in schema.get("properties", {}).items()}
 
 
-def _value(field: str, own: Mapping[str, Any], schema: Mapping[str, Any], schemas: Schemas) -> Any:
+def _value(field: str, overrides: Mapping[str, Any], schema: Mapping[str, Any], schemas: Schemas) -> Any:
     for each in (schema, *schema.get("allOf", ())):
         if "$ref" in each:
             whole = example_of(each["$ref"].rpartition("/")[2], schemas)
-            return own.get(field, whole)
-    for known in (own, _VALUES):
-        if field in known and _fits(known[field], schema):
+            return overrides.get(field, whole)
+    for known in (overrides, _VALUES):
+        if field in known and _matches_schema(known[field], schema):
             return known[field]
     if schema.get("type") == "array":
         return [_value("", {}, schema["items"], schemas)]
-    return _of_type(schema)
+    return _default_for_type(schema)
 
 
-def _fits(value: Any, schema: Mapping[str, Any]) -> bool:
+def _matches_schema(value: Any, schema: Mapping[str, Any]) -> bool:
     if value is None or "enum" in schema:
         return bool(schema.get("nullable", "type" not in schema)) if value is None else value in schema["enum"]
     kinds = {"string": str, "integer": int, "boolean": bool, "number": (int, float), "array": list, "object": dict}
     return isinstance(value, kinds.get(schema.get("type", ""), object))  # type: ignore[arg-type]
 
 
-def _of_type(schema: Mapping[str, Any]) -> Any:
+def _default_for_type(schema: Mapping[str, Any]) -> Any:
     if "enum" in schema:
         return schema["enum"][0]
     if schema.get("nullable"):

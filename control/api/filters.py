@@ -23,53 +23,55 @@ PUBLIC_NAMES = {
     "region__name": "region",
     "tenant__name": "tenant",
 }
-TRUTH_VALUES = ("true", "false", "1", "0")
+BOOLEAN_VALUES = ("true", "false", "1", "0")
 
 
 class StrictFilterBackend(DjangoFilterBackend):  # type: ignore[misc]
     def get_filterset_class(self, view: Any, queryset: Any = None) -> Any:
-        made = super().get_filterset_class(view, queryset)
-        if made is not None:
-            made.base_filters = {PUBLIC_NAMES.get(name, name): each for name, each in made.base_filters.items()}
-        return made
+        filterset = super().get_filterset_class(view, queryset)
+        if filterset is not None:
+            filterset.base_filters = {
+                PUBLIC_NAMES.get(name, name): each for name, each in filterset.base_filters.items()
+            }
+        return filterset
 
     def get_filterset(self, request: Request, queryset: Any, view: Any) -> Any:
         """Return the filter set with its times converted to UTC.
 
         PostgreSQL rejects some offsets that Python accepts.
         """
-        made = super().get_filterset(request, queryset, view)
-        if made is not None and made.is_valid():
-            given = made.form.cleaned_data
+        filterset = super().get_filterset(request, queryset, view)
+        if filterset is not None and filterset.is_valid():
+            given = filterset.form.cleaned_data
             for name, value in given.items():
                 if isinstance(value, datetime):
-                    given[name] = _in_utc(name, value)
-        return made
+                    given[name] = _to_utc(name, value)
+        return filterset
 
     def filter_queryset(self, request: Request, queryset: Any, view: Any) -> Any:
         if view.action == "list":
-            self._refuse_unclear(request, queryset, view)
+            self._validate_params(request, queryset, view)
         return super().filter_queryset(request, queryset, view)
 
-    def _refuse_unclear(self, request: Request, queryset: Any, view: Any) -> None:
+    def _validate_params(self, request: Request, queryset: Any, view: Any) -> None:
         filterset = self.get_filterset_class(view, queryset)
         filters = filterset.base_filters if filterset else {}
         paging = (view.paginator.cursor_query_param, view.paginator.page_size_query_param)
         known = sorted({*filters, *paging, *getattr(view, "own_parameters", ())})
-        refused = {
+        errors = {
             name: [f"Unknown filter; choose from {', '.join(known)}."]
             for name in request.query_params
             if name not in known
         }
         for name, each in filters.items():
             given = request.query_params.get(name, "").lower()
-            if isinstance(each, BooleanFilter) and given and given not in TRUTH_VALUES:
-                refused[name] = [f"{given!r} is neither true nor false."]
-        if refused:
-            raise ValidationError(refused)
+            if isinstance(each, BooleanFilter) and given and given not in BOOLEAN_VALUES:
+                errors[name] = [f"{given!r} is neither true nor false."]
+        if errors:
+            raise ValidationError(errors)
 
 
-def _in_utc(name: str, moment: datetime) -> datetime:
+def _to_utc(name: str, moment: datetime) -> datetime:
     try:
         return moment.astimezone(UTC)
     except OverflowError:

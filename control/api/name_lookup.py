@@ -17,7 +17,7 @@ else:
     Base = object
 
 
-class NamedLookup(Base):
+class NameLookupMixin(Base):
     """A view set mixin that finds a tenant's resource by ID or by `TENANT/NAME`.
 
     Set `lookup_value_regex` to `number_or_name(...)`.
@@ -32,7 +32,7 @@ class NamedLookup(Base):
         return row
 
 
-def number_or_name(*actions: str, name: str = "[^/]+") -> str:
+def id_or_name_regex(*actions: str, name: str = "[^/]+") -> str:
     """Return a URL regex that matches an ID or `TENANT/NAME`.
 
     Names whose last segment is one of `actions` do not match, because they would be ambiguous with the action routes.

@@ -11,7 +11,7 @@ from drf_spectacular.openapi import AutoSchema
 from drf_spectacular.utils import Direction, OpenApiParameter
 
 from control.api.examples import example_of
-from control.api.name_lookup import NamedLookup
+from control.api.name_lookup import NameLookupMixin
 
 _NOUNS: Final = {
     "apps": ("an app", "apps"),
@@ -55,7 +55,7 @@ PROBLEMS: Final = {
 _PROBLEM_TYPE: Final = "application/problem+json"
 
 
-def noun_of(path: str) -> str:
+def resource_name(path: str) -> str:
     """Return the resource name in a path below `/api/v1/`: its first segment, or the first two for IAM."""
     first, _, rest = path.strip("/").partition("/")
     return f"{first}/{rest.partition('/')[0]}" if first == "iam" else first
@@ -65,7 +65,7 @@ class DescribedSchema(AutoSchema):
     """The schema class (DRF's DEFAULT_SCHEMA_CLASS) that gives each operation a summary and error responses."""
 
     def get_summary(self) -> str:
-        noun = noun_of(re.sub(self.path_prefix, "", self.path))
+        noun = resource_name(re.sub(self.path_prefix, "", self.path))
         action = getattr(self.view, "action", "")
         if action in _VERBS and noun in _NOUNS:
             return _VERBS[action].format(*_NOUNS[noun])
@@ -73,7 +73,7 @@ class DescribedSchema(AutoSchema):
         return clause[1] if clause else ""
 
     def get_override_parameters(self) -> list[Any]:
-        if isinstance(self.view, NamedLookup) and "{id}" in self.path:
+        if isinstance(self.view, NameLookupMixin) and "{id}" in self.path:
             return [OpenApiParameter("id", str, OpenApiParameter.PATH, description="Its number, or `TENANT/NAME`.")]
         return []
 
@@ -99,7 +99,7 @@ class DescribedSchema(AutoSchema):
         yield "default"
 
 
-class AppReference(OpenApiSerializerFieldExtension):  # type: ignore[no-untyped-call]
+class AppFieldExtension(OpenApiSerializerFieldExtension):  # type: ignore[no-untyped-call]
     target_class = "control.api.name_lookup.AppField"
 
     def map_serializer_field(self, auto_schema: Any, direction: str) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from rest_framework.exceptions import ParseError
 from rest_framework.parsers import JSONParser
 
 
-class SavedJSONParser(JSONParser):
+class AnyEncodingJSONParser(JSONParser):
     """A JSON parser that also accepts a byte-order mark and UTF-16, which are common in files saved on Windows."""
 
     def parse(self, stream: Any, media_type: str | None = None, parser_context: Mapping[str, Any] | None = None) -> Any:

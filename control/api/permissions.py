@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from rest_framework.views import APIView  # DRF's views import this module, so a runtime import would be circular.
 
 
-class OfWholeDeployment(BasePermission):
+class HasDeploymentRole(BasePermission):
     """Allows only deployment-wide roles, because responses cover all tenants. Tenant admins use the console."""
 
     message = "Permission denied: your role TenantAdmin is for the console only. Ask a SuperAdmin."
@@ -24,7 +24,7 @@ class OfWholeDeployment(BasePermission):
         return request.user.role in (Role.SUPER_ADMIN.value, Role.READ_ONLY_VIEWER.value)
 
 
-class ByRole(BasePermission):
+class RolePermission(BasePermission):
     """Allows super admins to do everything, and read-only viewers to read."""
 
     message = "Permission denied: your role ReadOnlyViewer is read-only. Ask a SuperAdmin."

@@ -1,7 +1,7 @@
 """Rejects unknown fields in requests and names them in the error.
 
-Mix `StrictFields` into a request serializer before its base class. Serializers without a docstring publish the mixin's
-in the OpenAPI document.
+Mix `StrictFieldsMixin` into a request serializer before its base class. Serializers without a docstring publish the
+mixin's in the OpenAPI document.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from typing import Any, ClassVar
 
 from rest_framework.exceptions import ValidationError
 
-REPORTED = 20
+MAX_REPORTED_FIELDS = 20
 """The maximum number of unknown fields listed in an error."""
 
 
-class StrictFields:
+class StrictFieldsMixin:
     """Unknown fields in a request are rejected. Read-only fields are ignored, so a response can be sent back."""
 
     ignored: ClassVar[frozenset[str]] = frozenset()
@@ -28,6 +28,6 @@ class StrictFields:
             if unknown:
                 known = ", ".join(sorted(name for name, field in fields.items() if not field.read_only))
                 raise ValidationError(
-                    {str(name): [f"Unknown field; choose from {known}."] for name in unknown[:REPORTED]}
+                    {str(name): [f"Unknown field; choose from {known}."] for name in unknown[:MAX_REPORTED_FIELDS]}
                 )
         return super().to_internal_value(data)  # type: ignore[misc]

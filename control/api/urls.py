@@ -16,11 +16,11 @@ from rest_framework.response import Response
 from rest_framework.routers import SimpleRouter
 from rest_framework.views import APIView
 
-from control.api.parsers import SavedJSONParser
-from control.api.v1.apps import AppViewSet, CredentialViewSet, GrantViewSet, OlderGrantViewSet
+from control.api.parsers import AnyEncodingJSONParser
+from control.api.v1.apps import AppViewSet, CredentialViewSet, GrantViewSet, LegacyGrantViewSet
 from control.api.v1.audit import AuditEntryViewSet
 from control.api.v1.buckets import BucketViewSet
-from control.api.v1.cluster import ClusterView, HealingPauseView, HealingResumeView
+from control.api.v1.cluster import ClusterView, RepairPauseView, RepairResumeView
 from control.api.v1.encryption_keys import EncryptionKeyViewSet
 from control.api.v1.logs import LogLineViewSet
 from control.api.v1.metrics import MetricsView
@@ -45,7 +45,7 @@ router.register("tenants", TenantViewSet)
 router.register("apps", AppViewSet)
 router.register("credentials", CredentialViewSet)
 router.register("grants", GrantViewSet)
-router.register("policies", OlderGrantViewSet, basename="older-grant")
+router.register("policies", LegacyGrantViewSet, basename="older-grant")
 router.register("buckets", BucketViewSet)
 router.register("encryption-keys", EncryptionKeyViewSet)
 router.register("webhooks", WebhookViewSet)
@@ -61,7 +61,7 @@ router.register("logs", LogLineViewSet, basename="log")
 class TokenView(ObtainAuthToken):
     """Exchange a user name and password for a token with that user's role. Send it as `Authorization: Token ...`."""
 
-    parser_classes = (SavedJSONParser, FormParser)
+    parser_classes = (AnyEncodingJSONParser, FormParser)
 
     def post(self, request: Request, *args: Any, **kwargs: Any) -> Response:
         username = request.data.get("username", "") if isinstance(request.data, Mapping) else ""
@@ -72,7 +72,7 @@ class TokenView(ObtainAuthToken):
             raise Throttled(error.wait_seconds, "There were too many failed attempts to sign in.") from None
 
 
-class NothingView(APIView):
+class NotFoundView(APIView):
     """A catch-all view that responds to unknown paths with a 404 problem document."""
 
     schema = None
@@ -86,8 +86,8 @@ urlpatterns = [
     path("iam/", include("control.api.v1.iam.urls")),
     path("repair/", RepairView.as_view(), name="repair"),
     path("repair/run/", RepairRunView.as_view(), name="repair-run"),
-    path("repair/pause/", HealingPauseView.as_view(), name="repair-pause"),
-    path("repair/resume/", HealingResumeView.as_view(), name="repair-resume"),
+    path("repair/pause/", RepairPauseView.as_view(), name="repair-pause"),
+    path("repair/resume/", RepairResumeView.as_view(), name="repair-resume"),
     path("search/", SearchView.as_view(), name="search"),
     path("personaldb/keys/", PersonalDbKeysView.as_view(), name="personaldb-keys"),
     path("personaldb/keys/<str:name>/revoke/", PersonalDbKeyRevocationView.as_view(), name="personaldb-key-revocation"),
@@ -98,5 +98,5 @@ urlpatterns = [
     path("schema/", SpectacularAPIView.as_view(), name="api-schema"),
     path("docs/", SpectacularSwaggerView.as_view(url_name="api-schema"), name="api-docs"),
     # Match only paths with a trailing slash, so that Django can still append a missing one.
-    re_path(r"^(?:.*/)?$", NothingView.as_view()),
+    re_path(r"^(?:.*/)?$", NotFoundView.as_view()),
 ]

@@ -51,25 +51,25 @@ def put_texts(parent: Element, path: str, texts: Sequence[str]) -> None:
     If `texts` is empty, remove the elements and any ancestors that become empty.
     """
     steps, name = _split(path)
-    way = [parent]
+    ancestors = [parent]
     for step in steps:
-        found = _child(way[-1], step)
+        found = _child(ancestors[-1], step)
         if found is None:
             if not texts:
                 return
-            found = _made(way[-1], step)
-        way.append(found)
-    present = way[-1].findall(name)
+            found = _create_child(ancestors[-1], step)
+        ancestors.append(found)
+    present = ancestors[-1].findall(name)
     for element, text in zip(present, texts, strict=False):
         element.text = text
     for text in texts[len(present) :]:
-        SubElement(way[-1], name).text = text
+        SubElement(ancestors[-1], name).text = text
     for element in present[len(texts) :]:
-        way[-1].remove(element)
-    for holder, held in zip(reversed(way[:-1]), reversed(way[1:]), strict=True):
-        if texts or any(each.tag != _condition_name(held, steps) for each in held):
+        ancestors[-1].remove(element)
+    for container, child in zip(reversed(ancestors[:-1]), reversed(ancestors[1:]), strict=True):
+        if texts or any(each.tag != _condition_name(child, steps) for each in child):
             return
-        holder.remove(held)
+        container.remove(child)
 
 
 def _split(path: str) -> tuple[list[str], str]:
@@ -78,15 +78,15 @@ def _split(path: str) -> tuple[list[str], str]:
 
 
 def _child(parent: Element, step: str) -> Element | None:
-    name, key, value = _parts(step)
+    name, key, value = _parse_step(step)
     for element in parent.findall(name):
         if not key or (element.findtext(key) or "").strip().lower() == value.lower():
             return element
     return None
 
 
-def _made(parent: Element, step: str) -> Element:
-    name, key, value = _parts(step)
+def _create_child(parent: Element, step: str) -> Element:
+    name, key, value = _parse_step(step)
     element = SubElement(parent, name)
     if key:
         SubElement(element, key).text = value
@@ -95,10 +95,10 @@ def _made(parent: Element, step: str) -> Element:
 
 def _condition_name(element: Element, steps: Sequence[str]) -> str:
     """Return the tag of the child that only identifies `element`, such as `Name` for `FilterRule[Name=prefix]`."""
-    return next((key for name, key, _ in map(_parts, steps) if name == element.tag and key), "")
+    return next((key for name, key, _ in map(_parse_step, steps) if name == element.tag and key), "")
 
 
-def _parts(step: str) -> tuple[str, str, str]:
+def _parse_step(step: str) -> tuple[str, str, str]:
     match = _STEP.fullmatch(step)
     assert match is not None, f"no step of a path: {step}"
     return match[1], match[2] or "", match[3] or ""

@@ -12,7 +12,7 @@ from xml.etree.ElementTree import Element, SubElement
 from control.bucket_settings.elements import put_texts, read_xml, texts_at, write_xml
 
 
-class Kind(enum.Enum):
+class SettingKind(enum.Enum):
     TEXT = "text"
     NUMBER = "number"
     LINES = "lines"
@@ -23,12 +23,12 @@ class Kind(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Field:
+class SettingField:
     name: str
     label: str
     paths: tuple[str, ...]
     """The possible paths of the field in a document. The first that exists is used, or else the first in the list."""
-    kind: Kind = Kind.TEXT
+    kind: SettingKind = SettingKind.TEXT
     choices: Mapping[str, str] = field(default_factory=dict)
     """The display label for each value."""
     suggests: str = ""
@@ -55,25 +55,25 @@ class Field:
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class RuleGroup:
     """A repeatable group of fields, such as the rules of a lifecycle configuration."""
 
     noun: str
     """The word for one rule in the user interface, such as "statement"."""
     tags: tuple[str, ...]
-    fields: tuple[Field, ...]
+    fields: tuple[SettingField, ...]
     new: str
     """A document that contains the template for a new rule."""
     parent: str = ""
     """The element that contains the rules, or an empty string for the root."""
 
     def among(self, root: Element) -> list[Element]:
-        holder = root.find(self.parent) if self.parent else root
-        return [] if holder is None else [each for each in holder if each.tag in self.tags]
+        container = root.find(self.parent) if self.parent else root
+        return [] if container is None else [each for each in container if each.tag in self.tags]
 
 
 @dataclass(frozen=True, slots=True)
-class Tab:
+class SettingsTab:
     name: str
     """The tab's name in URLs."""
     title: str
@@ -82,8 +82,8 @@ class Tab:
     """The S3 subresource, such as `lifecycle` in `GET /bucket?lifecycle`."""
     empty: str
     """The document to start from if the bucket has no such configuration."""
-    fields: tuple[Field, ...] = ()
-    rules: Rules | None = None
+    fields: tuple[SettingField, ...] = ()
+    rules: RuleGroup | None = None
     removable: bool = True
     """Whether S3 has a request that deletes the document."""
     example: str = ""
@@ -101,10 +101,10 @@ class Tab:
         return bool(self.fields or self.rules)
 
 
-class Input(NamedTuple):
+class FormInput(NamedTuple):
     """A field with its input name and current values, ready for rendering."""
 
-    field: Field
+    field: SettingField
     name: str
     values: list[str]
 
@@ -127,27 +127,29 @@ class Input(NamedTuple):
 
 class RuleInputs(NamedTuple):
     number: int
-    inputs: list[Input]
+    inputs: list[FormInput]
     others: list[str]
     """The names of the rule's elements that the form does not show."""
 
 
-def tab_inputs(tab: Tab, root: Element) -> list[Input]:
+def tab_inputs(tab: SettingsTab, root: Element) -> list[FormInput]:
     return _inputs(tab.fields, root, "")
 
 
-def rule_inputs(tab: Tab, root: Element) -> Iterator[RuleInputs]:
+def rule_inputs(tab: SettingsTab, root: Element) -> Iterator[RuleInputs]:
     if tab.rules is not None:
         for number, element in enumerate(tab.rules.among(root)):
             inputs = _inputs(tab.rules.fields, element, f"{number}-")
-            yield RuleInputs(number, inputs, _others(tab.rules.fields, element))
+            yield RuleInputs(number, inputs, _hidden_elements(tab.rules.fields, element))
 
 
-def new_rule_inputs(tab: Tab) -> list[Input]:
+def new_rule_inputs(tab: SettingsTab) -> list[FormInput]:
     return [] if tab.rules is None else _inputs(tab.rules.fields, _new_rule(tab), "new-")
 
 
-def apply(tab: Tab, root: Element, given: Mapping[str, list[str]], *, add: bool, remove: int | None) -> None:
+def apply_form(
+    tab: SettingsTab, root: Element, given: Mapping[str, list[str]], *, add: bool, remove: int | None
+) -> None:
     """Apply submitted form values to the document.
 
     A new rule is appended if `add` is true or the user edited its template.
@@ -160,60 +162,60 @@ def apply(tab: Tab, root: Element, given: Mapping[str, list[str]], *, add: bool,
         new = _new_rule(tab)
         offered = deepcopy(new)
         _fill(tab.rules.fields, new, given, "new-")
-        if add or _said(new) != _said(offered):
-            _holder(tab.rules, root).append(new)
+        if add or _flatten(new) != _flatten(offered):
+            _rules_parent(tab.rules, root).append(new)
         if remove is not None and remove < len(present):
-            _holder(tab.rules, root).remove(present[remove])
+            _rules_parent(tab.rules, root).remove(present[remove])
     if tab.tidy is not None:
         tab.tidy(root)
 
 
-def says_nothing(tab: Tab, root: Element) -> bool:
+def is_empty_document(tab: SettingsTab, root: Element) -> bool:
     """Return whether the document has neither rules nor field values."""
-    there = tab.rules is not None and tab.rules.among(root)
-    return not there and not any(text for each in tab.fields for text in each.read(root))
+    has_rules = tab.rules is not None and tab.rules.among(root)
+    return not has_rules and not any(text for each in tab.fields for text in each.read(root))
 
 
-def _inputs(fields: tuple[Field, ...], element: Element, prefix: str) -> list[Input]:
-    return [Input(each, prefix + each.name, each.read(element)) for each in fields]
+def _inputs(fields: tuple[SettingField, ...], element: Element, prefix: str) -> list[FormInput]:
+    return [FormInput(each, prefix + each.name, each.read(element)) for each in fields]
 
 
-def _fill(fields: tuple[Field, ...], element: Element, given: Mapping[str, list[str]], prefix: str) -> None:
+def _fill(fields: tuple[SettingField, ...], element: Element, given: Mapping[str, list[str]], prefix: str) -> None:
     if not any(prefix + each.name in given for each in fields):
         return  # These fields were not part of the form.
     for each in fields:
-        typed = given.get(prefix + each.name, [])
-        if each.kind is Kind.LINES:
-            typed = [line.strip() for text in typed for line in text.splitlines()]
-        elif each.kind is not Kind.TEXT:
-            typed = [text.strip() for text in typed]
-        each.write(element, [text for text in typed if text])
+        values = given.get(prefix + each.name, [])
+        if each.kind is SettingKind.LINES:
+            values = [line.strip() for text in values for line in text.splitlines()]
+        elif each.kind is not SettingKind.TEXT:
+            values = [text.strip() for text in values]
+        each.write(element, [text for text in values if text])
 
 
-def about_bucket(tab: Tab, bucket: str) -> Tab:
+def tab_for_bucket(tab: SettingsTab, bucket: str) -> SettingsTab:
     """Return the tab with the bucket's name substituted into its template for new rules."""
     if tab.rules is None:
         return tab
     return replace(tab, rules=replace(tab.rules, new=tab.rules.new.replace("{bucket}", bucket)))
 
 
-def _new_rule(tab: Tab) -> Element:
+def _new_rule(tab: SettingsTab) -> Element:
     assert tab.rules is not None
     return tab.rules.among(tab.read(tab.rules.new))[0]
 
 
-def _holder(rules: Rules, root: Element) -> Element:
+def _rules_parent(rules: RuleGroup, root: Element) -> Element:
     if not rules.parent:
         return root
-    holder = root.find(rules.parent)
-    return SubElement(root, rules.parent) if holder is None else holder
+    container = root.find(rules.parent)
+    return SubElement(root, rules.parent) if container is None else container
 
 
-def _said(element: Element) -> list[tuple[str, str]]:
+def _flatten(element: Element) -> list[tuple[str, str]]:
     return [(each.tag, (each.text or "").strip()) for each in element.iter()]
 
 
-def _others(fields: tuple[Field, ...], element: Element) -> list[str]:
+def _hidden_elements(fields: tuple[SettingField, ...], element: Element) -> list[str]:
     """Return the names of the elements that no field shows. Partly shown ones include their remaining children."""
     rest = deepcopy(element)
     paths = [path for each in fields for path in each.paths]

@@ -13,7 +13,7 @@ _RAW: Final = "raw"
 _LISTED: Final = "listed"
 """The attribute that marks a list member, so that a list with one item remains a list."""
 _MAPPING: Final = "mapping"
-_EVERYBODY: Final = "*"
+_ANY_PRINCIPAL: Final = "*"
 
 
 def read_policy(text: str) -> Element:
@@ -39,8 +39,10 @@ def _add(parent: Element, name: str, value: Any, *, listed: bool = False) -> Non
         for each in value:
             _add(parent, name, each, listed=True)
         return
-    if name == "Principal" and value == _EVERYBODY:
-        value = {"AWS": _EVERYBODY}  # This form is equivalent, and lets one field edit both `*` and named principals.
+    if name == "Principal" and value == _ANY_PRINCIPAL:
+        value = {
+            "AWS": _ANY_PRINCIPAL
+        }  # This form is equivalent, and lets one field edit both `*` and named principals.
     element = SubElement(parent, name, {_LISTED: "1"} if listed else {})
     if isinstance(value, dict) and value:
         element.set(_MAPPING, "1")

@@ -7,7 +7,7 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
 from control.bucket_settings.elements import UnreadableDocument
-from control.sizes import parse_size, spell_size
+from control.sizes import format_exact_size, parse_size
 
 BYTES: Final = "quota_bytes"
 OBJECTS: Final = "quota_objects"
@@ -31,7 +31,7 @@ def read_quota(text: str) -> Element:
     root = Element("Quota")
     for name, value in parse_quota(text).items():
         if value is not None:
-            SubElement(root, name).text = spell_size(value) if name == BYTES else str(value)
+            SubElement(root, name).text = format_exact_size(value) if name == BYTES else str(value)
     return root
 
 

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from control.bucket_settings.fields import Field, Kind, Rules, Tab
+from control.bucket_settings.fields import RuleGroup, SettingField, SettingKind, SettingsTab
 from control.bucket_settings.policies import read_policy, write_policy
 from control.bucket_settings.quotas import read_quota, write_quota
 
 _STATUS: Final = {"Enabled": "on", "Disabled": "off"}
 _PROTOCOLS: Final = {"": "that of the request", "https": "https", "http": "http"}
 
-VERSIONING: Final = Tab(
+VERSIONING: Final = SettingsTab(
     name="versioning",
     title="Versioning",
     about="With versioning, objects that are overwritten or deleted can be restored. Old versions take space until a "
@@ -22,18 +22,18 @@ VERSIONING: Final = Tab(
     empty="<VersioningConfiguration/>",
     removable=False,
     fields=(
-        Field(
+        SettingField(
             "status",
             "Versioning is",
             ("Status",),
-            Kind.CHOICE,
+            SettingKind.CHOICE,
             {"Enabled": "on: every version is kept", "Suspended": "suspended: new objects replace each other"},
             unset="off",
         ),
     ),
 )
 
-LIFECYCLE: Final = Tab(
+LIFECYCLE: Final = SettingsTab(
     name="lifecycle",
     title="Lifecycle",
     about="Rules that delete objects, old versions and abandoned uploads after some days. They are carried out daily.",
@@ -41,46 +41,46 @@ LIFECYCLE: Final = Tab(
     empty="<LifecycleConfiguration/>",
     example="<LifecycleConfiguration><Rule><Filter><Prefix>logs/</Prefix></Filter><Status>Enabled</Status>"
     "<Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>",
-    rules=Rules(
+    rules=RuleGroup(
         noun="rule",
         tags=("Rule",),
         new="<LifecycleConfiguration><Rule><ID/><Filter><Prefix/></Filter><Status>Enabled</Status></Rule>"
         "</LifecycleConfiguration>",
         fields=(
-            Field("id", "Name", ("ID",), help="Empty: one is made up."),
-            Field("status", "Rule is", ("Status",), Kind.CHOICE, _STATUS),
-            Field(
+            SettingField("id", "Name", ("ID",), help="Empty: one is made up."),
+            SettingField("status", "Rule is", ("Status",), SettingKind.CHOICE, _STATUS),
+            SettingField(
                 "prefix",
                 "Objects whose names begin with",
                 ("Filter/Prefix", "Filter/And/Prefix", "Prefix"),
                 kept=True,
                 help="For example logs/. Empty: all objects.",
             ),
-            Field("days", "Delete objects after (days)", ("Expiration/Days",), Kind.NUMBER),
-            Field(
+            SettingField("days", "Delete objects after (days)", ("Expiration/Days",), SettingKind.NUMBER),
+            SettingField(
                 "noncurrent-days",
                 "Delete old versions after (days)",
                 ("NoncurrentVersionExpiration/NoncurrentDays",),
-                Kind.NUMBER,
+                SettingKind.NUMBER,
                 help="Counted from when a newer version replaced them.",
             ),
-            Field(
+            SettingField(
                 "newer-versions",
                 "but keep the newest (number)",
                 ("NoncurrentVersionExpiration/NewerNoncurrentVersions",),
-                Kind.NUMBER,
+                SettingKind.NUMBER,
             ),
-            Field(
+            SettingField(
                 "abort-days",
                 "Abort unfinished uploads after (days)",
                 ("AbortIncompleteMultipartUpload/DaysAfterInitiation",),
-                Kind.NUMBER,
+                SettingKind.NUMBER,
             ),
-            Field(
+            SettingField(
                 "expired-marker",
                 "Remove delete markers without versions",
                 ("Expiration/ExpiredObjectDeleteMarker",),
-                Kind.CHOICE,
+                SettingKind.CHOICE,
                 {"": "no", "true": "yes"},
                 help="Not together with deleting objects after days.",
             ),
@@ -88,7 +88,7 @@ LIFECYCLE: Final = Tab(
     ),
 )
 
-CORS: Final = Tab(
+CORS: Final = SettingsTab(
     name="cors",
     title="CORS",
     about="Which web pages may read or write objects from a browser. Pages of the store's own address need no rule.",
@@ -96,46 +96,46 @@ CORS: Final = Tab(
     empty="<CORSConfiguration/>",
     example="<CORSConfiguration><CORSRule><AllowedOrigin>https://www.example.com</AllowedOrigin>"
     "<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>",
-    rules=Rules(
+    rules=RuleGroup(
         noun="rule",
         tags=("CORSRule",),
         new="<CORSConfiguration><CORSRule/></CORSConfiguration>",
         fields=(
-            Field(
+            SettingField(
                 "origins",
                 "Origins",
                 ("AllowedOrigin",),
-                Kind.LINES,
+                SettingKind.LINES,
                 help="One on a line: https://www.example.com, https://*.example.com, or * for all.",
             ),
-            Field(
+            SettingField(
                 "methods",
                 "Methods",
                 ("AllowedMethod",),
-                Kind.CHOICES,
+                SettingKind.CHOICES,
                 {name: name for name in ("GET", "HEAD", "PUT", "POST", "DELETE")},
             ),
-            Field(
+            SettingField(
                 "headers",
                 "Request headers",
                 ("AllowedHeader",),
-                Kind.LINES,
+                SettingKind.LINES,
                 help="That the page's scripts may send, one on a line. * for all; uploads need it.",
             ),
-            Field(
+            SettingField(
                 "exposed",
                 "Response headers",
                 ("ExposeHeader",),
-                Kind.LINES,
+                SettingKind.LINES,
                 help="That its scripts may read, one on a line: ETag for uploads in parts.",
             ),
-            Field("age", "Browsers remember it for (seconds)", ("MaxAgeSeconds",), Kind.NUMBER),
-            Field("id", "Name", ("ID",)),
+            SettingField("age", "Browsers remember it for (seconds)", ("MaxAgeSeconds",), SettingKind.NUMBER),
+            SettingField("id", "Name", ("ID",)),
         ),
     ),
 )
 
-POLICY: Final = Tab(
+POLICY: Final = SettingsTab(
     name="policy",
     title="Policy",
     about="Statements that allow or deny actions in this bucket, also to other tenants and to everybody. A Deny always "
@@ -146,41 +146,41 @@ POLICY: Final = Tab(
     '"Resource": "arn:aws:s3:::BUCKET/*"}]}',
     read=read_policy,
     write=write_policy,
-    rules=Rules(
+    rules=RuleGroup(
         noun="statement",
         tags=("Statement",),
         new='{"Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "s3:GetObject", '
         '"Resource": "arn:aws:s3:::{bucket}/*"}]}',
         fields=(
-            Field("sid", "Name", ("Sid",), help="Letters and digits."),
-            Field("effect", "Effect", ("Effect",), Kind.CHOICE, {"Allow": "Allow", "Deny": "Deny"}),
-            Field(
+            SettingField("sid", "Name", ("Sid",), help="Letters and digits."),
+            SettingField("effect", "Effect", ("Effect",), SettingKind.CHOICE, {"Allow": "Allow", "Deny": "Deny"}),
+            SettingField(
                 "principals",
                 "Who",
                 ("Principal/AWS",),
-                Kind.LINES,
+                SettingKind.LINES,
                 help="One on a line: * for everybody, a tenant's name for all of it, or an ARN such as "
                 "arn:aws:iam::TENANT:user/APP.",
             ),
-            Field(
+            SettingField(
                 "actions",
                 "May do",
                 ("Action",),
-                Kind.LINES,
+                SettingKind.LINES,
                 help="One on a line: s3:GetObject reads, s3:PutObject writes, s3:ListBucket lists; s3:* is everything.",
             ),
-            Field(
+            SettingField(
                 "resources",
                 "With",
                 ("Resource",),
-                Kind.LINES,
+                SettingKind.LINES,
                 help="One on a line: arn:aws:s3:::BUCKET is the bucket itself, arn:aws:s3:::BUCKET/* its objects.",
             ),
         ),
     ),
 )
 
-OBJECT_LOCK: Final = Tab(
+OBJECT_LOCK: Final = SettingsTab(
     name="object-lock",
     title="Object lock",
     about="With object lock, versions can be protected against deletion until a date. It needs versioning, and cannot "
@@ -190,46 +190,46 @@ OBJECT_LOCK: Final = Tab(
     removable=False,
     switch="Enable object lock",
     fields=(
-        Field(
+        SettingField(
             "mode",
             "New versions are protected",
             ("Rule/DefaultRetention/Mode",),
-            Kind.CHOICE,
+            SettingKind.CHOICE,
             {
                 "": "only where the upload says so",
                 "GOVERNANCE": "GOVERNANCE: people with a special permission can lift it",
                 "COMPLIANCE": "COMPLIANCE: nobody can lift it",
             },
         ),
-        Field("days", "for (days)", ("Rule/DefaultRetention/Days",), Kind.NUMBER),
-        Field("years", "or for (years)", ("Rule/DefaultRetention/Years",), Kind.NUMBER),
+        SettingField("days", "for (days)", ("Rule/DefaultRetention/Days",), SettingKind.NUMBER),
+        SettingField("years", "or for (years)", ("Rule/DefaultRetention/Years",), SettingKind.NUMBER),
     ),
 )
 
-EVENTS: Final = Tab(
+EVENTS: Final = SettingsTab(
     name="events",
     title="Events",
     about="Webhooks that are told when objects are created, deleted or changed.",
     parameter="notification",
     empty="<NotificationConfiguration/>",
     removable=False,
-    rules=Rules(
+    rules=RuleGroup(
         noun="notification",
         tags=("TopicConfiguration", "QueueConfiguration", "CloudFunctionConfiguration"),
         new="<NotificationConfiguration><TopicConfiguration/></NotificationConfiguration>",
         fields=(
-            Field(
+            SettingField(
                 "webhook",
                 "Webhook",
                 ("Topic", "Queue", "CloudFunction"),
                 suggests="webhooks",
                 help="Its ARN.",
             ),
-            Field(
+            SettingField(
                 "events",
                 "Events",
                 ("Event",),
-                Kind.CHOICES,
+                SettingKind.CHOICES,
                 {
                     "s3:ObjectCreated:*": "created or overwritten",
                     "s3:ObjectRemoved:*": "deleted",
@@ -240,96 +240,100 @@ EVENTS: Final = Tab(
                     "s3:LifecycleTransition": "archived by a lifecycle rule",
                 },
             ),
-            Field("prefix", "Names begin with", ("Filter/S3Key/FilterRule[Name=prefix]/Value",)),
-            Field("suffix", "Names end with", ("Filter/S3Key/FilterRule[Name=suffix]/Value",), help="For example .jpg"),
-            Field("id", "Name", ("Id",), help="Empty: one is made up."),
+            SettingField("prefix", "Names begin with", ("Filter/S3Key/FilterRule[Name=prefix]/Value",)),
+            SettingField(
+                "suffix", "Names end with", ("Filter/S3Key/FilterRule[Name=suffix]/Value",), help="For example .jpg"
+            ),
+            SettingField("id", "Name", ("Id",), help="Empty: one is made up."),
         ),
     ),
 )
 
-ENCRYPTION: Final = Tab(
+ENCRYPTION: Final = SettingsTab(
     name="encryption",
     title="Encryption",
     about="How new objects are encrypted where the upload does not say it.",
     parameter="encryption",
     empty="<ServerSideEncryptionConfiguration/>",
     fields=(
-        Field(
+        SettingField(
             "algorithm",
             "With",
             ("Rule/ApplyServerSideEncryptionByDefault/SSEAlgorithm",),
-            Kind.CHOICE,
+            SettingKind.CHOICE,
             {"AES256": "the server's key (SSE-S3)", "aws:kms": "an encryption key of the tenant (SSE-KMS)"},
         ),
-        Field(
+        SettingField(
             "key",
             "Encryption key",
             ("Rule/ApplyServerSideEncryptionByDefault/KMSMasterKeyID",),
             suggests="keys",
             help="Only for SSE-KMS: its name, as alias/NAME, or its id.",
         ),
-        Field(
+        SettingField(
             "blocked",
             "Keys that clients bring (SSE-C)",
             ("Rule/BlockedEncryptionTypes/EncryptionType",),
-            Kind.CHOICE,
+            SettingKind.CHOICE,
             {"": "are allowed", "SSE-C": "are refused"},
         ),
     ),
 )
 
 
-def _tidy_website(root: Element) -> None:
+def _normalize_website(root: Element) -> None:
     """Remove `RedirectAllRequestsTo` if it has no host name, because a protocol alone is meaningless."""
-    everything = root.find("RedirectAllRequestsTo")
-    if everything is not None and everything.find("HostName") is None:
-        root.remove(everything)
+    redirect_all = root.find("RedirectAllRequestsTo")
+    if redirect_all is not None and redirect_all.find("HostName") is None:
+        root.remove(redirect_all)
 
 
-WEBSITE: Final = Tab(
+WEBSITE: Final = SettingsTab(
     name="website",
     title="Website",
     about="Serves the bucket as a website, where the deployment has a domain for websites. Its objects must be public.",
     parameter="website",
     empty="<WebsiteConfiguration/>",
     example="<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument></WebsiteConfiguration>",
-    tidy=_tidy_website,
+    tidy=_normalize_website,
     fields=(
-        Field("index", "Index page", ("IndexDocument/Suffix",), help="For example index.html"),
-        Field("error", "Error page", ("ErrorDocument/Key",), help="For example 404.html"),
-        Field(
+        SettingField("index", "Index page", ("IndexDocument/Suffix",), help="For example index.html"),
+        SettingField("error", "Error page", ("ErrorDocument/Key",), help="For example 404.html"),
+        SettingField(
             "host",
             "Or redirect everything to the host",
             ("RedirectAllRequestsTo/HostName",),
             help="Leave the other fields empty then.",
         ),
-        Field("protocol", "Protocol", ("RedirectAllRequestsTo/Protocol",), Kind.CHOICE, _PROTOCOLS),
+        SettingField("protocol", "Protocol", ("RedirectAllRequestsTo/Protocol",), SettingKind.CHOICE, _PROTOCOLS),
     ),
-    rules=Rules(
+    rules=RuleGroup(
         noun="redirect",
         tags=("RoutingRule",),
         parent="RoutingRules",
         new="<WebsiteConfiguration><RoutingRules><RoutingRule/></RoutingRules></WebsiteConfiguration>",
         fields=(
-            Field("prefix", "Paths that begin with", ("Condition/KeyPrefixEquals",)),
-            Field(
+            SettingField("prefix", "Paths that begin with", ("Condition/KeyPrefixEquals",)),
+            SettingField(
                 "status",
                 "Or requests that fail with",
                 ("Condition/HttpErrorCodeReturnedEquals",),
-                Kind.NUMBER,
+                SettingKind.NUMBER,
                 help="An error such as 404.",
             ),
-            Field("new-prefix", "Replace that beginning with", ("Redirect/ReplaceKeyPrefixWith",)),
-            Field("key", "Or replace the whole path with", ("Redirect/ReplaceKeyWith",)),
-            Field("host", "Host", ("Redirect/HostName",), help="Empty: the same."),
-            Field("protocol", "Protocol", ("Redirect/Protocol",), Kind.CHOICE, _PROTOCOLS),
-            Field("code", "Status code", ("Redirect/HttpRedirectCode",), Kind.NUMBER, help="301 where it is empty."),
+            SettingField("new-prefix", "Replace that beginning with", ("Redirect/ReplaceKeyPrefixWith",)),
+            SettingField("key", "Or replace the whole path with", ("Redirect/ReplaceKeyWith",)),
+            SettingField("host", "Host", ("Redirect/HostName",), help="Empty: the same."),
+            SettingField("protocol", "Protocol", ("Redirect/Protocol",), SettingKind.CHOICE, _PROTOCOLS),
+            SettingField(
+                "code", "Status code", ("Redirect/HttpRedirectCode",), SettingKind.NUMBER, help="301 where it is empty."
+            ),
         ),
     ),
 )
 
 
-def _tidy_logging(root: Element) -> None:
+def _normalize_logging(root: Element) -> None:
     """Normalize a logging configuration.
 
     S3 requires a prefix, even an empty one, and allows only one key format. Without a target bucket, logging is
@@ -343,40 +347,40 @@ def _tidy_logging(root: Element) -> None:
         return
     if enabled.find("TargetPrefix") is None:
         enabled.append(Element("TargetPrefix"))
-    names = enabled.find("TargetObjectKeyFormat")
-    simple = None if names is None else names.find("SimplePrefix")
-    if names is not None and simple is not None and names.find("PartitionedPrefix") is not None:
-        names.remove(simple)
+    key_format = enabled.find("TargetObjectKeyFormat")
+    simple = None if key_format is None else key_format.find("SimplePrefix")
+    if key_format is not None and simple is not None and key_format.find("PartitionedPrefix") is not None:
+        key_format.remove(simple)
 
 
-LOGGING: Final = Tab(
+LOGGING: Final = SettingsTab(
     name="logging",
     title="Logging",
     about="Writes an access log of every request into another bucket of the tenant, some minutes later.",
     parameter="logging",
     empty="<BucketLoggingStatus/>",
     removable=False,
-    tidy=_tidy_logging,
+    tidy=_normalize_logging,
     fields=(
-        Field(
+        SettingField(
             "target",
             "Log into the bucket",
             ("LoggingEnabled/TargetBucket",),
             suggests="buckets",
             help="Empty: no log is written.",
         ),
-        Field("prefix", "Names of logs begin with", ("LoggingEnabled/TargetPrefix",), kept=True),
-        Field(
+        SettingField("prefix", "Names of logs begin with", ("LoggingEnabled/TargetPrefix",), kept=True),
+        SettingField(
             "folders",
             "Folders",
             ("LoggingEnabled/TargetObjectKeyFormat/PartitionedPrefix/PartitionDateSource",),
-            Kind.CHOICE,
+            SettingKind.CHOICE,
             {"": "none", "EventTime": "by the day of the requests", "DeliveryTime": "by the day of the log"},
         ),
     ),
 )
 
-QUOTA: Final = Tab(
+QUOTA: Final = SettingsTab(
     name="quota",
     title="Quota",
     about="What the bucket may hold. Writes beyond it are refused.",
@@ -386,12 +390,14 @@ QUOTA: Final = Tab(
     read=read_quota,
     write=write_quota,
     fields=(
-        Field("bytes", "Size", ("quota_bytes",), help="For example 10GiB. Empty: unlimited."),
-        Field("objects", "Objects", ("quota_objects",), Kind.NUMBER, help="Versions and delete markers count, too."),
+        SettingField("bytes", "Size", ("quota_bytes",), help="For example 10GiB. Empty: unlimited."),
+        SettingField(
+            "objects", "Objects", ("quota_objects",), SettingKind.NUMBER, help="Versions and delete markers count, too."
+        ),
     ),
 )
 
-REPLICATION: Final = Tab(
+REPLICATION: Final = SettingsTab(
     name="replication",
     title="Replication",
     about="Rules that copy new versions to other buckets.",
@@ -399,7 +405,7 @@ REPLICATION: Final = Tab(
     empty="<ReplicationConfiguration/>",
 )
 
-TABS: Final[Mapping[str, Tab]] = {
+TABS: Final[Mapping[str, SettingsTab]] = {
     tab.name: tab
     for tab in (
         VERSIONING,

@@ -6,7 +6,7 @@ from control.models import AdminUser, App, IamRole
 from control.services.accounts.limits import rates_of
 from control.services.iam import managed_policies
 from control.services.iam.policy_sources import policies_of
-from dataplane.access.policy.identity import IdentityPolicies, read_stored, united
+from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.values import Grant, Principal
 
@@ -73,8 +73,8 @@ def _policies(owner: App | IamRole) -> IdentityPolicies | None:
     found, boundary = policies_of(owner), owner.boundary
     if not found and boundary is None:
         return None
-    limits = () if boundary is None else (read_stored(managed_policies.text_of(boundary)),)
-    return IdentityPolicies(united(read_stored(source.text) for source in found), limits)
+    limits = () if boundary is None else (read_stored_policy(managed_policies.text_of(boundary)),)
+    return IdentityPolicies(merge_policies(read_stored_policy(source.text) for source in found), limits)
 
 
 def _tags(row: App | IamRole) -> dict[str, tuple[str, ...]]:

@@ -24,7 +24,7 @@ from psycopg.rows import TupleRow
 from control.directory.orm_threads import replace_connections
 from control.services.invalidations import CHANNEL
 from dataplane.runtime.backoff import Backoff
-from dataplane.tasks.changes import SNAPSHOT, Changes
+from dataplane.tasks.changes import SNAPSHOT, CommitWatcher
 
 logger = logging.getLogger(__name__)
 
@@ -39,14 +39,14 @@ ALL_SERVERS_TIMEOUT_SECONDS = 30.0
 PROBE_CHANNEL = "anvil_probe"
 PROBE_TIMEOUT_SECONDS = 2.0
 _RECONNECT_BACKOFF = Backoff(first_seconds=0.1, factor=2.0, max_seconds=5.0)
-DEAF_RETRY_SECONDS = 60.0
+PROBE_RETRY_SECONDS = 60.0
 """The delay before retrying after a failed probe.
 
 A pooler is unlikely to disappear, and each attempt opens two connections.
 """
 
 
-followers: Final[dict[str, Callable[[], None]]] = {}
+notification_callbacks: Final[dict[str, Callable[[], None]]] = {}
 """Additional callbacks to run in this process when a notification arrives, by notification kind."""
 
 
@@ -60,17 +60,17 @@ class _Connection(psycopg.AsyncConnection[TupleRow]):
         return await super().wait(gen, interval, timeout)
 
 
-class Forgetful(Protocol):
+class InvalidatableCache(Protocol):
     """A cache that the listener can invalidate, such as `DjangoDirectory`."""
 
     def forget(self, kind: str, key: str) -> None: ...
 
-    def hears_changes(self) -> None: ...
+    def on_listener_connected(self) -> None: ...
 
-    def hears_nothing(self) -> None: ...
+    def on_listener_disconnected(self) -> None: ...
 
 
-class _Deaf(ConnectionError):
+class _ListenProbeFailed(ConnectionError):
     def __str__(self) -> str:
         return (
             "LISTEN receives nothing, as behind a PgBouncer in transaction mode, so cached permissions expire after "
@@ -85,7 +85,7 @@ class InvalidationListener:
     """
 
     def __init__(
-        self, database_url: str, forgetful: Forgetful, *, listen_url: str = "", ping_seconds: float | None = None
+        self, database_url: str, cache: InvalidatableCache, *, listen_url: str = "", ping_seconds: float | None = None
     ) -> None:
         """Configure the listener without connecting.
 
@@ -94,11 +94,11 @@ class InvalidationListener:
         """
         self._database_url = database_url
         self._listen_url = listen_url or database_url
-        self.trouble = ""
+        self.problem = ""
         """A message for operators that explains why notifications are not received, or "" if they are."""
-        self._forgetful = forgetful
+        self._cache = cache
         self._ping_seconds = ping_seconds
-        self.changes = Changes()
+        self.changes = CommitWatcher()
         """The change tracker of the global database, updated by each ping."""
         self._listening = asyncio.Event()
 
@@ -113,9 +113,9 @@ class InvalidationListener:
     def hear(self, notice: str) -> None:
         """Handle a change notification from any source. Duplicates are harmless."""
         kind, _, key = notice.partition(":")
-        self._forgetful.forget(kind, key)
-        if kind in followers:
-            followers[kind]()
+        self._cache.forget(kind, key)
+        if kind in notification_callbacks:
+            notification_callbacks[kind]()
 
     async def run(self) -> None:
         """Listen until cancelled, reconnecting with exponential backoff."""
@@ -127,15 +127,15 @@ class InvalidationListener:
                 if self._listening.is_set():
                     retry_seconds = _RECONNECT_BACKOFF.first_seconds
                     replace_connections()  # Pooled connections to the same server are probably dead too.
-                if isinstance(error, _Deaf):
-                    retry_seconds = DEAF_RETRY_SECONDS
+                if isinstance(error, _ListenProbeFailed):
+                    retry_seconds = PROBE_RETRY_SECONDS
                 # Log a repeated probe failure only once.
-                if str(error) != self.trouble or not isinstance(error, _Deaf):
+                if str(error) != self.problem or not isinstance(error, _ListenProbeFailed):
                     logger.warning("Lost the LISTEN connection", extra={"error": str(error)})
-                self.trouble = str(error)
+                self.problem = str(error)
             finally:
                 self._listening.clear()
-                self._forgetful.hears_nothing()
+                self._cache.on_listener_disconnected()
                 self.changes.show(None)
             # Add jitter, so that workers do not all reconnect at once after a database restart.
             await asyncio.sleep(retry_seconds * random.uniform(0.5, 1.0))  # noqa: S311 - no secret
@@ -144,11 +144,11 @@ class InvalidationListener:
     async def _listen(self) -> None:
         connection = await self._connect(self._listen_url)
         try:
-            await self._try_out(connection)
+            await self._probe(connection)
             async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
                 await connection.execute(sql.SQL("LISTEN {}").format(sql.Identifier(CHANNEL)))
-            self._forgetful.hears_changes()
-            self.trouble = ""
+            self._cache.on_listener_connected()
+            self.problem = ""
             self._listening.set()
             logger.info("Listening for cache invalidations")
             is_local = connection.info.host.startswith("/")
@@ -170,30 +170,30 @@ class InvalidationListener:
                 connect_timeout=int(CONNECT_TIMEOUT_SECONDS),
             )
 
-    async def _try_out(self, connection: psycopg.AsyncConnection) -> None:
-        """Send a probe notification the same way as real ones, and raise `_Deaf` if it does not arrive."""
+    async def _probe(self, connection: psycopg.AsyncConnection) -> None:
+        """Send a probe notification the same way as real ones, and raise `_ListenProbeFailed` if it does not arrive."""
         channel = sql.Identifier(PROBE_CHANNEL)
         async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
             async with await self._connect(self._database_url) as other:
                 if await _share_sessions(connection, other):
-                    raise _Deaf  # A LISTEN would remain in a session that other clients reuse.
+                    raise _ListenProbeFailed  # A LISTEN would remain in a session that other clients reuse.
                 await connection.execute(sql.SQL("LISTEN {}").format(channel))
                 await other.execute(sql.SQL("NOTIFY {}").format(channel))
         async with contextlib.aclosing(connection.notifies(timeout=PROBE_TIMEOUT_SECONDS)) as notices:
-            heard = False
-            while not heard and (notice := await anext(notices, None)) is not None:
-                heard = notice.channel == PROBE_CHANNEL
-        if not heard:
-            raise _Deaf
+            received = False
+            while not received and (notice := await anext(notices, None)) is not None:
+                received = notice.channel == PROBE_CHANNEL
+        if not received:
+            raise _ListenProbeFailed
         await connection.execute(sql.SQL("UNLISTEN {}").format(channel))
 
     async def _ping(self, connection: psycopg.AsyncConnection) -> None:
         ping = asyncio.create_task(connection.execute(SNAPSHOT))
         try:
-            answered, _ = await asyncio.wait([ping], timeout=PING_TIMEOUT_SECONDS)
-            if not answered:
+            done, _ = await asyncio.wait([ping], timeout=PING_TIMEOUT_SECONDS)
+            if not done:
                 # Invalidate now, because psycopg takes another ten seconds to cancel the statement.
-                self._forgetful.hears_nothing()
+                self._cache.on_listener_disconnected()
                 raise TimeoutError(f"the database did not answer in {PING_TIMEOUT_SECONDS:g} s")
             [snapshot] = await ping.result().fetchone() or [None]
             self.changes.show(snapshot)
@@ -204,8 +204,8 @@ class InvalidationListener:
 
 async def _share_sessions(one: psycopg.AsyncConnection, other: psycopg.AsyncConnection) -> bool:
     """Return whether a pooler shares server sessions between the two connections. False negatives are possible."""
-    of_one, of_other = [
+    first_pids, second_pids = [
         {await (await connection.execute("SELECT pg_backend_pid()")).fetchone() for _ in range(3)}
         for connection in (one, other)
     ]
-    return len(of_one) > 1 or not of_one.isdisjoint(of_other)
+    return len(first_pids) > 1 or not first_pids.isdisjoint(second_pids)

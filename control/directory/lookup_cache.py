@@ -44,7 +44,7 @@ class LookupCache(Generic[V]):
         lookups_limit: int,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._what = what
+        self._name = what
         self._start = start
         self._capacity = capacity
         self._ttl_seconds = ttl_seconds
@@ -98,12 +98,12 @@ class LookupCache(Generic[V]):
         for key in [key for key, (value, _) in self._found.items() if concerns(value)]:
             del self._found[key]
         self._missing.clear()
-        self._outdate_lookups()
+        self._invalidate_lookups()
 
     def clear(self) -> None:
         self._found.clear()
         self._missing.clear()
-        self._outdate_lookups()
+        self._invalidate_lookups()
 
     def cap_age(self, seconds: float) -> None:
         """Limit the age of all entries to `seconds`, even if their TTL is longer. Infinity removes the limit."""
@@ -117,7 +117,7 @@ class LookupCache(Generic[V]):
 
     def _begin(self, key: str) -> _Lookup[V]:
         if len(self._lookups) >= self._lookups_limit:
-            raise Overloaded(f"The lookup of {self._what}")
+            raise Overloaded(f"The lookup of {self._name}")
         # Measure the age from the start of the lookup, because the result may already be that old.
         lookup = _Lookup(self._start(key), self._clock())
         self._lookups[key] = lookup
@@ -139,7 +139,7 @@ class LookupCache(Generic[V]):
             self._found[key] = (value, lookup.started)
             _trim(self._found, self._capacity)
 
-    def _outdate_lookups(self) -> None:
+    def _invalidate_lookups(self) -> None:
         for lookup in self._lookups.values():
             lookup.outdated = True
         self._lookups.clear()

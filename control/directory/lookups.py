@@ -14,30 +14,30 @@ from functools import partial
 from django.db import transaction
 from django.db.models import Prefetch, QuerySet
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.directory.identities import app_principal, load_app, load_console_user, load_role
 from control.directory.lookup_cache import LookupCache
-from control.directory.orm_threads import WAITING_LIMIT, OrmThreads
-from control.directory.sessions import Sessions
+from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
+from control.directory.sessions import SessionResolver
 from control.models import Bucket, BucketDocument, BucketPhase
 from control.models import Credential as CredentialRow
 from control.services import audit
 from control.services.accounts import credentials, encryption_keys, tenants
 from control.services.accounts.limits import quotas_of, rates_of
 from control.services.buckets import bucket_documents, buckets
-from control.services.invalidations import Changed
-from control.services.origin import Origin
+from control.services.invalidations import InvalidationKind
+from control.services.origin import AuditOrigin
 from dataplane.contracts.seals import NamedKey
-from dataplane.contracts.values import NOTHING_SAID, BucketRecord, Credential, DocumentKind, Principal
+from dataplane.contracts.values import EMPTY_DOCUMENTS, BucketRecord, Credential, DocumentKind, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
 from dataplane.errors import NoSuchBucket
 
 CAPACITY = 10_000
 """The maximum number of credentials, and of buckets, cached per process. They take up to about 20 MB."""
-DOCUMENTS = 500
+DOCUMENT_CAPACITY = 500
 """The maximum number of bucket documents cached per process. Most are about 1 KB, and the largest about 100 KB."""
-ENCRYPTION_KEYS = 1_000
+ENCRYPTION_KEY_CAPACITY = 1_000
 """The maximum number of tenant encryption keys cached per process. A key has a few versions of 32 bytes each."""
 TTL_SECONDS = 300.0
 NEGATIVE_TTL_SECONDS = 5.0
@@ -60,7 +60,7 @@ class DjangoDirectory:
         self,
         *,
         key_ring: KeyRing,
-        regional: RegionalSide,
+        regional: RegionalServices,
         ttl_seconds: float = TTL_SECONDS,
         negative_ttl_seconds: float = NEGATIVE_TTL_SECONDS,
         capacity: int = CAPACITY,
@@ -71,8 +71,8 @@ class DjangoDirectory:
         self._key_ring = key_ring
         self._regional = regional
         self._accountless_tenant = accountless_tenant
-        self._readers = OrmThreads("directory-read", READ_THREADS, repeatable=True)
-        self._writers = OrmThreads("directory-write", WRITE_THREADS, repeatable=False)
+        self._readers = OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
+        self._writers = OrmThreadPool("directory-write", WRITE_THREADS, repeatable=False)
         cache = partial(
             LookupCache,
             ttl_seconds=ttl_seconds,
@@ -93,7 +93,7 @@ class DjangoDirectory:
             "console users", lambda stamp: self._readers.submit(load_console_user, stamp), capacity=capacity
         )
         console_users.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._sessions = Sessions(key_ring, self.credential, self._roles.get, console_users.get)
+        self._sessions = SessionResolver(key_ring, self.credential, self._roles.get, console_users.get)
         self._buckets: LookupCache[BucketRecord] = cache(
             "buckets",
             lambda name: self._readers.submit(load_bucket, name),
@@ -102,15 +102,15 @@ class DjangoDirectory:
         self._documents: LookupCache[str] = cache(
             "documents",
             lambda key: self._readers.submit(_load_document, key),
-            capacity=DOCUMENTS,
+            capacity=DOCUMENT_CAPACITY,
         )
         self._encryption_keys: LookupCache[NamedKey] = cache(
             "encryption keys",
             lambda key: self._readers.submit(_load_encryption_key, key, self._key_ring),
-            capacity=ENCRYPTION_KEYS,
+            capacity=ENCRYPTION_KEY_CAPACITY,
         )
         # Keep cache lifetimes short until the invalidation listener has connected.
-        self.hears_nothing()
+        self.on_listener_disconnected()
 
     def close(self) -> None:
         self._readers.close()
@@ -170,7 +170,7 @@ class DjangoDirectory:
         tenant_id: int,
         region: str,
         object_lock: bool,
-        documents: Mapping[DocumentKind, str] = NOTHING_SAID,
+        documents: Mapping[DocumentKind, str] = EMPTY_DOCUMENTS,
         actor: str,
     ) -> BucketRecord:
         def create() -> BucketRecord:
@@ -180,7 +180,7 @@ class DjangoDirectory:
                 region=region,
                 object_lock=object_lock,
                 documents=documents,
-                origin=Origin(actor),
+                origin=AuditOrigin(actor),
                 regional=self._regional,
             )
             return _bucket_record(row)
@@ -192,7 +192,7 @@ class DjangoDirectory:
 
     async def delete_bucket(self, bucket: BucketRecord, *, actor: str) -> None:
         def delete() -> None:
-            buckets.delete(_row_of(bucket), origin=Origin(actor), regional=self._regional)
+            buckets.delete(_row_of(bucket), origin=AuditOrigin(actor), regional=self._regional)
 
         try:
             await self._writers.submit(delete)
@@ -201,18 +201,18 @@ class DjangoDirectory:
 
     async def set_public_read(self, bucket: BucketRecord, *, allowed: bool, actor: str) -> BucketRecord:
         return await self._change(
-            bucket, lambda row: buckets.set_public_access(row, allowed=allowed, origin=Origin(actor))
+            bucket, lambda row: buckets.set_public_access(row, allowed=allowed, origin=AuditOrigin(actor))
         )
 
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:
-        return await self._change(bucket, lambda row: buckets.enable_object_lock(row, origin=Origin(actor)))
+        return await self._change(bucket, lambda row: buckets.enable_object_lock(row, origin=AuditOrigin(actor)))
 
     async def audit(
         self, bucket: BucketRecord, key: str, action: str, after: Mapping[str, object], *, actor: str
     ) -> None:
         def record() -> None:
             with transaction.atomic():
-                audit.record(Origin(actor), action, f"{bucket.name}/{key}", tenant=bucket.tenant_name, after=after)
+                audit.record(AuditOrigin(actor), action, f"{bucket.name}/{key}", tenant=bucket.tenant_name, after=after)
 
         await self._writers.submit(record)
 
@@ -238,12 +238,14 @@ class DjangoDirectory:
     async def put_document(
         self, bucket: BucketRecord, kind: DocumentKind, text: str | None, *, name: str = "", actor: str
     ) -> None:
-        await self._change(bucket, lambda row: bucket_documents.put(row, kind, text, name=name, origin=Origin(actor)))
+        await self._change(
+            bucket, lambda row: bucket_documents.put(row, kind, text, name=name, origin=AuditOrigin(actor))
+        )
 
     async def change_document(
         self, bucket: BucketRecord, kind: DocumentKind, new_text: Callable[[str | None], str | None], *, actor: str
     ) -> None:
-        await self._change(bucket, lambda row: bucket_documents.change(row, kind, new_text, origin=Origin(actor)))
+        await self._change(bucket, lambda row: bucket_documents.change(row, kind, new_text, origin=AuditOrigin(actor)))
 
     # Encryption keys
 
@@ -253,7 +255,7 @@ class DjangoDirectory:
     async def ensure_encryption_key(self, tenant_id: int, name: str, *, actor: str) -> NamedKey | None:
         try:
             await self._writers.submit(
-                lambda: encryption_keys.ensure(tenant_id, name, key_ring=self._key_ring, origin=Origin(actor))
+                lambda: encryption_keys.ensure(tenant_id, name, key_ring=self._key_ring, origin=AuditOrigin(actor))
             )
         finally:
             self._encryption_keys.drop(f"{tenant_id}/{name}")
@@ -264,40 +266,40 @@ class DjangoDirectory:
     def forget(self, kind: str, key: str) -> None:
         """Invalidate the cache entries that a change affects, so that the next lookup reads the database."""
         match kind:
-            case Changed.BUCKET:
+            case InvalidationKind.BUCKET:
                 self._buckets.drop(key)
-            case Changed.CREDENTIAL:
+            case InvalidationKind.CREDENTIAL:
                 self._credentials.drop(key)
-            case Changed.APP:
+            case InvalidationKind.APP:
                 self._credentials.drop_where(lambda credential: str(credential.principal.app_id) == key)
-            case Changed.TENANT:
+            case InvalidationKind.TENANT:
                 self._credentials.drop_where(lambda credential: str(credential.principal.tenant_id) == key)
                 self._roles.drop_where(lambda role: str(role.tenant_id) == key)
                 self._buckets.drop_where(lambda bucket: str(bucket.tenant_id) == key)
-            case Changed.ENCRYPTION_KEY:
+            case InvalidationKind.ENCRYPTION_KEY:
                 self._encryption_keys.drop_where(lambda found: str(found.tenant_id) == key)
-            case Changed.TRACE:
+            case InvalidationKind.TRACE:
                 pass  # Trace notifications affect no cache.
             case _:  # A newer version can send unknown kinds during a rolling upgrade, so invalidate everything.
-                self.forget_all()
+                self.invalidate_all()
 
-    def forget_all(self) -> None:
+    def invalidate_all(self) -> None:
         self._credentials.clear()
         self._roles.clear()
         self._buckets.clear()
         self._encryption_keys.clear()
 
-    def hears_changes(self) -> None:
+    def on_listener_connected(self) -> None:
         """Restore the full cache lifetime once change notifications arrive, and clear entries that may be stale."""
-        self.forget_all()
+        self.invalidate_all()
         self._credentials.cap_age(float("inf"))
         self._roles.cap_age(float("inf"))
         self._buckets.cap_age(float("inf"))
         self._encryption_keys.cap_age(float("inf"))
 
-    def hears_nothing(self) -> None:
+    def on_listener_disconnected(self) -> None:
         """Clear the caches and shorten their lifetime, which bounds staleness while notifications may be missed."""
-        self.forget_all()
+        self.invalidate_all()
         self._credentials.cap_age(DISCONNECTED_TTL_SECONDS)
         self._roles.cap_age(DISCONNECTED_TTL_SECONDS)
         self._buckets.cap_age(DISCONNECTED_TTL_SECONDS)
@@ -313,7 +315,7 @@ def _load_credential(access_key: str, key_ring: KeyRing, accountless_tenant: str
     if row is None:
         return None
     principal = app_principal(row.app, access_key, accountless_tenant=accountless_tenant)
-    return Credential(access_key, credentials.open_secret(row, key_ring=key_ring), principal)
+    return Credential(access_key, credentials.decrypt_secret(row, key_ring=key_ring), principal)
 
 
 def _visible_buckets() -> QuerySet[Bucket]:

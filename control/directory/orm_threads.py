@@ -11,7 +11,7 @@ from typing import TypeVar
 from django.db import InterfaceError, OperationalError, close_old_connections, connections
 
 from dataplane.errors import MetadataUnavailable, Overloaded
-from dataplane.metadata.database.timeout_connection import ServerSilent, is_lost
+from dataplane.metadata.database.timeout_connection import DatabaseTimeout, is_connection_lost
 
 R = TypeVar("R")
 
@@ -19,7 +19,7 @@ WAITING_LIMIT = 512
 """The maximum number of unfinished calls per pool. Further calls raise `Overloaded`."""
 
 
-class OrmThreads:
+class OrmThreadPool:
     """A bounded thread pool for ORM code that releases database connections after each call."""
 
     def __init__(self, name: str, threads: int, *, repeatable: bool) -> None:
@@ -55,10 +55,10 @@ def _in_orm_thread(function: Callable[..., R], arguments: tuple[object, ...], *,
         try:
             return function(*arguments)
         except (OperationalError, InterfaceError) as error:
-            if not is_lost(error.__cause__):
+            if not is_connection_lost(error.__cause__):
                 raise
             replace_connections()
-            if not repeatable or isinstance(error.__cause__, ServerSilent):
+            if not repeatable or isinstance(error.__cause__, DatabaseTimeout):
                 raise
         close_old_connections()
         return function(*arguments)

@@ -17,7 +17,7 @@ CAPACITY = 4_096
 """The maximum number of sessions cached per process, which takes at most about 20 MB."""
 
 
-class _Kept:
+class _CachedSession:
     __slots__ = ("behind", "claims", "credential")
 
     def __init__(self, claims: SessionClaims) -> None:
@@ -26,7 +26,7 @@ class _Kept:
         self.credential: Credential | None = None
 
 
-class Sessions:
+class SessionResolver:
     def __init__(
         self,
         key_ring: KeyRing,
@@ -42,30 +42,30 @@ class Sessions:
         self._key_ring = key_ring
         self._credential = credential
         self._role = role
-        self._kept: dict[str, _Kept] = {}
+        self._cache: dict[str, _CachedSession] = {}
 
     async def find(self, access_key: str, token: str) -> Credential | None:
         """Return the credential for a session token, or None if its role, parent credential or console user is gone.
 
         Raises `InvalidToken`.
         """
-        kept = self._kept.get(token)
-        if kept is None:
-            kept = _Kept(open_claims(self._key_ring, token))
-            if len(self._kept) >= CAPACITY:
-                self._kept.clear()
-            self._kept[token] = kept
-        claims = kept.claims
+        cached = self._cache.get(token)
+        if cached is None:
+            cached = _CachedSession(open_claims(self._key_ring, token))
+            if len(self._cache) >= CAPACITY:
+                self._cache.clear()
+            self._cache[token] = cached
+        claims = cached.claims
         if claims.access_key != access_key:
             raise InvalidToken("it belongs to another access key")
-        behind = await self._behind(claims)
-        if behind is None:
+        parent = await self._parent_principal(claims)
+        if parent is None:
             return None
-        if kept.behind is not behind or kept.credential is None:
-            kept.behind, kept.credential = behind, session_credential(claims, behind)
-        return kept.credential
+        if cached.behind is not parent or cached.credential is None:
+            cached.behind, cached.credential = parent, session_credential(claims, parent)
+        return cached.credential
 
-    async def _behind(self, claims: SessionClaims) -> Principal | None:
+    async def _parent_principal(self, claims: SessionClaims) -> Principal | None:
         if claims.console_user and await self._console_user(claims.console_user) is None:
             return None
         if claims.kind is PrincipalKind.ROLE:

@@ -46,7 +46,7 @@ def remote_ids(tenant_id: int) -> dict[str, int]:
 def open_remote(
     tenant_id: int, name: str, key_ring: KeyRing, remote_id: int | None = None
 ) -> tuple[str, str, str, str] | None:
-    """Return the URL, region, access key and secret key of a remote. Raise `Postponed` if it is paused.
+    """Return the URL, region, access key and secret key of a remote. Raise `TaskPostponed` if it is paused.
 
     With `remote_id`, a later remote that has the same name is not found.
     """
@@ -55,13 +55,16 @@ def open_remote(
     if row is None:
         return None
     postpone_if_paused(row)
-    return row.url, row.region, row.access_key, remotes.open_secret(row, key_ring=key_ring)
+    return row.url, row.region, row.access_key, remotes.decrypt_secret(row, key_ring=key_ring)
 
 
-def open_webhook(webhook_id: int, key_ring: KeyRing) -> delivery.Webhook | None:
-    """Return a webhook's URL and secret, or None if it is deleted or disabled. Raise `Postponed` if it is paused."""
+def open_webhook(webhook_id: int, key_ring: KeyRing) -> delivery.WebhookEndpoint | None:
+    """Return a webhook's URL and secret, or None if it is deleted or disabled.
+
+    Raise `TaskPostponed` if it is paused.
+    """
     row = Webhook.objects.filter(pk=webhook_id, enabled=True).select_related("tenant").first()
     if row is None:
         return None
     postpone_if_paused(row)
-    return delivery.Webhook(row.url, webhooks.open_secret(row, key_ring=key_ring))
+    return delivery.WebhookEndpoint(row.url, webhooks.decrypt_secret(row, key_ring=key_ring))

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from control.iam.call import Call, Result
+from control.iam.call import IamCall, IamResult
 from control.iam.keys import MAX_KEYS
 from control.services.iam import groups, identity_policies, managed_policies, roles, users
 
 
-def get_account_summary(call: Call) -> Result:
+def get_account_summary(call: IamCall) -> IamResult:
     tenant = call.tenant
     summary = {
         "Users": call.users.count(),
@@ -31,6 +31,6 @@ def get_account_summary(call: Call) -> Result:
     return {"SummaryMap": tuple(summary.items())}
 
 
-def list_account_aliases(_call: Call) -> Result:
+def list_account_aliases(_call: IamCall) -> IamResult:
     """Return an empty list of aliases, because a tenant has only one name."""
     return {"AccountAliases": [], "IsTruncated": False}

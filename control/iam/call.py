@@ -16,10 +16,10 @@ from django.db import models
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Lower
 
-from control.iam.resource_types import Subject
+from control.iam.resource_types import IamResourceType
 from control.models import App, IamGroup, IamPolicy, IamRole, Tenant
 from control.services.iam import entities, managed_policies
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.values import Principal
@@ -29,17 +29,17 @@ from dataplane.ports import AccountCall
 
 Row = TypeVar("Row", bound=models.Model)
 Item = TypeVar("Item")
-Result = dict[str, Any]
-Place = tuple[str, int]
+IamResult = dict[str, Any]
+ListingPosition = tuple[str, int]
 """A position in a listing: a name, and a number that breaks ties."""
 
-MOST_ITEMS = 1_000
-_MEMBERS = 1_000
+MAX_ITEMS = 1_000
+_MAX_LIST_MEMBERS = 1_000
 _POLICY_ARN = re.compile(r"arn:aws:iam::([^:]*):policy(/(?:[^/]+/)*)([^/]+)")
 
 
 @dataclass(frozen=True, slots=True)
-class Deployment:
+class IamConfig:
     """The configuration that operations need in addition to the database."""
 
     key_ring: KeyRing
@@ -50,10 +50,10 @@ class Deployment:
         return "" if tenant == self.accountless_tenant else tenant
 
 
-class Call:
+class IamCall:
     """One IAM or STS request. `subject` is the type of resource that it targets, and selects the name parameter."""
 
-    def __init__(self, request: AccountCall, subject: Subject, deployment: Deployment) -> None:
+    def __init__(self, request: AccountCall, subject: IamResourceType, deployment: IamConfig) -> None:
         self._request = request
         # Policies read from files on Windows may start with a byte-order mark.
         self._parameters = {name: value.removeprefix("\ufeff") for name, value in request.parameters.items()}
@@ -80,8 +80,8 @@ class Call:
         return Tenant.objects.get(pk=self.principal.tenant_id)
 
     @property
-    def origin(self) -> Origin:
-        return Origin(self.principal.actor, request_id=self._request.request_id)
+    def origin(self) -> AuditOrigin:
+        return AuditOrigin(self.principal.actor, request_id=self._request.request_id)
 
     # Parameters
 
@@ -92,7 +92,7 @@ class Call:
         """Return a required parameter. Raises `InvalidArgument` if it is missing or empty."""
         value = self._parameters.get(name)
         if not value:
-            raise InvalidArgument(_spelling(name), "", "it must not be null.")
+            raise InvalidArgument(_lower_first(name), "", "it must not be null.")
         return value
 
     def number(self, name: str, default: int) -> int:
@@ -100,7 +100,7 @@ class Call:
         if value is None:
             return default
         if re.fullmatch(r"[0-9]{1,9}", value) is None:
-            raise InvalidArgument(_spelling(name), value[:64], "it is a number.")
+            raise InvalidArgument(_lower_first(name), value[:64], "it is a number.")
         return int(value)
 
     def flag(self, name: str) -> bool:
@@ -111,15 +111,17 @@ class Call:
         found: list[str] = []
         while (value := self._parameters.get(f"{name}.member.{len(found) + 1}")) is not None:
             found.append(value)
-            if len(found) > _MEMBERS:
-                raise InvalidArgument(_spelling(name), len(found), f"at most {_MEMBERS} members are allowed.")
+            if len(found) > _MAX_LIST_MEMBERS:
+                raise InvalidArgument(
+                    _lower_first(name), len(found), f"at most {_MAX_LIST_MEMBERS} members are allowed."
+                )
         return found
 
     def tags(self, name: str = "Tags") -> dict[str, str]:
         tags: dict[str, str] = {}
         while (key := self._parameters.get(f"{name}.member.{len(tags) + 1}.Key")) is not None:
             if key in tags:
-                raise InvalidArgument(_spelling(name), key, "duplicate tag keys are not allowed.")
+                raise InvalidArgument(_lower_first(name), key, "duplicate tag keys are not allowed.")
             tags[key] = self._parameters.get(f"{name}.member.{len(tags) + 1}.Value", "")
         return tags
 
@@ -137,25 +139,25 @@ class Call:
         return App.objects.select_related("tenant", "boundary").get(pk=self.principal.app_id)
 
     def user(self) -> App:
-        return entities.named(self.users, "user", self.text("UserName"))
+        return entities.get_by_name(self.users, "user", self.text("UserName"))
 
     def user_or_caller(self) -> App:
         return self.user() if self.find("UserName") else self.caller()
 
     def group(self) -> IamGroup:
         rows = IamGroup.objects.select_related("tenant").filter(tenant=self.tenant)
-        return entities.named(rows, "group", self.text("GroupName"))
+        return entities.get_by_name(rows, "group", self.text("GroupName"))
 
     def role(self) -> IamRole:
         rows = IamRole.objects.select_related("tenant", "boundary").filter(tenant=self.tenant)
-        return entities.named(rows, "role", self.text("RoleName"))
+        return entities.get_by_name(rows, "role", self.text("RoleName"))
 
     def owner(self) -> App | IamGroup | IamRole:
         """Return the user, group or role whose policies the operation targets."""
         match self.subject:
-            case Subject.USER:
+            case IamResourceType.USER:
                 return self.user()
-            case Subject.GROUP:
+            case IamResourceType.GROUP:
                 return self.group()
             case _:
                 return self.role()
@@ -175,7 +177,7 @@ class Call:
         if account == "aws":
             if path != "/":  # A second ARN for the same policy would evade conditions on iam:PolicyARN.
                 raise NoSuchResource("policy", arn)
-            return managed_policies.of_aws(name)
+            return managed_policies.get_aws_policy(name)
         if role_tenant is not None and self._request.principal is None:
             tenant, own_account = role_tenant, self.deployment.account_of(role_tenant.name)
         else:
@@ -196,9 +198,9 @@ class Call:
         account = "aws" if row.tenant_id is None else self.account
         return f"arn:aws:iam::{account}:{kind}{row.path}{row.name}"
 
-    def page(self, rows: QuerySet[Row], by: str = "name") -> tuple[list[Row], Result]:
+    def page(self, rows: QuerySet[Row], by: str = "name") -> tuple[list[Row], IamResult]:
         """Return the requested page of rows, sorted case-insensitively, and the response's pagination fields."""
-        limit, after = self._window()
+        limit, after = self._page_params()
         ordered: QuerySet[Any] = rows.annotate(sort_key=Lower(by)).order_by("sort_key", "pk")
         if after is not None:
             key, last = after
@@ -208,23 +210,23 @@ class Call:
             return found, {"IsTruncated": False}
         return found[:limit], _truncated((found[limit - 1].sort_key, found[limit - 1].pk))
 
-    def page_of(self, items: Mapping[Place, Item]) -> tuple[list[Item], Result]:
+    def page_of(self, items: Mapping[ListingPosition, Item]) -> tuple[list[Item], IamResult]:
         """Return the requested page of in-memory items, which are keyed by position, and the pagination fields."""
-        limit, after = self._window()
-        places = sorted(place for place in items if after is None or place > after)
-        rest = {"IsTruncated": False} if len(places) <= limit else _truncated(places[limit - 1])
-        return [items[place] for place in places[:limit]], rest
+        limit, after = self._page_params()
+        positions = sorted(position for position in items if after is None or position > after)
+        pagination = {"IsTruncated": False} if len(positions) <= limit else _truncated(positions[limit - 1])
+        return [items[position] for position in positions[:limit]], pagination
 
-    def page_of_tags(self, tags: Mapping[str, str]) -> Result:
+    def page_of_tags(self, tags: Mapping[str, str]) -> IamResult:
         """Return the requested page of tags, sorted by key as on AWS."""
-        found, rest = self.page_of({(key, 0): {"Key": key, "Value": value} for key, value in tags.items()})
-        return {"Tags": found, **rest}
+        found, pagination = self.page_of({(key, 0): {"Key": key, "Value": value} for key, value in tags.items()})
+        return {"Tags": found, **pagination}
 
-    def _window(self) -> tuple[int, Place | None]:
+    def _page_params(self) -> tuple[int, ListingPosition | None]:
         """Return the requested page size and the position after which the page starts."""
-        limit = min(self.number("MaxItems", 100), MOST_ITEMS)
+        limit = min(self.number("MaxItems", 100), MAX_ITEMS)
         if limit == 0:
-            raise InvalidArgument("maxItems", 0, f"1 to {MOST_ITEMS} are allowed.")
+            raise InvalidArgument("maxItems", 0, f"1 to {MAX_ITEMS} are allowed.")
         marker = self.find("Marker")
         return limit, _read_marker(marker) if marker else None
 
@@ -232,11 +234,11 @@ class Call:
         return self.find("PathPrefix") or "/"
 
 
-def _truncated(last: Place) -> Result:
+def _truncated(last: ListingPosition) -> IamResult:
     return {"IsTruncated": True, "Marker": base64.urlsafe_b64encode(json.dumps(last).encode()).decode()}
 
 
-def _read_marker(marker: str) -> Place:
+def _read_marker(marker: str) -> ListingPosition:
     try:
         key, last = json.loads(base64.b64decode(marker, altchars=b"-_", validate=True))
         if isinstance(key, str) and isinstance(last, int) and "\0" not in key and 0 <= last < 2**63:
@@ -246,14 +248,14 @@ def _read_marker(marker: str) -> Place:
     raise InvalidArgument("marker", marker[:64], "it is none that a listing gave out.")
 
 
-def _spelling(name: str) -> str:
+def _lower_first(name: str) -> str:
     """Return a parameter name as AWS error messages spell it, with a lowercase first letter."""
     return name[:1].lower() + name[1:]
 
 
-def tag_list(tags: Mapping[str, str]) -> list[Result]:
+def tag_list(tags: Mapping[str, str]) -> list[IamResult]:
     return [{"Key": key, "Value": value} for key, value in tags.items()]
 
 
-def moment(epoch_seconds: float) -> datetime:
+def utc_datetime(epoch_seconds: float) -> datetime:
     return datetime.fromtimestamp(epoch_seconds, UTC)

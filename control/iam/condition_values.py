@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from control.iam.call import Call
+from control.iam.call import IamCall
 from control.iam.providers import provider_of
-from control.iam.resource_types import Subject
+from control.iam.resource_types import IamResourceType
 from control.models import App, IamPolicy, IamRole, OpenIdProvider
-from dataplane.access.policy.patterns import Doubt, Values
+from dataplane.access.policy.patterns import ConditionLookup, UnresolvedCondition
 from dataplane.errors import InvalidArgument, NoSuchResource
 
 Resource = App | IamRole | IamPolicy | OpenIdProvider
@@ -32,10 +32,10 @@ _SETS_BOUNDARY: Final = frozenset(
 )
 
 
-def call_values(call: Call, operation: str) -> Values:
+def call_values(call: IamCall, operation: str) -> ConditionLookup:
     """Return the call's condition values. A parameter counts only for the operations that use it."""
 
-    def values(key: str) -> tuple[str, ...] | Doubt | None:
+    def values(key: str) -> tuple[str, ...] | UnresolvedCondition | None:
         name, _, tag = key.partition("/")
         found: str | None
         match name:
@@ -51,34 +51,34 @@ def call_values(call: Call, operation: str) -> Values:
             case "iam:permissionsboundary":
                 found = call.find("PermissionsBoundary") if operation in _SETS_BOUNDARY else _boundary_arn(call)
             case _:
-                other: Values = call.values
+                other: ConditionLookup = call.values
                 return other(key)
         return None if found is None else (found,)
 
     return values
 
 
-def _new_tags(call: Call, operation: str) -> dict[str, str]:
+def _new_tags(call: IamCall, operation: str) -> dict[str, str]:
     return call.tags() if operation in _SETS_TAGS else {}
 
 
-def _boundary_arn(call: Call) -> str | None:
+def _boundary_arn(call: IamCall) -> str | None:
     resource = _resource(call)
     boundary = resource.boundary if isinstance(resource, App | IamRole) else None
     return None if boundary is None else call.arn("policy", boundary)
 
 
-def _resource(call: Call) -> Resource | None:
+def _resource(call: IamCall) -> Resource | None:
     """Return the existing resource that the call is about, if it is of a kind that has tags."""
     try:
         match call.subject:
-            case Subject.USER:
+            case IamResourceType.USER:
                 return call.user_or_caller()
-            case Subject.ROLE:
+            case IamResourceType.ROLE:
                 return call.role()
-            case Subject.POLICY:
+            case IamResourceType.POLICY:
                 return call.policy()
-            case Subject.PROVIDER:
+            case IamResourceType.PROVIDER:
                 return provider_of(call)
             case _:
                 return None

@@ -2,38 +2,38 @@
 
 from __future__ import annotations
 
-from control.iam.call import Call, Result
+from control.iam.call import IamCall, IamResult
 from dataplane.errors import NoSuchResource
 
 
-def list_ssh_public_keys(call: Call) -> Result:
-    return _none(call, "SSHPublicKeys")
+def list_ssh_public_keys(call: IamCall) -> IamResult:
+    return _empty_listing(call, "SSHPublicKeys")
 
 
-def list_mfa_devices(call: Call) -> Result:
-    return _none(call, "MFADevices")
+def list_mfa_devices(call: IamCall) -> IamResult:
+    return _empty_listing(call, "MFADevices")
 
 
-def list_virtual_mfa_devices(_call: Call) -> Result:
+def list_virtual_mfa_devices(_call: IamCall) -> IamResult:
     return {"VirtualMFADevices": [], "IsTruncated": False}
 
 
-def list_signing_certificates(call: Call) -> Result:
-    return _none(call, "Certificates")
+def list_signing_certificates(call: IamCall) -> IamResult:
+    return _empty_listing(call, "Certificates")
 
 
-def list_service_specific_credentials(call: Call) -> Result:
-    return _none(call, "ServiceSpecificCredentials")
+def list_service_specific_credentials(call: IamCall) -> IamResult:
+    return _empty_listing(call, "ServiceSpecificCredentials")
 
 
-def get_login_profile(call: Call) -> Result:
+def get_login_profile(call: IamCall) -> IamResult:
     raise NoSuchResource("login profile", call.user_or_caller().name)
 
 
-def delete_login_profile(call: Call) -> None:
+def delete_login_profile(call: IamCall) -> None:
     raise NoSuchResource("login profile", call.user_or_caller().name)
 
 
-def _none(call: Call, name: str) -> Result:
+def _empty_listing(call: IamCall, name: str) -> IamResult:
     call.user_or_caller()
     return {name: [], "IsTruncated": False}

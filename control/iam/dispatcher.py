@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from control.directory.orm_threads import OrmThreads
+from control.directory.orm_threads import OrmThreadPool
 from control.iam import web_identity
-from control.iam.call import Call, Deployment, Result
+from control.iam.call import IamCall, IamConfig, IamResult
 from control.iam.condition_values import CREATES_RESOURCE, call_values
 from control.iam.issuers import IssuerKeys
 from control.iam.providers import provider_arn
-from control.iam.resource_types import Subject
-from control.iam.table import OPERATIONS, Operation
-from control.iam.unsupported_parameters import refuse_unserved
+from control.iam.resource_types import IamResourceType
+from control.iam.table import OPERATIONS, IamOperation
+from control.iam.unsupported_parameters import reject_unsupported
 from control.models import App, IamGroup, IamRole
 from control.services.iam import entities
-from control.services.invalidations import Changed
+from control.services.invalidations import InvalidationKind
 from dataplane.access.decide import decide_administration, is_unrestricted
 from dataplane.access.policy.principals import caller_arn
 from dataplane.errors import AccessDenied, InvalidCredential, NoSuchResource, UnknownAction
@@ -24,7 +24,7 @@ from dataplane.ports import AccountCall
 
 THREADS = 4
 WEB_IDENTITY = "AssumeRoleWithWebIdentity"
-_READING = ("Get", "List")
+_READ_ONLY_PREFIXES = ("Get", "List")
 
 
 class DjangoAccounts:
@@ -33,16 +33,16 @@ class DjangoAccounts:
     It is bound to the event loop that first uses it. Call `close()` when the process ends.
     """
 
-    def __init__(self, deployment: Deployment, issuers: IssuerKeys, forget: Callable[[str, str], None]) -> None:
+    def __init__(self, deployment: IamConfig, issuers: IssuerKeys, invalidate: Callable[[str, str], None]) -> None:
         """Create the dispatcher.
 
-        `forget` invalidates this process's cache immediately after a change. Other processes are notified within a
+        `invalidate` invalidates this process's cache immediately after a change. Other processes are notified within a
         second.
         """
         self._deployment = deployment
         self._issuers = issuers
-        self._forget = forget
-        self._threads = OrmThreads("iam", THREADS, repeatable=False)
+        self._invalidate = invalidate
+        self._threads = OrmThreadPool("iam", THREADS, repeatable=False)
 
     def close(self) -> None:
         self._threads.close()
@@ -51,7 +51,7 @@ class DjangoAccounts:
     async def answer(self, call: AccountCall) -> Mapping[str, Any] | None:
         action = call.parameters.get("Action", "")
         if call.service == "sts":
-            refuse_unserved(call.parameters)
+            reject_unsupported(call.parameters)
         if call.service == "sts" and action == WEB_IDENTITY:
             return await self._assume_with_web_identity(call)
         operation = OPERATIONS[call.service].get(action)
@@ -62,25 +62,25 @@ class DjangoAccounts:
         try:
             return await self._threads.submit(self._perform, operation, call)
         finally:
-            if call.service == "iam" and not action.startswith(_READING):
-                self._forget(Changed.TENANT, str(call.principal.tenant_id))
+            if call.service == "iam" and not action.startswith(_READ_ONLY_PREFIXES):
+                self._invalidate(InvalidationKind.TENANT, str(call.principal.tenant_id))
 
-    def _perform(self, operation: Operation, request: AccountCall) -> Result | None:
-        call = Call(request, operation.subject, self._deployment)
+    def _perform(self, operation: IamOperation, request: AccountCall) -> IamResult | None:
+        call = IamCall(request, operation.subject, self._deployment)
         if not operation.free:
             _authorize(call, f"{request.service}:{request.parameters['Action']}")
         return operation.handler(call)
 
-    async def _assume_with_web_identity(self, request: AccountCall) -> Result:
-        call = Call(request, Subject.ROLE, self._deployment)
-        asked = await self._threads.submit(web_identity.find, call)
-        provider = asked.provider
-        key = await self._issuers.find(provider.url, asked.key_id, provider.thumbprints)
-        claims = web_identity.verify(asked, key)
-        return await self._threads.submit(web_identity.assume, call, asked, claims)
+    async def _assume_with_web_identity(self, request: AccountCall) -> IamResult:
+        call = IamCall(request, IamResourceType.ROLE, self._deployment)
+        token_request = await self._threads.submit(web_identity.resolve_request, call)
+        provider = token_request.provider
+        key = await self._issuers.find(provider.url, token_request.key_id, provider.thumbprints)
+        claims = web_identity.verify(token_request, key)
+        return await self._threads.submit(web_identity.assume, call, token_request, claims)
 
 
-def _authorize(call: Call, action: str) -> None:
+def _authorize(call: IamCall, action: str) -> None:
     principal = call.principal
     if is_unrestricted(principal):
         return
@@ -94,36 +94,44 @@ def _authorize(call: Call, action: str) -> None:
             )
 
 
-def _resources(call: Call, operation: str) -> list[str]:
+def _resources(call: IamCall, operation: str) -> list[str]:
     """Return the ARNs on which the caller needs permission, from the parameters that the operation's handler uses."""
     prefix = f"arn:aws:iam::{call.account}:"
     match call.subject:
-        case Subject.USER | Subject.GROUP | Subject.ROLE as subject:
+        case IamResourceType.USER | IamResourceType.GROUP | IamResourceType.ROLE as subject:
             return [f"{prefix}{subject.value}{name}" for name in _identity_names(call, operation)]
-        case Subject.POLICY if operation == "CreatePolicy":
+        case IamResourceType.POLICY if operation == "CreatePolicy":
             return [f"{prefix}policy{call.find('Path') or '/'}{call.find('PolicyName') or ''}"]
-        case Subject.POLICY:
+        case IamResourceType.POLICY:
             return [call.find("PolicyArn") or f"{prefix}policy/"]
-        case Subject.PROVIDER if operation == "CreateOpenIDConnectProvider":
+        case IamResourceType.PROVIDER if operation == "CreateOpenIDConnectProvider":
             return [provider_arn(call.account, call.find("Url") or "")]
-        case Subject.PROVIDER:
+        case IamResourceType.PROVIDER:
             return [call.find("OpenIDConnectProviderArn") or f"{prefix}oidc-provider/"]
-        case Subject.ACCOUNT:
+        case IamResourceType.ACCOUNT:
             return [f"{prefix}*"]
 
 
-def _identity_names(call: Call, operation: str) -> list[str]:
+def _identity_names(call: IamCall, operation: str) -> list[str]:
     """Return the path and name of the targeted user, group or role and, for a rename, its new path and name.
 
     The current path is looked up, because callers omit it.
     """
-    parameter = {Subject.USER: "UserName", Subject.GROUP: "GroupName", Subject.ROLE: "RoleName"}[call.subject]
-    rows: Any = {Subject.USER: App.objects, Subject.GROUP: IamGroup.objects, Subject.ROLE: IamRole.objects}
+    parameter = {
+        IamResourceType.USER: "UserName",
+        IamResourceType.GROUP: "GroupName",
+        IamResourceType.ROLE: "RoleName",
+    }[call.subject]
+    rows: Any = {
+        IamResourceType.USER: App.objects,
+        IamResourceType.GROUP: IamGroup.objects,
+        IamResourceType.ROLE: IamRole.objects,
+    }
     name = call.find(parameter) or call.principal.app_name
     if operation in CREATES_RESOURCE:
         return [f"{call.find('Path') or '/'}{name}"]
     try:
-        row = entities.named(rows[call.subject].filter(tenant=call.tenant), call.subject.value, name)
+        row = entities.get_by_name(rows[call.subject].filter(tenant=call.tenant), call.subject.value, name)
     except NoSuchResource:
         path = "/"
     else:

@@ -28,20 +28,20 @@ from dataplane.errors import IssuerUnreachable, Overloaded
 from dataplane.net.outbound import make_connection
 
 Kept = TypeVar("Kept")
-Source = tuple[str, frozenset[str]]
+IssuerCacheKey = tuple[str, frozenset[str]]
 """The cache key: an issuer and the thumbprints that a tenant trusts.
 
 One tenant's misconfiguration therefore cannot make another tenant's tokens fail.
 """
 
 TIMEOUT_SECONDS = 5.0
-WHOLE_SECONDS = 10.0
+TOTAL_TIMEOUT_SECONDS = 10.0
 """The total time allowed for fetching one document."""
 THREADS = 4
-KEPT_SECONDS = 3_600.0
-SPARED_SECONDS = 30.0
+TTL_SECONDS = 3_600.0
+MIN_REFRESH_SECONDS = 30.0
 """The minimum interval between refreshes of an issuer's keys, even if tokens name unknown keys."""
-FAILED_SECONDS = 5.0
+FAILURE_TTL_SECONDS = 5.0
 """The time for which a failed fetch is cached. Meanwhile, tokens are rejected with the same error."""
 CAPACITY = 256
 WAITING_LIMIT = 16
@@ -56,9 +56,9 @@ class IssuerKeys:
         """Create the cache. `plain_http` lists the issuers that may be contacted without TLS."""
         self._plain_http = frozenset(plain_http)
         self._executor = ThreadPoolExecutor(THREADS, thread_name_prefix="issuer-keys")
-        self._fetching: dict[Source, asyncio.Future[jwt.PyJWKSet]] = {}
-        self._kept: dict[Source, tuple[float, jwt.PyJWKSet]] = {}
-        self._failed: dict[Source, tuple[float, str]] = {}
+        self._fetching: dict[IssuerCacheKey, asyncio.Future[jwt.PyJWKSet]] = {}
+        self._cache: dict[IssuerCacheKey, tuple[float, jwt.PyJWKSet]] = {}
+        self._failed: dict[IssuerCacheKey, tuple[float, str]] = {}
 
     def close(self) -> None:
         self._executor.shutdown(wait=False, cancel_futures=True)
@@ -69,43 +69,43 @@ class IssuerKeys:
         Return None if there is no such key. Raises `IssuerUnreachable` if the keys cannot be fetched.
         """
         source = (issuer, frozenset(thumbprints))
-        kept = self._kept.get(source)
-        age_seconds = float("inf") if kept is None else time.monotonic() - kept[0]
-        if kept is not None and age_seconds < KEPT_SECONDS:
-            key = _pick(kept[1], key_id)
-            if key is not None or age_seconds < SPARED_SECONDS:
+        cached = self._cache.get(source)
+        age_seconds = float("inf") if cached is None else time.monotonic() - cached[0]
+        if cached is not None and age_seconds < TTL_SECONDS:
+            key = _select_key(cached[1], key_id)
+            if key is not None or age_seconds < MIN_REFRESH_SECONDS:
                 return key
         failed_at, reason = self._failed.get(source, (float("-inf"), ""))
-        if time.monotonic() - failed_at < FAILED_SECONDS:
+        if time.monotonic() - failed_at < FAILURE_TTL_SECONDS:
             raise IssuerUnreachable(issuer, reason)
-        fetching = self._fetching.get(source) or self._begin(source)
+        fetching = self._fetching.get(source) or self._start_fetch(source)
         # Shield the shared fetch, so that one canceled caller does not cancel it for the others.
-        return _pick(await asyncio.shield(fetching), key_id)
+        return _select_key(await asyncio.shield(fetching), key_id)
 
-    def _begin(self, source: Source) -> asyncio.Future[jwt.PyJWKSet]:
+    def _start_fetch(self, source: IssuerCacheKey) -> asyncio.Future[jwt.PyJWKSet]:
         if len(self._fetching) >= WAITING_LIMIT:
             raise Overloaded("The queue of identity providers")
         fetching = asyncio.get_running_loop().run_in_executor(self._executor, self._fetch, *source)
         self._fetching[source] = fetching
-        fetching.add_done_callback(lambda done: self._fetched(source, done))
+        fetching.add_done_callback(lambda done: self._on_fetched(source, done))
         return fetching
 
-    def _fetched(self, source: Source, done: asyncio.Future[jwt.PyJWKSet]) -> None:
+    def _on_fetched(self, source: IssuerCacheKey, done: asyncio.Future[jwt.PyJWKSet]) -> None:
         del self._fetching[source]
         self._failed.pop(source, None)
         if done.cancelled():
             return
         error = done.exception()
         if error is None:
-            _keep(self._kept, source, done.result())
+            _cache_put(self._cache, source, done.result())
         elif isinstance(error, IssuerUnreachable):
-            _keep(self._failed, source, _reason(error.__cause__))
+            _cache_put(self._failed, source, _reason(error.__cause__))
 
     def _fetch(self, issuer: str, thumbprints: Collection[str]) -> jwt.PyJWKSet:
         plain = issuer in self._plain_http
         try:
-            described = _get(f"{issuer.rstrip('/')}/.well-known/openid-configuration", thumbprints, plain=plain)
-            return jwt.PyJWKSet.from_dict(_get(str(described["jwks_uri"]), thumbprints, plain=plain))
+            discovery = _get(f"{issuer.rstrip('/')}/.well-known/openid-configuration", thumbprints, plain=plain)
+            return jwt.PyJWKSet.from_dict(_get(str(discovery["jwks_uri"]), thumbprints, plain=plain))
         except (OSError, HTTPException, ValueError, KeyError, TypeError, jwt.PyJWTError) as error:
             raise IssuerUnreachable(issuer, _reason(error)) from error
 
@@ -114,13 +114,13 @@ def _reason(error: BaseException | None) -> str:
     return f"{type(error).__name__}: {error}"[:200]
 
 
-def _keep(kept: dict[Source, tuple[float, Kept]], source: Source, what: Kept) -> None:
-    if len(kept) >= CAPACITY:
-        kept.clear()
-    kept[source] = (time.monotonic(), what)
+def _cache_put(cached: dict[IssuerCacheKey, tuple[float, Kept]], source: IssuerCacheKey, value: Kept) -> None:
+    if len(cached) >= CAPACITY:
+        cached.clear()
+    cached[source] = (time.monotonic(), value)
 
 
-def _pick(keys: jwt.PyJWKSet, key_id: str | None) -> jwt.PyJWK | None:
+def _select_key(keys: jwt.PyJWKSet, key_id: str | None) -> jwt.PyJWK | None:
     if key_id is not None:
         return next((key for key in keys.keys if key.key_id == key_id), None)
     signing = [key for key in keys.keys if key.public_key_use == "sig"] or keys.keys
@@ -134,14 +134,14 @@ def _get(url: str, thumbprints: Collection[str], *, plain: bool) -> dict[str, An
         raise ValueError(f"{url[:200]} is not https, and OIDC_PLAIN_HTTP_ISSUERS does not name it")
     connection = _connect(parts, thumbprints)
     # The socket timeout applies to each read, so a slow sender could hold this thread forever.
-    patience = threading.Timer(WHOLE_SECONDS, _cut, (connection,))
-    patience.start()
+    watchdog = threading.Timer(TOTAL_TIMEOUT_SECONDS, _abort_connection, (connection,))
+    watchdog.start()
     try:
         connection.request("GET", parts.path + (f"?{parts.query}" if parts.query else ""))
         with connection.getresponse() as response:  # The response also holds the socket open.
             body = response.read(MAX_DOCUMENT_BYTES + 1)
     finally:
-        patience.cancel()
+        watchdog.cancel()
         connection.close()
     if response.status != 200 or len(body) > MAX_DOCUMENT_BYTES:
         raise ValueError(f"{url[:200]} answered {response.status} with {len(body)} bytes")
@@ -151,7 +151,7 @@ def _get(url: str, thumbprints: Collection[str], *, plain: bool) -> dict[str, An
     return document
 
 
-def _cut(connection: HTTPConnection) -> None:
+def _abort_connection(connection: HTTPConnection) -> None:
     with contextlib.suppress(OSError, AttributeError):
         connection.sock.shutdown(socket.SHUT_RDWR)
 

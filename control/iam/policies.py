@@ -8,38 +8,38 @@ from urllib.parse import quote
 
 from django.db.models import Q
 
-from control.iam.call import Call, Place, Result, tag_list
+from control.iam.call import IamCall, IamResult, ListingPosition, tag_list
 from control.models import App, IamGroup, IamPolicy, IamPolicyVersion, IamRole
 from control.services.iam import managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
 from dataplane.access.policy.principals import unique_id
 from dataplane.errors import InvalidArgument
 
-Entity = tuple[str, Result]
+Entity = tuple[str, IamResult]
 """An entity that uses a policy: its type (User, Group or Role) and its response fields."""
 
 _SCOPES = ("All", "AWS", "Local")
 _ENTITIES = ("User", "Role", "Group", "LocalManagedPolicy", "AWSManagedPolicy")
-_MOST_VERSIONS = 10**9
+_MAX_VERSIONS = 10**9
 _VERSION = re.compile(r"v([1-9][0-9]{0,8})(?:\.[A-Za-z0-9-]*)?")
 
 
-def _described(call: Call, policy: IamPolicy) -> Result:
+def _describe_policy(call: IamCall, policy: IamPolicy) -> IamResult:
     return {
         "PolicyName": policy.name,
         "PolicyId": unique_id("ANPA", policy.pk),
         "Arn": call.arn("policy", policy),
         "Path": policy.path,
         "DefaultVersionId": f"v{policy.default_version}",
-        "AttachmentCount": managed_policies.attachments(policy, call.principal.tenant_id),
-        "PermissionsBoundaryUsageCount": managed_policies.boundaries(policy, call.principal.tenant_id),
+        "AttachmentCount": managed_policies.count_attachments(policy, call.principal.tenant_id),
+        "PermissionsBoundaryUsageCount": managed_policies.count_boundaries(policy, call.principal.tenant_id),
         "IsAttachable": True,
         "CreateDate": policy.created_at,
         "UpdateDate": policy.updated_at,
     }
 
 
-def create_policy(call: Call) -> Result:
+def create_policy(call: IamCall) -> IamResult:
     policy = managed_policies.create(
         call.tenant.pk,
         call.text("PolicyName"),
@@ -50,21 +50,21 @@ def create_policy(call: Call) -> Result:
         origin=call.origin,
     )
     policy.refresh_from_db()
-    return {"Policy": {**_described(call, policy), **_tags(policy)}}
+    return {"Policy": {**_describe_policy(call, policy), **_tags(policy)}}
 
 
-def get_policy(call: Call) -> Result:
+def get_policy(call: IamCall) -> IamResult:
     policy = call.policy()
     description = {"Description": policy.description} if policy.description else {}
-    return {"Policy": {**_described(call, policy), **description, **_tags(policy)}}
+    return {"Policy": {**_describe_policy(call, policy), **description, **_tags(policy)}}
 
 
-def list_policies(call: Call) -> Result:
+def list_policies(call: IamCall) -> IamResult:
     where = _one_of(call, "Scope", _SCOPES) or "All"
     own, of_aws = Q(tenant=call.tenant), Q(tenant=None)
     if where != "Local":
         for name in AWS_POLICIES:
-            managed_policies.of_aws(name)
+            managed_policies.get_aws_policy(name)
     rows = IamPolicy.objects.filter({"All": own | of_aws, "AWS": of_aws, "Local": own}[where])
     rows = rows.filter(path__startswith=call.path_prefix())
     tenant, usage = call.tenant, _usage(call)
@@ -72,15 +72,15 @@ def list_policies(call: Call) -> Result:
         rows = rows.filter(Q(bounded_apps__tenant=tenant) | Q(bounded_roles__tenant=tenant)).distinct()
     elif usage or call.flag("OnlyAttached"):
         rows = rows.filter(Q(apps__tenant=tenant) | Q(groups__tenant=tenant) | Q(roles__tenant=tenant)).distinct()
-    found, rest = call.page(rows)
-    return {"Policies": [_described(call, policy) for policy in found], **rest}
+    found, pagination = call.page(rows)
+    return {"Policies": [_describe_policy(call, policy) for policy in found], **pagination}
 
 
-def delete_policy(call: Call) -> None:
+def delete_policy(call: IamCall) -> None:
     managed_policies.delete(call.policy(), origin=call.origin)
 
 
-def _version(policy: IamPolicy, row: IamPolicyVersion) -> Result:
+def _version(policy: IamPolicy, row: IamPolicyVersion) -> IamResult:
     return {
         "VersionId": f"v{row.number}",
         "IsDefaultVersion": row.number == policy.default_version,
@@ -88,7 +88,7 @@ def _version(policy: IamPolicy, row: IamPolicyVersion) -> Result:
     }
 
 
-def create_policy_version(call: Call) -> Result:
+def create_policy_version(call: IamCall) -> IamResult:
     policy = call.policy()
     row = managed_policies.add_version(
         policy, call.text("PolicyDocument"), as_default=call.flag("SetAsDefault"), origin=call.origin
@@ -98,34 +98,34 @@ def create_policy_version(call: Call) -> Result:
     return {"PolicyVersion": _version(policy, row)}
 
 
-def get_policy_version(call: Call) -> Result:
-    policy, number = call.policy(), _number(call)
+def get_policy_version(call: IamCall) -> IamResult:
+    policy, number = call.policy(), _version_number(call)
     if policy.tenant_id is None:
-        said = {"VersionId": "v1", "IsDefaultVersion": True, "CreateDate": policy.created_at}
+        fields = {"VersionId": "v1", "IsDefaultVersion": True, "CreateDate": policy.created_at}
     else:
-        said = _version(policy, managed_policies.version(policy, number))
-    return {"PolicyVersion": {"Document": quote(managed_policies.text_of(policy, number), safe=""), **said}}
+        fields = _version(policy, managed_policies.version(policy, number))
+    return {"PolicyVersion": {"Document": quote(managed_policies.text_of(policy, number), safe=""), **fields}}
 
 
-def list_policy_versions(call: Call) -> Result:
+def list_policy_versions(call: IamCall) -> IamResult:
     policy = call.policy()
     if policy.tenant_id is None:
         listed = {("", 0): {"VersionId": "v1", "IsDefaultVersion": True, "CreateDate": policy.created_at}}
     else:
-        listed = {("", _MOST_VERSIONS - row.number): _version(policy, row) for row in policy.versions.all()}
-    found, rest = call.page_of(listed)  # The newest version comes first.
-    return {"Versions": found, **rest}
+        listed = {("", _MAX_VERSIONS - row.number): _version(policy, row) for row in policy.versions.all()}
+    found, pagination = call.page_of(listed)  # The newest version comes first.
+    return {"Versions": found, **pagination}
 
 
-def delete_policy_version(call: Call) -> None:
-    managed_policies.delete_version(call.policy(), _number(call), origin=call.origin)
+def delete_policy_version(call: IamCall) -> None:
+    managed_policies.delete_version(call.policy(), _version_number(call), origin=call.origin)
 
 
-def set_default_policy_version(call: Call) -> None:
-    managed_policies.set_default(call.policy(), _number(call), origin=call.origin)
+def set_default_policy_version(call: IamCall) -> None:
+    managed_policies.set_default(call.policy(), _version_number(call), origin=call.origin)
 
 
-def _number(call: Call) -> int:
+def _version_number(call: IamCall) -> int:
     given = call.text("VersionId")
     match = _VERSION.fullmatch(given)
     if match is None:
@@ -133,57 +133,59 @@ def _number(call: Call) -> int:
     return int(match[1])
 
 
-def tag_policy(call: Call) -> None:
+def tag_policy(call: IamCall) -> None:
     policy = call.policy()
     managed_policies.set_tags(policy, {**policy.tags, **call.tags()}, origin=call.origin)
 
 
-def untag_policy(call: Call) -> None:
-    policy, gone = call.policy(), call.texts("TagKeys")
-    kept = {key: value for key, value in policy.tags.items() if key not in gone}
-    managed_policies.set_tags(policy, kept, origin=call.origin)
+def untag_policy(call: IamCall) -> None:
+    policy, removed = call.policy(), call.texts("TagKeys")
+    remaining = {key: value for key, value in policy.tags.items() if key not in removed}
+    managed_policies.set_tags(policy, remaining, origin=call.origin)
 
 
-def list_policy_tags(call: Call) -> Result:
+def list_policy_tags(call: IamCall) -> IamResult:
     return call.page_of_tags(call.policy().tags)
 
 
-def _tags(policy: IamPolicy) -> Result:
+def _tags(policy: IamPolicy) -> IamResult:
     return {"Tags": tag_list(policy.tags)} if policy.tags else {}
 
 
-def list_entities_for_policy(call: Call) -> Result:
+def list_entities_for_policy(call: IamCall) -> IamResult:
     """List the users, groups and roles that have the policy attached or use it as a permissions boundary."""
     policy, usage = call.policy(), _usage(call)
     kind = _one_of(call, "EntityFilter", _ENTITIES)
     attached, bounded = Q(policies=policy), Q(boundary=policy)
     either = {"": attached | bounded, "PermissionsPolicy": attached, "PermissionsBoundary": bounded}[usage]
 
-    def named(model: type[App | IamGroup | IamRole], entity: str, prefix: str, which: Q) -> dict[Place, Entity]:
+    def entities(
+        model: type[App | IamGroup | IamRole], entity: str, prefix: str, condition: Q
+    ) -> dict[ListingPosition, Entity]:
         if kind not in ("", entity):
             return {}
-        rows = model._default_manager.filter(which, tenant=call.tenant, path__startswith=call.path_prefix())
+        rows = model._default_manager.filter(condition, tenant=call.tenant, path__startswith=call.path_prefix())
         return {
             (f"{entity}/{name}", pk): (entity, {f"{entity}Name": name, f"{entity}Id": unique_id(prefix, pk)})
             for name, pk in rows.distinct().values_list("name", "pk")
         }
 
-    found, rest = call.page_of(
+    found, pagination = call.page_of(
         {
-            **named(App, "User", "AIDA", either),
-            **({} if usage == "PermissionsBoundary" else named(IamGroup, "Group", "AGPA", attached)),
-            **named(IamRole, "Role", "AROA", either),
+            **entities(App, "User", "AIDA", either),
+            **({} if usage == "PermissionsBoundary" else entities(IamGroup, "Group", "AGPA", attached)),
+            **entities(IamRole, "Role", "AROA", either),
         }
     )
     listed = {f"Policy{name}s": [one for entity, one in found if entity == name] for name in ("User", "Group", "Role")}
-    return {**listed, **rest}
+    return {**listed, **pagination}
 
 
-def _usage(call: Call) -> str:
+def _usage(call: IamCall) -> str:
     return _one_of(call, "PolicyUsageFilter", ("PermissionsPolicy", "PermissionsBoundary"))
 
 
-def _one_of(call: Call, parameter: str, values: Sequence[str]) -> str:
+def _one_of(call: IamCall, parameter: str, values: Sequence[str]) -> str:
     """Return a parameter that must be one of `values`, or an empty string if it is missing."""
     given = call.find(parameter) or ""
     if given and given not in values:

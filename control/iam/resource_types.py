@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 
 
-class Subject(enum.Enum):
+class IamResourceType(enum.Enum):
     """The resource type in an IAM ARN."""
 
     USER = "user"

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
-from control.iam.call import Call, Result, tag_list
-from control.iam.users import boundary
+from control.iam.call import IamCall, IamResult, tag_list
+from control.iam.users import describe_boundary
 from control.models import IamRole
 from control.services.iam import roles
 from dataplane.access.policy.principals import unique_id
 
 
-def _described(call: Call, role: IamRole) -> Result:
+def _describe_role(call: IamCall, role: IamRole) -> IamResult:
     """Return the fields of a role that appear in listings."""
     return {
         "Path": role.path,
@@ -25,12 +25,12 @@ def _described(call: Call, role: IamRole) -> Result:
     }
 
 
-def _whole(call: Call, role: IamRole) -> Result:
+def _role_response(call: IamCall, role: IamRole) -> IamResult:
     tags = {"Tags": tag_list(role.tags)} if role.tags else {}
-    return {"Role": {**_described(call, role), **boundary(call, role.boundary), **tags}}
+    return {"Role": {**_describe_role(call, role), **describe_boundary(call, role.boundary), **tags}}
 
 
-def create_role(call: Call) -> Result:
+def create_role(call: IamCall) -> IamResult:
     role = roles.create(
         call.tenant.pk,
         call.text("RoleName"),
@@ -44,20 +44,20 @@ def create_role(call: Call) -> Result:
         origin=call.origin,
     )
     role.refresh_from_db()
-    return _whole(call, role)
+    return _role_response(call, role)
 
 
-def get_role(call: Call) -> Result:
-    return _whole(call, call.role())
+def get_role(call: IamCall) -> IamResult:
+    return _role_response(call, call.role())
 
 
-def list_roles(call: Call) -> Result:
+def list_roles(call: IamCall) -> IamResult:
     rows = IamRole.objects.filter(tenant=call.tenant, path__startswith=call.path_prefix())
-    found, rest = call.page(rows)
-    return {"Roles": [_described(call, role) for role in found], **rest}
+    found, pagination = call.page(rows)
+    return {"Roles": [_describe_role(call, role) for role in found], **pagination}
 
 
-def update_role(call: Call) -> Result:
+def update_role(call: IamCall) -> IamResult:
     """Update a role's description and maximum session duration. Like AWS, return an empty result element."""
     role = call.role()
     seconds = call.number("MaxSessionDuration", role.max_session_seconds)
@@ -65,35 +65,37 @@ def update_role(call: Call) -> Result:
     return {}
 
 
-def update_role_description(call: Call) -> Result:
-    return _whole(call, roles.update(call.role(), description=call.find("Description") or "", origin=call.origin))
+def update_role_description(call: IamCall) -> IamResult:
+    return _role_response(
+        call, roles.update(call.role(), description=call.find("Description") or "", origin=call.origin)
+    )
 
 
-def update_assume_role_policy(call: Call) -> None:
+def update_assume_role_policy(call: IamCall) -> None:
     text, accountless = call.text("PolicyDocument"), bool(call.deployment.accountless_tenant)
     roles.update(call.role(), trust_policy=text, accountless=accountless, origin=call.origin)
 
 
-def delete_role(call: Call) -> None:
+def delete_role(call: IamCall) -> None:
     roles.delete(call.role(), origin=call.origin)
 
 
-def tag_role(call: Call) -> None:
+def tag_role(call: IamCall) -> None:
     role = call.role()
     roles.update(role, tags={**role.tags, **call.tags()}, origin=call.origin)
 
 
-def untag_role(call: Call) -> None:
-    role, gone = call.role(), call.texts("TagKeys")
-    kept = {key: value for key, value in role.tags.items() if key not in gone}
-    roles.update(role, tags=kept, origin=call.origin)
+def untag_role(call: IamCall) -> None:
+    role, removed = call.role(), call.texts("TagKeys")
+    remaining = {key: value for key, value in role.tags.items() if key not in removed}
+    roles.update(role, tags=remaining, origin=call.origin)
 
 
-def list_role_tags(call: Call) -> Result:
+def list_role_tags(call: IamCall) -> IamResult:
     return call.page_of_tags(call.role().tags)
 
 
-def list_instance_profiles_for_role(call: Call) -> Result:
+def list_instance_profiles_for_role(call: IamCall) -> IamResult:
     """Return an empty list. Anvil has no instance profiles, but tools list them before deleting a role."""
     call.role()
     return {"InstanceProfiles": [], "IsTruncated": False}

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from control.iam.call import Call
+from control.iam.call import IamCall
 from control.services.iam.entities import check_tags
 from dataplane.errors import AccessDenied, InvalidArgument
 
@@ -20,34 +20,34 @@ _SOURCE_IDENTITY = re.compile(r"(?!aws:)[\w+=,.@-]{2,64}", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
-class Handover:
+class SessionAttributes:
     tags: Tags = field(default_factory=dict)
     transitive: tuple[str, ...] = ()
     """The keys of the tags that chained sessions inherit."""
     source_identity: str = ""
 
-    def actions(self, assuming: str) -> tuple[str, ...]:
+    def actions(self, assume_action: str) -> tuple[str, ...]:
         """Return the actions that the role's trust policy must allow for this session."""
         tagging = ("sts:TagSession",) if self.tags else ()
-        return (assuming, *tagging, *(("sts:SetSourceIdentity",) if self.source_identity else ()))
+        return (assume_action, *tagging, *(("sts:SetSourceIdentity",) if self.source_identity else ()))
 
 
-def asked_for(call: Call) -> Handover:
+def requested_attributes(call: IamCall) -> SessionAttributes:
     """Return the tags and source identity of an AssumeRole call, merged with those of the calling session.
 
     Raises `AccessDenied` if the call would change the source identity, and `InvalidArgument` for invalid values.
     """
     session = call.principal.session
-    kept = {} if session is None else {key: call.principal.tags.get(key, ()) for key in session.transitive_tags}
+    inherited = {} if session is None else {key: call.principal.tags.get(key, ()) for key in session.transitive_tags}
     tags = {key: (value,) for key, value in check_tags(call.tags()).items()}
-    if taken := sorted(kept.keys() & tags.keys()):
-        raise InvalidArgument("tags", taken[0], "the calling session has a transitive tag of this key.")
+    if conflicts := sorted(inherited.keys() & tags.keys()):
+        raise InvalidArgument("tags", conflicts[0], "the calling session has a transitive tag of this key.")
     source_identity = check_source_identity(call.find("SourceIdentity") or "")
     before = "" if session is None else session.source_identity
     if before and source_identity not in ("", before):
         raise AccessDenied(f"The source identity of the calling session is {before!r}, and cannot be changed")
     transitive = check_transitive(call.texts("TransitiveTagKeys"), tags)
-    return Handover({**kept, **tags}, (*kept, *transitive), source_identity or before)
+    return SessionAttributes({**inherited, **tags}, (*inherited, *transitive), source_identity or before)
 
 
 def check_source_identity(text: str) -> str:

@@ -11,15 +11,15 @@ import secrets
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from control.iam.call import Call, Result, moment
-from control.iam.keys import TEMPORARY_KEY, new_key_id
-from control.iam.session_tags import Handover, Tags, asked_for
+from control.iam.call import IamCall, IamResult, utc_datetime
+from control.iam.keys import TEMPORARY_KEY_PREFIX, new_key_id
+from control.iam.session_tags import SessionAttributes, Tags, requested_attributes
 from control.models import IamRole
 from control.services.iam import managed_policies
 from control.services.iam.entities import check_tags
-from dataplane.access.decide import decide_assumption
-from dataplane.access.policy.catalog import normal_key
-from dataplane.access.policy.document import Policy, Question
+from dataplane.access.decide import decide_assume_role
+from dataplane.access.policy.catalog import normalize_key
+from dataplane.access.policy.document import Policy, PolicyRequest
 from dataplane.access.policy.identity import parse_identity_policy, read_stored_trust
 from dataplane.access.policy.principals import ROOT_APP, caller_arn, unique_id, user_id
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, seal_claims
@@ -27,61 +27,68 @@ from dataplane.contracts.identity import PrincipalKind, Session
 from dataplane.contracts.values import Principal
 from dataplane.errors import AccessDenied, InvalidArgument
 
-_SHORTEST_SECONDS = 900
+_MIN_SECONDS = 900
 _HOUR_SECONDS = 3_600
-_LONGEST_SECONDS = 129_600
-_USUAL_SECONDS = 43_200
+_MAX_SECONDS = 129_600
+_DEFAULT_SECONDS = 43_200
 _MAX_POLICY = 2_048
 _MAX_POLICY_ARNS = 10
 _SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
 _ROLE_ARN = re.compile(r"arn:aws:iam::([^:]*):role(/(?:[^/]+/)*)([^/]+)")
 
 
-def get_caller_identity(call: Call) -> Result:
+def get_caller_identity(call: IamCall) -> IamResult:
     principal = call.principal
     return {"UserId": user_id(principal), "Account": principal.account, "Arn": caller_arn(principal)}
 
 
-def get_session_token(call: Call) -> Result:
+def get_session_token(call: IamCall) -> IamResult:
     """Issue temporary credentials with the caller's permissions. Disabling the long-term key also revokes them."""
-    principal = _lasting(call)
-    most = _HOUR_SECONDS if principal.app_name == ROOT_APP else _LONGEST_SECONDS
-    seconds = _duration(call, min(_USUAL_SECONDS, most), most)
+    principal = _long_term_principal(call)
+    maximum = _HOUR_SECONDS if principal.app_name == ROOT_APP else _MAX_SECONDS
+    seconds = _duration(call, min(_DEFAULT_SECONDS, maximum), maximum)
     return issue(call, PrincipalKind.USER, principal.access_key, "", seconds)
 
 
-def get_federation_token(call: Call) -> Result:
+def get_federation_token(call: IamCall) -> IamResult:
     """Issue temporary credentials for a federated user, limited to what both the app and the session policies allow.
 
     Without a session policy, only bucket policies can grant access.
     """
-    principal = _lasting(call)
+    principal = _long_term_principal(call)
     name = call.text("Name")
     if _SESSION_NAME.fullmatch(name) is None or len(name) > 32:
         raise InvalidArgument("name", name[:64], "2 to 32 letters, digits and characters of _+=,.@- are allowed.")
-    seconds = _duration(call, _USUAL_SECONDS, _LONGEST_SECONDS)
+    seconds = _duration(call, _DEFAULT_SECONDS, _MAX_SECONDS)
     policies = session_policies(call) or ()
-    given = Handover({key: (value,) for key, value in check_tags(call.tags()).items()})
-    said = issue(call, PrincipalKind.FEDERATED, principal.access_key, name, seconds, policies=policies, handover=given)
+    given = SessionAttributes({key: (value,) for key, value in check_tags(call.tags()).items()})
+    result = issue(
+        call, PrincipalKind.FEDERATED, principal.access_key, name, seconds, policies=policies, handover=given
+    )
     arn = f"arn:aws:sts::{principal.account}:federated-user/{name}"
-    return {**said, "FederatedUser": {"FederatedUserId": f"{principal.account}:{name}", "Arn": arn}}
+    return {**result, "FederatedUser": {"FederatedUserId": f"{principal.account}:{name}", "Arn": arn}}
 
 
-def assume_role(call: Call) -> Result:
+def assume_role(call: IamCall) -> IamResult:
     principal, arn = call.principal, call.text("RoleArn")
-    handover = asked_for(call)
+    attributes = requested_attributes(call)
     role = find_role(arn, call.deployment.accountless_tenant)
-    asked = {"sts:externalid": call.find("ExternalId"), "sts:rolesessionname": call.find("RoleSessionName")}
-    values = trust_values(call.values, role, handover, {key: (value,) for key, value in asked.items() if value})
+    request_values = {"sts:externalid": call.find("ExternalId"), "sts:rolesessionname": call.find("RoleSessionName")}
+    values = trust_values(
+        call.values, role, attributes, {key: (value,) for key, value in request_values.items() if value}
+    )
     own_tenant = role is not None and role.tenant_id == principal.tenant_id
-    question = Question(principal, own_tenant, handover.actions("sts:AssumeRole"), arn, values)
-    if not decide_assumption(question, trust_of(role, call.deployment.accountless_tenant)).allowed or role is None:
-        raise _refusal(principal, "sts:AssumeRole", arn)
+    question = PolicyRequest(principal, own_tenant, attributes.actions("sts:AssumeRole"), arn, values)
+    if (
+        not decide_assume_role(question, trust_policy_of(role, call.deployment.accountless_tenant)).allowed
+        or role is None
+    ):
+        raise _access_denied(principal, "sts:AssumeRole", arn)
     chained = principal.kind is PrincipalKind.ROLE
-    return role_session(call, role, handover, most_seconds=_HOUR_SECONDS if chained else role.max_session_seconds)
+    return role_session(call, role, attributes, max_seconds=_HOUR_SECONDS if chained else role.max_session_seconds)
 
 
-def trust_of(role: IamRole | None, accountless_tenant: str) -> Policy | None:
+def trust_policy_of(role: IamRole | None, accountless_tenant: str) -> Policy | None:
     """Return the trust policy of the role, or None if there is no role."""
     if role is None:
         return None
@@ -102,40 +109,40 @@ def find_role(arn: str, accountless_tenant: str) -> IamRole | None:
 
 
 def trust_values(
-    others: Callable[[str], Any], role: IamRole | None, handover: Handover, asked: Tags
+    fallback: Callable[[str], Any], role: IamRole | None, attributes: SessionAttributes, request_values: Tags
 ) -> Callable[[str], Any]:
     """Return a function that resolves the request's condition keys for evaluating a trust policy."""
-    found: dict[str, tuple[str, ...]] = {normal_key(key): values for key, values in asked.items()}
-    found |= {f"aws:requesttag/{key}": values for key, values in handover.tags.items()}
-    if handover.tags:
-        found["aws:tagkeys"] = tuple(handover.tags)
-    if handover.transitive:
-        found["sts:transitivetagkeys"] = handover.transitive
-    if handover.source_identity:
-        found["sts:sourceidentity"] = (handover.source_identity,)
+    found: dict[str, tuple[str, ...]] = {normalize_key(key): values for key, values in request_values.items()}
+    found |= {f"aws:requesttag/{key}": values for key, values in attributes.tags.items()}
+    if attributes.tags:
+        found["aws:tagkeys"] = tuple(attributes.tags)
+    if attributes.transitive:
+        found["sts:transitivetagkeys"] = attributes.transitive
+    if attributes.source_identity:
+        found["sts:sourceidentity"] = (attributes.source_identity,)
     if role is not None:
         found["aws:resourceaccount"] = (role.tenant.name,)
         for key, value in role.tags.items():
             found[f"aws:resourcetag/{key}"] = found[f"iam:resourcetag/{key}"] = (value,)
-    return lambda key: found[key] if key in found else others(key)
+    return lambda key: found[key] if key in found else fallback(key)
 
 
-def role_session(call: Call, role: IamRole, handover: Handover, *, most_seconds: int) -> Result:
+def role_session(call: IamCall, role: IamRole, attributes: SessionAttributes, *, max_seconds: int) -> IamResult:
     """Issue credentials for a role session. The caller must already have been authorized to assume the role."""
     name = call.text("RoleSessionName")
     if _SESSION_NAME.fullmatch(name) is None:
         raise InvalidArgument("roleSessionName", name[:64], "2 to 64 letters, digits and _+=,.@- are allowed.")
-    seconds = _duration(call, _HOUR_SECONDS, most_seconds)
+    seconds = _duration(call, _HOUR_SECONDS, max_seconds)
     policies = session_policies(call, role)
-    said = issue(call, PrincipalKind.ROLE, str(role.pk), name, seconds, policies=policies, handover=handover)
-    if handover.source_identity:
-        said["SourceIdentity"] = handover.source_identity
+    result = issue(call, PrincipalKind.ROLE, str(role.pk), name, seconds, policies=policies, handover=attributes)
+    if attributes.source_identity:
+        result["SourceIdentity"] = attributes.source_identity
     account = call.deployment.account_of(role.tenant.name)
     arn = f"arn:aws:sts::{account}:assumed-role/{role.name}/{name}"
-    return {**said, "AssumedRoleUser": {"AssumedRoleId": f"{unique_id('AROA', role.pk)}:{name}", "Arn": arn}}
+    return {**result, "AssumedRoleUser": {"AssumedRoleId": f"{unique_id('AROA', role.pk)}:{name}", "Arn": arn}}
 
 
-def session_policies(call: Call, role: IamRole | None = None) -> tuple[str, ...] | None:
+def session_policies(call: IamCall, role: IamRole | None = None) -> tuple[str, ...] | None:
     """Return the texts of the call's inline and managed session policies, or None if it has none."""
     texts = []
     if text := call.find("Policy"):
@@ -153,52 +160,52 @@ def session_policies(call: Call, role: IamRole | None = None) -> tuple[str, ...]
 
 
 def issue(
-    call: Call,
+    call: IamCall,
     kind: PrincipalKind,
-    behind: str,
+    parent_id: str,
     name: str,
     seconds: int,
     *,
     policies: Sequence[str] | None = None,
-    handover: Handover = Handover(),
-) -> Result:
+    handover: SessionAttributes = SessionAttributes(),
+) -> IamResult:
     expires = call.now_seconds + seconds
     claims = SessionClaims(
-        access_key=new_key_id(TEMPORARY_KEY),
+        access_key=new_key_id(TEMPORARY_KEY_PREFIX),
         secret_key=secrets.token_hex(20),
         kind=kind,
-        behind=behind,
+        behind=parent_id,
         session=Session(name, call.now_seconds, expires, handover.source_identity, handover.transitive),
         policies=None if policies is None else tuple(policies),
         tags=handover.tags,
     )
     token = seal_claims(call.deployment.key_ring, claims)
-    said: Result = {
+    result: IamResult = {
         "Credentials": {
             "AccessKeyId": claims.access_key,
             "SecretAccessKey": claims.secret_key,
             "SessionToken": token,
-            "Expiration": moment(expires),
+            "Expiration": utc_datetime(expires),
         }
     }
     if policies or handover.tags:
-        said["PackedPolicySize"] = 100 * len(token) // MAX_TOKEN_CHARACTERS
-    return said
+        result["PackedPolicySize"] = 100 * len(token) // MAX_TOKEN_CHARACTERS
+    return result
 
 
-def _lasting(call: Call) -> Principal:
+def _long_term_principal(call: IamCall) -> Principal:
     """Return the calling principal. Raises `AccessDenied` if it uses temporary credentials."""
     if call.principal.session is not None:
         raise AccessDenied("This cannot be called with session credentials.")
     return call.principal
 
 
-def _duration(call: Call, usual: int, most: int) -> int:
-    seconds = call.number("DurationSeconds", min(usual, most))
-    if not _SHORTEST_SECONDS <= seconds <= most:
-        raise InvalidArgument("durationSeconds", seconds, f"{_SHORTEST_SECONDS} to {most} seconds are allowed.")
+def _duration(call: IamCall, default: int, maximum: int) -> int:
+    seconds = call.number("DurationSeconds", min(default, maximum))
+    if not _MIN_SECONDS <= seconds <= maximum:
+        raise InvalidArgument("durationSeconds", seconds, f"{_MIN_SECONDS} to {maximum} seconds are allowed.")
     return seconds
 
 
-def _refusal(principal: Principal, action: str, arn: str) -> AccessDenied:
+def _access_denied(principal: Principal, action: str, arn: str) -> AccessDenied:
     return AccessDenied(f"User: {caller_arn(principal)} is not authorized to perform: {action} on resource: {arn}")

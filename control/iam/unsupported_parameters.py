@@ -8,7 +8,7 @@ from typing import Final
 from dataplane.errors import InvalidArgument
 
 _NO_DEVICES: Final = "there are no MFA devices here; leave it out."
-UNSERVED: Final[Mapping[str, str]] = {
+UNSUPPORTED: Final[Mapping[str, str]] = {
     "SerialNumber": _NO_DEVICES,
     "TokenCode": _NO_DEVICES,
     "ProvidedContexts": "there are no context providers here; leave it out.",
@@ -17,9 +17,9 @@ UNSERVED: Final[Mapping[str, str]] = {
 }
 
 
-def refuse_unserved(parameters: Mapping[str, str]) -> None:
+def reject_unsupported(parameters: Mapping[str, str]) -> None:
     """Raise `InvalidArgument` if the request uses an unsupported parameter."""
     for name, value in parameters.items():
         parameter = name.partition(".")[0]
-        if parameter in UNSERVED and value not in ("", "0"):
-            raise InvalidArgument(parameter[:1].lower() + parameter[1:], value[:64], UNSERVED[parameter])
+        if parameter in UNSUPPORTED and value not in ("", "0"):
+            raise InvalidArgument(parameter[:1].lower() + parameter[1:], value[:64], UNSUPPORTED[parameter])

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from control.iam.call import Call, Result, tag_list
+from control.iam.call import IamCall, IamResult, tag_list
 from control.models import App, IamPolicy
 from control.services.iam import users
 from dataplane.access.policy.principals import ROOT_APP, principal_arn, unique_id
 
 
-def described(call: Call, app: App) -> Result:
+def describe_user(call: IamCall, app: App) -> IamResult:
     """Return the fields of a user that appear in listings."""
     return {
         "Path": app.path,
@@ -19,19 +19,19 @@ def described(call: Call, app: App) -> Result:
     }
 
 
-def boundary(call: Call, policy: IamPolicy | None) -> Result:
+def describe_boundary(call: IamCall, policy: IamPolicy | None) -> IamResult:
     if policy is None:
         return {}
     arn = call.arn("policy", policy)
     return {"PermissionsBoundary": {"PermissionsBoundaryType": "Policy", "PermissionsBoundaryArn": arn}}
 
 
-def _whole(call: Call, app: App) -> Result:
+def _user_response(call: IamCall, app: App) -> IamResult:
     tags = {"Tags": tag_list(app.tags)} if app.tags else {}
-    return {"User": {**described(call, app), **boundary(call, app.boundary), **tags}}
+    return {"User": {**describe_user(call, app), **describe_boundary(call, app.boundary), **tags}}
 
 
-def create_user(call: Call) -> Result:
+def create_user(call: IamCall) -> IamResult:
     app = users.create(
         call.tenant.pk,
         call.text("UserName"),
@@ -41,38 +41,38 @@ def create_user(call: Call) -> Result:
         origin=call.origin,
     )
     app.refresh_from_db()
-    return _whole(call, app)
+    return _user_response(call, app)
 
 
-def get_user(call: Call) -> Result:
+def get_user(call: IamCall) -> IamResult:
     app = call.user_or_caller()
     if app.name == ROOT_APP:
         return {"User": {"UserId": call.account, "Arn": principal_arn(call.principal), "CreateDate": app.created_at}}
-    return _whole(call, app)
+    return _user_response(call, app)
 
 
-def list_users(call: Call) -> Result:
-    found, rest = call.page(call.users.filter(path__startswith=call.path_prefix()))
-    return {"Users": [described(call, app) for app in found], **rest}
+def list_users(call: IamCall) -> IamResult:
+    found, pagination = call.page(call.users.filter(path__startswith=call.path_prefix()))
+    return {"Users": [describe_user(call, app) for app in found], **pagination}
 
 
-def update_user(call: Call) -> None:
+def update_user(call: IamCall) -> None:
     users.update(call.user(), name=call.find("NewUserName"), path=call.find("NewPath"), origin=call.origin)
 
 
-def delete_user(call: Call) -> None:
+def delete_user(call: IamCall) -> None:
     users.delete(call.user(), origin=call.origin)
 
 
-def tag_user(call: Call) -> None:
+def tag_user(call: IamCall) -> None:
     app = call.user()
     users.set_tags(app, {**app.tags, **call.tags()}, origin=call.origin)
 
 
-def untag_user(call: Call) -> None:
-    app, gone = call.user(), call.texts("TagKeys")
-    users.set_tags(app, {key: value for key, value in app.tags.items() if key not in gone}, origin=call.origin)
+def untag_user(call: IamCall) -> None:
+    app, removed = call.user(), call.texts("TagKeys")
+    users.set_tags(app, {key: value for key, value in app.tags.items() if key not in removed}, origin=call.origin)
 
 
-def list_user_tags(call: Call) -> Result:
+def list_user_tags(call: IamCall) -> IamResult:
     return call.page_of_tags(call.user().tags)

@@ -12,12 +12,12 @@ from typing import Any
 import jwt
 
 from control.iam import sts
-from control.iam.call import Call, Result
+from control.iam.call import IamCall, IamResult
 from control.iam.providers import provider_arn
-from control.iam.session_tags import Handover, check_source_identity, check_transitive
+from control.iam.session_tags import SessionAttributes, check_source_identity, check_transitive
 from control.models import IamRole, OpenIdProvider
-from dataplane.access.decide import decide_assumption
-from dataplane.access.policy.document import Question
+from dataplane.access.decide import decide_assume_role
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.values import Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidToken
@@ -33,7 +33,7 @@ _LEEWAY_SECONDS = 300
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class WebIdentityRequest:
     """The requested role, the unverified token, and the provider that the token names as its issuer."""
 
     role: IamRole
@@ -42,7 +42,7 @@ class Asked:
     key_id: str | None
 
 
-def find(call: Call) -> Asked:
+def resolve_request(call: IamCall) -> WebIdentityRequest:
     """Look up the requested role and the token's provider, without verifying the token.
 
     Raises `InvalidToken` if the token is malformed or the role's tenant has no such provider.
@@ -58,20 +58,20 @@ def find(call: Call) -> Asked:
         raise InvalidToken(f"it is no JSON Web Token: {error}") from error
     role = sts.find_role(arn, call.deployment.accountless_tenant)
     if role is None:
-        raise _refusal()
+        raise _access_denied()
     provider = OpenIdProvider.objects.filter(tenant=role.tenant, url__in=[issuer, issuer.rstrip("/")]).first()
     if provider is None:
         raise InvalidToken(f"no OpenID Connect provider of the account is its issuer {issuer[:200]!r}")
-    return Asked(role, provider, token, key_id if isinstance(key_id, str) else None)
+    return WebIdentityRequest(role, provider, token, key_id if isinstance(key_id, str) else None)
 
 
-def verify(asked: Asked, key: jwt.PyJWK | None) -> dict[str, Any]:
+def verify(request: WebIdentityRequest, key: jwt.PyJWK | None) -> dict[str, Any]:
     """Verify the token and return its claims. Raises `ExpiredToken` or `InvalidToken`."""
     if key is None:
         raise InvalidToken("its issuer has no key of the id that it names")
     try:
         claims: dict[str, Any] = jwt.decode(
-            asked.token,
+            request.token,
             key.key,
             algorithms=list(ALGORITHMS),
             leeway=_LEEWAY_SECONDS,
@@ -81,14 +81,16 @@ def verify(asked: Asked, key: jwt.PyJWK | None) -> dict[str, Any]:
         raise ExpiredToken from error
     except (jwt.PyJWTError, ValueError, TypeError) as error:
         raise InvalidToken(str(error) or type(error).__name__) from error
-    accepted, named_clients = asked.provider.client_ids, (*_texts(claims.get("azp")), *_texts(claims.get("aud")))
+    accepted, named_clients = request.provider.client_ids, (*_texts(claims.get("azp")), *_texts(claims.get("aud")))
     if accepted and set(named_clients).isdisjoint(accepted):
         named = ", ".join(named_clients)[:200]
-        raise InvalidToken(f"Incorrect token audience: {named!r} is no client id of the provider {asked.provider.url}")
+        raise InvalidToken(
+            f"Incorrect token audience: {named!r} is no client id of the provider {request.provider.url}"
+        )
     return claims
 
 
-def assume(call: Call, asked: Asked, claims: Mapping[str, Any]) -> Result:
+def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) -> IamResult:
     """Issue credentials for the role if its trust policy admits the identity that the claims describe."""
     role, provider = asked.role, asked.provider
     account = call.deployment.account_of(role.tenant.name)
@@ -102,19 +104,20 @@ def assume(call: Call, asked: Asked, claims: Mapping[str, Any]) -> Result:
         kind=PrincipalKind.WEB_IDENTITY,
         accountless=not account,
     )
-    handover = _handover(claims)
-    said = {f"{address}:{name}": _texts(claims[name]) for name in _CLAIMS if name in claims}
+    attributes = _session_attributes(claims)
+    claim_values = {f"{address}:{name}": _texts(claims[name]) for name in _CLAIMS if name in claims}
     audience = _texts(claims.get("azp")) or _texts(claims.get("aud"))
-    said[f"{address}:aud"] = said[f"{address}:app_id"] = audience
-    said[f"{address}:oaud"] = _texts(claims.get("aud"))
-    values = sts.trust_values(call.values, role, handover, said)
-    actions = handover.actions("sts:AssumeRoleWithWebIdentity")
+    claim_values[f"{address}:aud"] = claim_values[f"{address}:app_id"] = audience
+    claim_values[f"{address}:oaud"] = _texts(claims.get("aud"))
+    values = sts.trust_values(call.values, role, attributes, claim_values)
+    actions = attributes.actions("sts:AssumeRoleWithWebIdentity")
     arn = f"arn:aws:iam::{account}:role{role.path}{role.name}"
-    if not decide_assumption(
-        Question(principal, True, actions, arn, values), sts.trust_of(role, call.deployment.accountless_tenant)
+    if not decide_assume_role(
+        PolicyRequest(principal, True, actions, arn, values),
+        sts.trust_policy_of(role, call.deployment.accountless_tenant),
     ).allowed:
-        raise _refusal()
-    result = sts.role_session(call, role, handover, most_seconds=role.max_session_seconds)
+        raise _access_denied()
+    result = sts.role_session(call, role, attributes, max_seconds=role.max_session_seconds)
     return {
         **result,
         "SubjectFromWebIdentityToken": str(claims["sub"]),
@@ -123,7 +126,7 @@ def assume(call: Call, asked: Asked, claims: Mapping[str, Any]) -> Result:
     }
 
 
-def _handover(claims: Mapping[str, Any]) -> Handover:
+def _session_attributes(claims: Mapping[str, Any]) -> SessionAttributes:
     """Return the session tags and source identity in the claims.
 
     Raises `InvalidToken` for malformed tags, and `InvalidArgument` for values that AssumeRole would also reject.
@@ -134,7 +137,7 @@ def _handover(claims: Mapping[str, Any]) -> Handover:
         raise InvalidToken(f"its claim {TAGS_CLAIM} has no principal_tags, or more than 50")
     found = {str(key)[:128]: _texts(values) for key, values in tags.items()}
     transitive = check_transitive(_texts(given.get("transitive_tag_keys")), found)
-    return Handover(found, transitive, check_source_identity(str(claims.get(SOURCE_IDENTITY_CLAIM, ""))))
+    return SessionAttributes(found, transitive, check_source_identity(str(claims.get(SOURCE_IDENTITY_CLAIM, ""))))
 
 
 def _texts(given: Any) -> tuple[str, ...]:
@@ -142,5 +145,5 @@ def _texts(given: Any) -> tuple[str, ...]:
     return tuple(str(one)[:256] for one in listed)
 
 
-def _refusal() -> AccessDenied:
+def _access_denied() -> AccessDenied:
     return AccessDenied("Not authorized to perform sts:AssumeRoleWithWebIdentity")

@@ -6,20 +6,20 @@ from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from control.management.output import LIST_LIMIT_CEILING
+from control.management.output import MAX_LIST_LIMIT
 from control.sizes import parse_size
 from dataplane.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from control.models import App, EncryptionKey, Node, Store, Webhook
-    from control.services.accounts.limits import Changes
+    from control.services.accounts.limits import LimitChanges
 
 LIST_LIMIT = 1_000
 QUOTA_OPTIONS: Final = {
     "quota_bytes": "for example 10GiB; unfinished uploads count too",
     "quota_objects": "versions and delete markers",
 }
-_LIFTED: Final = "none"
+_UNLIMITED: Final = "none"
 
 
 def add_app(parser: ArgumentParser, *, required: bool = True) -> None:
@@ -28,9 +28,9 @@ def add_app(parser: ArgumentParser, *, required: bool = True) -> None:
 
 
 def app_of(options: Mapping[str, Any]) -> App:
-    from control.services.lookup import app_named
+    from control.services.lookup import get_app
 
-    return app_named(options["app_name"], tenant_name=options["tenant_name"])
+    return get_app(options["app_name"], tenant_name=options["tenant_name"])
 
 
 def add_key(parser: ArgumentParser) -> None:
@@ -39,9 +39,9 @@ def add_key(parser: ArgumentParser) -> None:
 
 
 def key_of(options: Mapping[str, Any]) -> EncryptionKey:
-    from control.services.lookup import key_named
+    from control.services.lookup import get_encryption_key
 
-    return key_named(options["name"], tenant_name=options["tenant_name"])
+    return get_encryption_key(options["name"], tenant_name=options["tenant_name"])
 
 
 def add_webhook(parser: ArgumentParser) -> None:
@@ -50,9 +50,9 @@ def add_webhook(parser: ArgumentParser) -> None:
 
 
 def webhook_of(options: Mapping[str, Any]) -> Webhook:
-    from control.services.lookup import webhook_named
+    from control.services.lookup import get_webhook
 
-    return webhook_named(options["webhook_name"], tenant_name=options["tenant_name"])
+    return get_webhook(options["webhook_name"], tenant_name=options["tenant_name"])
 
 
 def add_store(parser: ArgumentParser) -> None:
@@ -61,9 +61,9 @@ def add_store(parser: ArgumentParser) -> None:
 
 
 def store_of(options: Mapping[str, Any]) -> Store:
-    from control.services.topology.stores import store_numbered
+    from control.services.topology.stores import get_store
 
-    return store_numbered(options["number"], region=options["region"])
+    return get_store(options["number"], region=options["region"])
 
 
 def add_node(parser: ArgumentParser) -> None:
@@ -72,9 +72,9 @@ def add_node(parser: ArgumentParser) -> None:
 
 
 def node_of(options: Mapping[str, Any]) -> Node:
-    from control.services.topology.node_lifecycle import node_named
+    from control.services.topology.node_lifecycle import get_node
 
-    return node_named(options["node"], region=options["region"])
+    return get_node(options["node"], region=options["region"])
 
 
 def add_limit(parser: ArgumentParser, *, default: int = LIST_LIMIT) -> None:
@@ -84,29 +84,29 @@ def add_limit(parser: ArgumentParser, *, default: int = LIST_LIMIT) -> None:
 def limit(text: str) -> int:
     """Parse the `--limit` argument, raising ValueError if it is out of range."""
     number = int(text)
-    if not 1 <= number <= LIST_LIMIT_CEILING:
+    if not 1 <= number <= MAX_LIST_LIMIT:
         raise ValueError(text)
     return number
 
 
-def add_allowances(parser: ArgumentParser, fields: Mapping[str, str]) -> None:
+def add_limit_options(parser: ArgumentParser, fields: Mapping[str, str]) -> None:
     """Add `--none` and an option for each limit in `fields`, which maps field names to help texts.
 
     A limit whose option is omitted is left unchanged.
     """
     parser.add_argument("--none", action="store_true", help="remove all limits")
-    for field, meaning in fields.items():
+    for field, help_text in fields.items():
         is_size = "bytes" in field
         parser.add_argument(
             _option(field),
             dest=field,
             type=_size_or_none if is_size else _number_or_none,
             metavar="SIZE|none" if is_size else "N|none",
-            help=meaning,
+            help=help_text,
         )
 
 
-def allowances_of(parser_options: Mapping[str, Any], fields: Mapping[str, str]) -> Changes:
+def limit_changes(parser_options: Mapping[str, Any], fields: Mapping[str, str]) -> LimitChanges:
     """Return the limit changes that the options specify.
 
     Raises `InvalidArgument` if there are none, or if `--none` is combined with a limit.
@@ -115,8 +115,8 @@ def allowances_of(parser_options: Mapping[str, Any], fields: Mapping[str, str]) 
     if parser_options["none"] == bool(given):
         options = ", ".join(map(_option, fields))
         raise InvalidArgument("options", "", f"give --none, or some of {options}.")
-    changes = given or dict.fromkeys(fields, _LIFTED)
-    return {field: None if value == _LIFTED else value for field, value in changes.items()}
+    changes = given or dict.fromkeys(fields, _UNLIMITED)
+    return {field: None if value == _UNLIMITED else value for field, value in changes.items()}
 
 
 def _option(field: str) -> str:
@@ -125,13 +125,13 @@ def _option(field: str) -> str:
 
 def _size_or_none(text: str) -> int | str:
     try:
-        return _LIFTED if text == _LIFTED else parse_size(text)
+        return _UNLIMITED if text == _UNLIMITED else parse_size(text)
     except ValueError as error:
         raise ArgumentTypeError(f"{text!r} {error}, or none") from None
 
 
 def _number_or_none(text: str) -> int | str:
     try:
-        return _LIFTED if text == _LIFTED else int(text)
+        return _UNLIMITED if text == _UNLIMITED else int(text)
     except ValueError:
         raise ArgumentTypeError(f"{text!r} is neither a whole number nor none") from None

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from control.management.store_rows import database_row, lost_store_row
-from control.services.cluster_status import ClusterStatus, Healing, NodeStatus
+from control.services.cluster_status import ClusterStatus, HealingProgress, NodeStatus
 from control.services.repair.redundancy import Redundancy
-from control.services.repair.repair_pause import Pause
+from control.services.repair.repair_pause import RepairPauseInfo
 from dataplane.contracts.values import RepairReason
 
 NODE_COLUMNS = ("name", "node_id", "region", "cell", "state", "member", "stores", "held_bytes", "free_bytes", "version")
@@ -34,7 +34,7 @@ def node_row(node: NodeStatus) -> dict[str, Any]:
     }
 
 
-def healing_row(healing: Healing) -> dict[str, Any]:
+def healing_row(healing: HealingProgress) -> dict[str, Any]:
     """Describe the progress of healing. Counts are in shards unless the field name gives another unit."""
     return {
         "paused": healing.pause is not None,
@@ -75,7 +75,7 @@ def cluster_document(status: ClusterStatus) -> dict[str, Any]:
     }
 
 
-def pause_row(pause: Pause | None) -> dict[str, Any]:
+def pause_row(pause: RepairPauseInfo | None) -> dict[str, Any]:
     return {
         "paused": pause is not None,
         "since": pause.since if pause else None,

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from django.core.management.base import BaseCommand, CommandError, OutputWrapper
 
-from control.management.command_names import spelled
+from control.management.command_names import cli_name
 
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)")
 """Control characters other than tabs and line ends, Unicode's line separators, and bidirectional overrides."""
@@ -36,7 +36,7 @@ class AnvilCommand(BaseCommand):
 
     def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> Any:
         parser: ArgumentParser = super().create_parser(prog_name, subcommand, **kwargs)
-        parser.prog = spelled(subcommand)
+        parser.prog = cli_name(subcommand)
         return parser
 
     def execute(self, *args: Any, **options: Any) -> Any:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from control.management.command_table import COMMAND_TABLE
 
 
-def with_name(arguments: list[str]) -> list[str]:
+def expand_positional_name(arguments: list[str]) -> list[str]:
     """Turn a positional name into its option: `buckets_show photos` becomes `buckets_show --bucket photos`."""
     match arguments:
         case [command, name, *rest] if command in COMMAND_TABLE and not name.startswith("-"):
@@ -14,6 +14,6 @@ def with_name(arguments: list[str]) -> list[str]:
     return arguments
 
 
-def spelled(name: str) -> str:
+def cli_name(name: str) -> str:
     """Return the `anvil` command line for a Django command: `regions_create` becomes `anvil admin regions create`."""
     return f"anvil {COMMAND_TABLE[name].spelling if name in COMMAND_TABLE else name}"

@@ -19,12 +19,12 @@ from django.core.management.base import CommandError
 from django.db import InterfaceError, OperationalError
 
 from control.management.command import AnvilCommand
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import BadInput, DomainError
 
-FAILED = 1
-USAGE = 2
-LIST_LIMIT_CEILING = 100_000
+EXIT_FAILURE = 1
+EXIT_USAGE = 2
+MAX_LIST_LIMIT = 100_000
 """The maximum number of rows that one list command can return."""
 
 Row = Mapping[str, Any]
@@ -36,12 +36,12 @@ class ControlCommand(AnvilCommand, ABC):
     Subclasses declare arguments in `arguments`, implement `run`, and print with `show` or `list`.
     """
 
-    changes_things = False
+    modifies_state = False
     """Whether the command modifies state. If so, it accepts --reason and --request-id for the audit trail."""
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--format", choices=("table", "json", "jsonl"), default="table", help="default: table")
-        if self.changes_things:
+        if self.modifies_state:
             parser.add_argument("--reason", default="", help="reason, for the audit trail")
             parser.add_argument("--request-id", default="", help="a ticket or request id, for the audit trail")
         self.arguments(parser)
@@ -58,19 +58,19 @@ class ControlCommand(AnvilCommand, ABC):
         try:
             self.run(**options)
         except BadInput as error:
-            raise CommandError(str(error), returncode=USAGE) from error
+            raise CommandError(str(error), returncode=EXIT_USAGE) from error
         except DomainError as error:
-            raise CommandError(str(error), returncode=FAILED) from error
+            raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         except (OperationalError, InterfaceError) as error:
-            raise CommandError(f"The database is unreachable: {error}".strip(), returncode=FAILED) from error
+            raise CommandError(f"The database is unreachable: {error}".strip(), returncode=EXIT_FAILURE) from error
 
-    def origin(self, options: Mapping[str, Any]) -> Origin:
-        return Origin(f"command:{_system_user()}", options["reason"], options["request_id"])
+    def origin(self, options: Mapping[str, Any]) -> AuditOrigin:
+        return AuditOrigin(f"command:{_system_user()}", options["reason"], options["request_id"])
 
     def show(self, row: Row) -> None:
         """Print one record as a JSON object or as a table of its fields."""
         if self._format == "table":
-            self._write_table(["field", "value"], [[name, _text(value)] for name, value in row.items()])
+            self._write_table(["field", "value"], [[name, _format_cell(value)] for name, value in row.items()])
         else:
             self._write_json(row)
 
@@ -82,9 +82,9 @@ class ControlCommand(AnvilCommand, ABC):
             for row in rows:
                 self._write_json(row)
         else:
-            self._write_table(list(columns), [[_text(row[column]) for column in columns] for row in rows])
+            self._write_table(list(columns), [[_format_cell(row[column]) for column in columns] for row in rows])
 
-    def list_first(
+    def list_page(
         self,
         limit: int,
         found: Any,
@@ -100,7 +100,7 @@ class ControlCommand(AnvilCommand, ABC):
         rows = [row_of(each) for each in found[: limit + 1]]
         self.list(rows[:limit], columns=columns)
         if len(rows) > limit:
-            more = f"--limit shows more, up to {LIST_LIMIT_CEILING} at once"
+            more = f"--limit shows more, up to {MAX_LIST_LIMIT} at once"
             if following is not None:
                 option, field = following
                 more += f"; {option} {rows[limit - 1][field]} shows the next"
@@ -134,7 +134,7 @@ def _system_user() -> str:
         return f"uid {os.getuid()}"
 
 
-def _text(value: Any) -> str:
+def _format_cell(value: Any) -> str:
     if value is None:
         return "-"
     if isinstance(value, bool):
@@ -142,7 +142,7 @@ def _text(value: Any) -> str:
     if isinstance(value, datetime):
         return value.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     if isinstance(value, list | tuple):
-        return ", ".join(_text(entry) for entry in value) or "-"
+        return ", ".join(_format_cell(entry) for entry in value) or "-"
     if isinstance(value, dict):
         return json.dumps(value, default=_json_value, ensure_ascii=False)
     return printable(str(value))

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from control.models import Tenant
-    from dataplane.relations.api_types import Question
-    from dataplane.relations.evaluate import Answer
+    from dataplane.relations.api_types import CheckRequest
+    from dataplane.relations.evaluate import PermissionResult
 
-FORM = "TYPE:ID#RELATION@TYPE:ID, e.g. document:plan#reader@group:ops#member"
+RELATIONSHIP_SYNTAX = "TYPE:ID#RELATION@TYPE:ID, e.g. document:plan#reader@group:ops#member"
 
 
 def add_tenant(parser: ArgumentParser) -> None:
@@ -20,9 +20,9 @@ def add_tenant(parser: ArgumentParser) -> None:
 
 
 def tenant_of(options: Mapping[str, Any]) -> Tenant:
-    from control.services.lookup import tenant_named
+    from control.services.lookup import get_tenant
 
-    return tenant_named(options["tenant_name"])
+    return get_tenant(options["tenant_name"])
 
 
 def add_context(parser: ArgumentParser) -> None:
@@ -31,16 +31,16 @@ def add_context(parser: ArgumentParser) -> None:
     )
 
 
-def question_of(text: str, context: Mapping[str, Any]) -> Question:
+def parse_check(text: str, context: Mapping[str, Any]) -> CheckRequest:
     """Parse a permission check written in relationship syntax. Raises `InvalidArgument` if it is malformed."""
-    from dataplane.relations.api_types import Question
+    from dataplane.relations.api_types import CheckRequest
     from dataplane.relations.relationship import parse_relationship
 
-    asked = parse_relationship(text)
-    return Question(asked.resource, asked.relation, asked.subject, context)
+    relationship = parse_relationship(text)
+    return CheckRequest(relationship.resource, relationship.relation, relationship.subject, context)
 
 
-def answer_row(answer: Answer) -> dict[str, Any]:
+def result_row(answer: PermissionResult) -> dict[str, Any]:
     word = {True: "yes", False: "no", None: "depends"}[answer.holds]
     return {"allowed": word, "missing_context": sorted(answer.missing)}
 

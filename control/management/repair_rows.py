@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.services.repair.repair_status import Pass, QueueLine, RepairStatus, StoreStatus
+from control.services.repair.repair_status import QueueCounts, RepairStatus, ScanStatus, StoreStatus
 
 STORE_COLUMNS = (
     "number", "state", "read_only", "last_seen", "free_bytes", "found_missing", "found_corrupt", "orphans_held",
@@ -12,7 +12,7 @@ STORE_COLUMNS = (
 )  # fmt: skip
 QUEUE_COLUMNS = ("kind", "priority", "pending", "running", "failing", "dead", "oldest_seconds")
 FAILING_COLUMNS = ("id", "kind", "key", "attempts", "dead", "due", "error")
-CONCERN_COLUMNS = ("text", "advice")
+ISSUE_COLUMNS = ("text", "advice")
 
 
 def status_document(status: RepairStatus) -> dict[str, Any]:
@@ -34,7 +34,7 @@ def status_document(status: RepairStatus) -> dict[str, Any]:
             "needs_a_person": len(status.concerns),
         },
         "stores": [_store_row(store) for store in status.stores],
-        "losses": _pass_row(status.losses),
+        "losses": _scan_row(status.losses),
         "queue": [_queue_row(line) for line in status.queue],
         "failing": [
             {
@@ -70,25 +70,25 @@ def _store_row(store: StoreStatus) -> dict[str, Any]:
         "scrubbed": store.scrub.ended,
         "orphans": store.orphans.state,
         "swept": store.orphans.ended,
-        "scrub_pass": _pass_row(store.scrub),
-        "orphan_pass": _pass_row(store.orphans),
+        "scrub_pass": _scan_row(store.scrub),
+        "orphan_pass": _scan_row(store.orphans),
     }
 
 
-def _pass_row(one: Pass) -> dict[str, Any]:
+def _scan_row(scan: ScanStatus) -> dict[str, Any]:
     return {
-        "name": one.name,
-        "state": one.state,
-        "requested": one.requested,
-        "began": one.began,
-        "ended": one.ended,
-        "share": _rounded(one.share),
-        "seconds_left": _rounded(one.left_seconds),
-        "found": dict(one.counts),
+        "name": scan.name,
+        "state": scan.state,
+        "requested": scan.requested,
+        "began": scan.began,
+        "ended": scan.ended,
+        "share": _rounded(scan.share),
+        "seconds_left": _rounded(scan.left_seconds),
+        "found": dict(scan.counts),
     }
 
 
-def _queue_row(line: QueueLine) -> dict[str, Any]:
+def _queue_row(line: QueueCounts) -> dict[str, Any]:
     return {
         "kind": line.kind,
         "priority": line.priority,

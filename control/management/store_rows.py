@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cached_property
 from typing import Any
 
-from control.deployment import installed_if_any
+from control.deployment import get_deployment_or_none
 from control.embedded_database import EmbeddedDatabase
 from control.models import Store
 from control.services.topology.lost_stores import HEALTHY, LostStore, down_nodes, loss_of
@@ -22,7 +22,7 @@ class StoreHealth:
 
     @cached_property
     def _database(self) -> EmbeddedDatabase | None:
-        deployment = installed_if_any()
+        deployment = get_deployment_or_none()
         return deployment.database() if deployment is not None else None
 
     def state(self, store: Store) -> str | None:

@@ -72,7 +72,7 @@ class AdminUser(AbstractUser):
                 apps.get_model("authtoken", "Token")._default_manager.filter(user=self).delete()
 
     @property
-    def changes_objects(self) -> bool:
+    def can_change_objects(self) -> bool:
         """Whether the user may read and modify objects in the buckets visible to them."""
         return self.role in (Role.SUPER_ADMIN, Role.TENANT_ADMIN)
 

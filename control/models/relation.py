@@ -6,7 +6,7 @@ from django.db import models
 from django.db.models.functions import Now
 
 from control.models.tenant import Tenant
-from dataplane.relations import ITSELF
+from dataplane.relations import ELLIPSIS
 
 
 class RelationSchema(models.Model):
@@ -44,7 +44,7 @@ class Relation(models.Model):
             ),
             models.Index(
                 fields=["tenant", "object_type", "object_id", "relation"],
-                condition=~models.Q(subject_relation=ITSELF),
+                condition=~models.Q(subject_relation=ELLIPSIS),
                 name="relation_sets",
             ),
         ]

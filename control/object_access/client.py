@@ -11,31 +11,33 @@ from dataclasses import dataclass
 
 from anvil.s3 import protocol
 from anvil.s3.protocol import ObjectPage, VersionPage
-from control.object_access.port import StoreAccess, StoreReply, StoreRequest
+from control.object_access.port import StoreAccess, StoreRequest, StoreResponse
 from control.object_access.signing import SigningKey, object_path, presign
 
 SIGNED_ORIGIN = "x-anvil-origin"
 """The presigned URL parameter naming the origin that may read the response. See `s3gateway/cors.py`."""
-FOLDER_END = "/"
-_OWN_HOST = "127.0.0.1"
-_OWN_EXPIRES_SECONDS = 60
+DELIMITER = "/"
+_INTERNAL_HOST = "127.0.0.1"
+_INTERNAL_EXPIRES_SECONDS = 60
 
 
-_OF_A_HEAD = {403: "Access Denied", 404: "There is no such object."}
+_HEAD_ERROR_MESSAGES = {403: "Access Denied", 404: "There is no such object."}
 """The error messages for HEAD responses, which have no body, by status code."""
 
 
-class StoreRefusal(Exception):
+class GatewayError(Exception):
     """An error response from the gateway, with its S3 error code and message."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
-        super().__init__(message or code or _OF_A_HEAD.get(status, f"The store answered with status {status}."))
+        super().__init__(
+            message or code or _HEAD_ERROR_MESSAGES.get(status, f"The store answered with status {status}.")
+        )
         self.status = status
         self.code = code
 
 
 @dataclass(frozen=True, slots=True)
-class BucketObjects:
+class BucketClient:
     bucket: str
     signing_key: SigningKey
     access: StoreAccess
@@ -43,14 +45,14 @@ class BucketObjects:
 
     def list_folder(self, prefix: str, *, token: str = "", limit: int) -> ObjectPage:
         """List one page of folders and objects under `prefix` in byte order, continuing from `token`."""
-        return self.list_objects(protocol.objects_query(prefix or None, delimiter=FOLDER_END, limit=limit, token=token))
+        return self.list_objects(protocol.objects_query(prefix or None, delimiter=DELIMITER, limit=limit, token=token))
 
     def list_deleted(self, prefix: str, *, after: tuple[str, str], limit: int) -> VersionPage:
         """List the current delete markers among the next `limit` versions. Folders are not filtered."""
-        query = protocol.versions_query(prefix or None, delimiter=FOLDER_END, limit=limit, after=after)
+        query = protocol.versions_query(prefix or None, delimiter=DELIMITER, limit=limit, after=after)
         page = self.list_versions(query)
-        hiding = tuple(version for version in page.versions if version.is_marker and version.is_latest)
-        return page._replace(versions=hiding)
+        markers = tuple(version for version in page.versions if version.is_marker and version.is_latest)
+        return page._replace(versions=markers)
 
     def list_objects(self, query: Mapping[str, str]) -> ObjectPage:
         return protocol.read_objects(self.ask("GET", query=list(query.items())).body)
@@ -66,19 +68,19 @@ class BucketObjects:
         query: Sequence[tuple[str, str]] = (),
         headers: Mapping[str, str] | None = None,
         body: bytes = b"",
-    ) -> StoreReply:
+    ) -> StoreResponse:
         """Sign and send an S3 request, and return the response.
 
-        Raises `StoreRefusal` for an error response and `StoreSilent` on timeout.
+        Raises `GatewayError` for an error response and `StoreTimeout` on timeout.
         """
-        sent = {**(headers or {}), "host": _OWN_HOST}
-        target = self._sign(method, key, sent, query, _OWN_EXPIRES_SECONDS)
+        sent = {**(headers or {}), "host": _INTERNAL_HOST}
+        target = self._sign(method, key, sent, query, _INTERNAL_EXPIRES_SECONDS)
         if method in ("PUT", "POST"):
             sent["content-length"] = str(len(body))
         reply = self.access.send(StoreRequest(method, target, sent, body, self.client_host))
         if reply.status >= 300 or (method != "GET" and protocol.is_error_document(reply.body)):
             error = protocol.read_error(reply.status, reply.body)
-            raise StoreRefusal(error.status, error.code, error.message)
+            raise GatewayError(error.status, error.code, error.message)
         return reply
 
     def url(
@@ -97,8 +99,8 @@ class BucketObjects:
         `endpoint` is the URL of the S3 port. `origin` is the origin of the page whose scripts may read the response.
         """
         host = endpoint.partition("://")[2]
-        asked = [*query, (SIGNED_ORIGIN, origin)] if origin else query
-        return endpoint + self._sign(method, key, {"host": host}, asked, expires_seconds)
+        params = [*query, (SIGNED_ORIGIN, origin)] if origin else query
+        return endpoint + self._sign(method, key, {"host": host}, params, expires_seconds)
 
     def _sign(
         self, method: str, key: str, headers: Mapping[str, str], query: Sequence[tuple[str, str]], seconds: int

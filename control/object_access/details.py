@@ -1,4 +1,4 @@
-"""Reads and modifies an object's metadata, tags and versions through `BucketObjects`."""
+"""Reads and modifies an object's metadata, tags and versions through `BucketClient`."""
 
 from __future__ import annotations
 
@@ -14,13 +14,19 @@ from urllib.parse import quote, unquote, urlencode
 
 from anvil.s3 import protocol
 from anvil.s3.protocol import DeleteTarget, Version
-from control.object_access.client import BucketObjects, StoreRefusal
+from control.object_access.client import BucketClient, GatewayError
 from control.object_access.signing import object_path
 
-METADATA: Final = "x-amz-meta-"
-DESCRIPTIVE: Final = ("content-type", "cache-control", "content-disposition", "content-encoding", "content-language")
+METADATA_PREFIX: Final = "x-amz-meta-"
+EDITABLE_HEADERS: Final = (
+    "content-type",
+    "cache-control",
+    "content-disposition",
+    "content-encoding",
+    "content-language",
+)
 """The standard headers that are returned with downloads and that users can edit along with the metadata."""
-_KEPT: Final = (
+_PRESERVED_HEADERS: Final = (
     "expires",
     "x-amz-storage-class",
     "x-amz-website-redirect-location",
@@ -28,7 +34,7 @@ _KEPT: Final = (
     "x-amz-server-side-encryption-aws-kms-key-id",
 )
 """The headers that must be sent explicitly for a copy to preserve them."""
-_LINK: Final = f"{METADATA}anvil-link"
+_LINK: Final = f"{METADATA_PREFIX}anvil-link"
 _ENCODED: Final = re.compile(r"=\?UTF-8\?B\?([A-Za-z0-9+/=]*)\?=")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 MAX_VERSIONS: Final = 100
@@ -38,7 +44,7 @@ MAX_DELETES: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class Details:
+class ObjectDetails:
     key: str
     size: int
     modified: datetime
@@ -50,11 +56,11 @@ class Details:
 
     @property
     def metadata(self) -> dict[str, str]:
-        found = {name: value for name, value in self.headers.items() if name.startswith(METADATA)}
-        return {name.removeprefix(METADATA): _readable(value) for name, value in sorted(found.items())}
+        found = {name: value for name, value in self.headers.items() if name.startswith(METADATA_PREFIX)}
+        return {name.removeprefix(METADATA_PREFIX): _decode_header(value) for name, value in sorted(found.items())}
 
 
-def _readable(value: str) -> str:
+def _decode_header(value: str) -> str:
     """Decode a value that the store sent as `=?UTF-8?B?S8O2bG4=?=`, which is how it sends what is not ASCII.
 
     Anything else is the user's own text, even if it looks like an encoded word. Control characters stay encoded,
@@ -68,17 +74,17 @@ def _readable(value: str) -> str:
     return value if _CONTROL.search(text) else text
 
 
-def describe(objects: BucketObjects, key: str, version: str = "") -> Details:
+def describe(objects: BucketClient, key: str, version: str = "") -> ObjectDetails:
     """Return an object's details from a HEAD request.
 
-    Raises `StoreRefusal` on failure, including when a delete marker hides the object.
+    Raises `GatewayError` on failure, including when a delete marker hides the object.
     """
-    headers = objects.ask("HEAD", key, query=_of_version(version)).headers
+    headers = objects.ask("HEAD", key, query=_version_query(version)).headers
     modified = parsedate_to_datetime(headers["last-modified"])
-    return Details(key, int(headers.get("content-length", 0)), modified, headers)
+    return ObjectDetails(key, int(headers.get("content-length", 0)), modified, headers)
 
 
-def versions_of(objects: BucketObjects, key: str) -> list[Version]:
+def versions_of(objects: BucketClient, key: str) -> list[Version]:
     """Return an object's versions, newest first.
 
     Longer keys with the same prefix sort after it and are filtered out.
@@ -87,15 +93,15 @@ def versions_of(objects: BucketObjects, key: str) -> list[Version]:
     return [version for version in page.versions if version.key == key]
 
 
-def tags_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, str]:
-    return protocol.read_tags(objects.ask("GET", key, query=[("tagging", ""), *_of_version(version)]).body)
+def tags_of(objects: BucketClient, key: str, version: str = "") -> dict[str, str]:
+    return protocol.read_tags(objects.ask("GET", key, query=[("tagging", ""), *_version_query(version)]).body)
 
 
-def set_tags(objects: BucketObjects, key: str, tags: Sequence[tuple[str, str]]) -> None:
+def set_tags(objects: BucketClient, key: str, tags: Sequence[tuple[str, str]]) -> None:
     send_document(objects, "PUT", key, "tagging", protocol.tagging_body(tags))
 
 
-def link_target(objects: BucketObjects, found: Details) -> str | None:
+def link_target(objects: BucketClient, found: ObjectDetails) -> str | None:
     """Return the key that the object points to, or None if it is not a link.
 
     HEAD describes the target, so only a listing can distinguish a link from a plain object with the same metadata.
@@ -105,55 +111,57 @@ def link_target(objects: BucketObjects, found: Details) -> str | None:
     version_id = found.headers.get("x-amz-version-id", "null")
     if any(each.id == version_id and each.size for each in versions_if_allowed(objects, found.key)):
         return None
-    return unquote(_readable(found.headers[_LINK]).partition("?")[0])
+    return unquote(_decode_header(found.headers[_LINK]).partition("?")[0])
 
 
-def set_metadata(objects: BucketObjects, key: str, headers: Mapping[str, str]) -> Details:
+def set_metadata(objects: BucketClient, key: str, headers: Mapping[str, str]) -> ObjectDetails:
     """Replace all metadata by copying the object onto itself, and return its previous details.
 
-    Raises `StoreRefusal` on failure, and for a link, which the copy would replace with its target.
+    Raises `GatewayError` on failure, and for a link, which the copy would replace with its target.
     """
     found = describe(objects, key)
     if (target := link_target(objects, found)) is not None:
-        raise StoreRefusal(HTTPStatus.CONFLICT, "", f"This is a link. Change the metadata of its target, {target}.")
+        raise GatewayError(HTTPStatus.CONFLICT, "", f"This is a link. Change the metadata of its target, {target}.")
     source = {
         "x-amz-copy-source": object_path(objects.bucket, key),
         "x-amz-copy-source-if-match": found.headers["etag"],
         "x-amz-metadata-directive": "REPLACE",
     }
-    objects.ask("PUT", key, headers={**headers, **_kept(found), **_acl_of(objects, key), **source})
+    objects.ask("PUT", key, headers={**headers, **_preserved_headers(found), **_acl_headers(objects, key), **source})
     return found
 
 
-def restore(objects: BucketObjects, key: str, version: str) -> None:
+def restore(objects: BucketClient, key: str, version: str) -> None:
     """Restore a version by copying it, with its ACL, to a new current version. A link is restored as a link."""
-    found, acl = describe(objects, key, version), _acl_of(objects, key, version)
+    found, acl = describe(objects, key, version), _acl_headers(objects, key, version)
     if link_target(objects, found) is None:
         source = {"x-amz-copy-source": f"{object_path(objects.bucket, key)}?versionId={quote(version)}"}
-        objects.ask("PUT", key, headers={**_kept(found), **acl, **source})
+        objects.ask("PUT", key, headers={**_preserved_headers(found), **acl, **source})
     else:
         tags = tags_of(objects, key, version)
         tagging = {"x-amz-tagging": urlencode(tags)} if tags else {}
         objects.ask("PUT", key, headers={_LINK: found.headers[_LINK], **acl, **tagging})
 
 
-def _kept(found: Details) -> dict[str, str]:
-    return {name: found.headers[name] for name in _KEPT if name in found.headers}
+def _preserved_headers(found: ObjectDetails) -> dict[str, str]:
+    return {name: found.headers[name] for name in _PRESERVED_HEADERS if name in found.headers}
 
 
-def _acl_of(objects: BucketObjects, key: str, version: str = "") -> dict[str, str]:
+def _acl_headers(objects: BucketClient, key: str, version: str = "") -> dict[str, str]:
     """Return the headers that give a copy the object's ACL. Without them a copy is private."""
     try:
-        reply = objects.ask("GET", key, query=[("acl", ""), *_of_version(version)], headers={"x-anvil-stored-acl": "1"})
-    except StoreRefusal as refusal:
+        reply = objects.ask(
+            "GET", key, query=[("acl", ""), *_version_query(version)], headers={"x-anvil-stored-acl": "1"}
+        )
+    except GatewayError as refusal:
         if refusal.status != HTTPStatus.FORBIDDEN:
             raise
         reason = "Nothing was changed: to keep the object's ACL, this identity needs s3:GetObjectAcl."
-        raise StoreRefusal(refusal.status, refusal.code, reason) from None
+        raise GatewayError(refusal.status, refusal.code, reason) from None
     return protocol.read_acl_headers(reply.body)
 
 
-def delete(objects: BucketObjects, items: Sequence[tuple[str, str]]) -> list[str]:
+def delete(objects: BucketClient, items: Sequence[tuple[str, str]]) -> list[str]:
     """Delete up to `MAX_DELETES` (key, version) pairs, and return the failures as `key: reason`.
 
     In a versioned bucket, an empty version creates a delete marker.
@@ -164,7 +172,7 @@ def delete(objects: BucketObjects, items: Sequence[tuple[str, str]]) -> list[str
 
 
 def send_document(
-    objects: BucketObjects,
+    objects: BucketClient,
     method: str,
     key: str,
     subresource: str,
@@ -174,23 +182,23 @@ def send_document(
     headers: Mapping[str, str] | None = None,
 ) -> bytes:
     sent = {**protocol.content_md5(body), **(headers or {})}
-    return objects.ask(method, key, query=[(subresource, ""), *_of_version(version)], headers=sent, body=body).body
+    return objects.ask(method, key, query=[(subresource, ""), *_version_query(version)], headers=sent, body=body).body
 
 
-def _of_version(version: str) -> list[tuple[str, str]]:
+def _version_query(version: str) -> list[tuple[str, str]]:
     return [("versionId", version)] if version else []
 
 
-def tags_if_allowed(objects: BucketObjects, key: str, version: str = "") -> dict[str, str] | None:
+def tags_if_allowed(objects: BucketClient, key: str, version: str = "") -> dict[str, str] | None:
     """Return the object's tags, or None if the request is rejected."""
     try:
         return tags_of(objects, key, version)
-    except StoreRefusal:
+    except GatewayError:
         return None
 
 
-def versions_if_allowed(objects: BucketObjects, key: str) -> list[Version]:
+def versions_if_allowed(objects: BucketClient, key: str) -> list[Version]:
     try:
         return versions_of(objects, key)
-    except StoreRefusal:
+    except GatewayError:
         return []

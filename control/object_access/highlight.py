@@ -8,15 +8,17 @@ from operator import itemgetter
 from typing import NamedTuple
 
 from dataplane.search.model.analysis import tokens
-from dataplane.search.model.query_tree import Term
+from dataplane.search.model.query_tree import QueryTerm
 
 
-class Part(NamedTuple):
+class SnippetSegment(NamedTuple):
     text: str
     is_match: bool
 
 
-def marked(snippet: str, wanted: Iterable[Term], word_forms: Collection[str] = ()) -> list[Part]:
+def highlight_terms(
+    snippet: str, wanted: Iterable[QueryTerm], word_forms: Collection[str] = ()
+) -> list[SnippetSegment]:
     """Split the snippet into the parts that match a word of the terms or one of its other forms, and the rest."""
     words = [word for term in wanted for word in term.words]
     flags = bytearray(len(snippet))
@@ -27,6 +29,6 @@ def marked(snippet: str, wanted: Iterable[Term], word_forms: Collection[str] = (
                 end = token.start + 1 if word.dense and word.prefix and len(word.text) == 1 else token.end
                 flags[token.start : end] = b"\1" * (end - token.start)
     return [
-        Part("".join(character for character, _ in group), bool(is_match))
+        SnippetSegment("".join(character for character, _ in group), bool(is_match))
         for is_match, group in groupby(zip(snippet, flags, strict=True), key=itemgetter(1))
     ]

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from django.db.models import QuerySet
 
 from control.directory.identities import console_user_stamp
-from control.iam.keys import TEMPORARY_KEY, new_key_id
+from control.iam.keys import TEMPORARY_KEY_PREFIX, new_key_id
 from control.models import AdminUser, Credential, IamRole
 from control.object_access.signing import SigningKey
 from dataplane.access.policy.principals import ROOT_APP
@@ -25,7 +25,7 @@ from dataplane.errors import NoSuchResource
 
 MAX_IDENTITIES = 200
 """The maximum number of identities offered for selection. Others can be specified in the URL."""
-_LOOKS = json.dumps(
+_VIEWER_POLICY = json.dumps(
     {
         "Version": "2012-10-17",
         "Statement": [
@@ -40,7 +40,7 @@ _NAME_LIMIT = 64
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class ActingIdentity:
     kind: PrincipalKind
     name: str
     behind: str
@@ -52,22 +52,22 @@ class Identity:
         return f"{'role' if self.kind is PrincipalKind.ROLE else 'app'}:{self.name}"
 
 
-def identities_of(tenant_id: int) -> list[Identity]:
+def list_identities(tenant_id: int) -> list[ActingIdentity]:
     """Return the tenant's selectable apps and roles.
 
     The `root` app comes first, because it has full access unless its grants were revoked.
     """
-    found: dict[str, Identity] = {}
+    found: dict[str, ActingIdentity] = {}
     for row in _credentials(tenant_id)[: 2 * MAX_IDENTITIES]:
-        found.setdefault(row.app.name, Identity(PrincipalKind.USER, row.app.name, row.access_key))
+        found.setdefault(row.app.name, ActingIdentity(PrincipalKind.USER, row.app.name, row.access_key))
     apps = sorted(found.values(), key=lambda identity: identity.name != ROOT_APP)
     roles = IamRole.objects.filter(tenant_id=tenant_id).order_by("name").values_list("name", "pk")
-    return [*apps, *(Identity(PrincipalKind.ROLE, name, str(pk)) for name, pk in roles[:MAX_IDENTITIES])][
+    return [*apps, *(ActingIdentity(PrincipalKind.ROLE, name, str(pk)) for name, pk in roles[:MAX_IDENTITIES])][
         :MAX_IDENTITIES
     ]
 
 
-def identity_named(tenant_id: int, value: str) -> Identity:
+def get_identity(tenant_id: int, value: str) -> ActingIdentity:
     """Return the identity for a form or URL value.
 
     Raises `NoSuchResource` if there is none, for example because it was deleted or disabled after the page was
@@ -77,15 +77,17 @@ def identity_named(tenant_id: int, value: str) -> Identity:
     if kind == "role":
         role_id = IamRole.objects.filter(tenant_id=tenant_id, name=name).values_list("pk", flat=True).first()
         if role_id is not None:
-            return Identity(PrincipalKind.ROLE, name, str(role_id))
+            return ActingIdentity(PrincipalKind.ROLE, name, str(role_id))
     elif kind == "app":
         credential = _credentials(tenant_id).filter(app__name=name).first()
         if credential is not None:
-            return Identity(PrincipalKind.USER, name, credential.access_key)
+            return ActingIdentity(PrincipalKind.USER, name, credential.access_key)
     raise NoSuchResource("app or role with a usable credential", value[:128])
 
 
-def signing_key(identity: Identity, user: AdminUser, *, region: str, key_ring: KeyRing, seconds: int) -> SigningKey:
+def signing_key(
+    identity: ActingIdentity, user: AdminUser, *, region: str, key_ring: KeyRing, seconds: int
+) -> SigningKey:
     """Issue a temporary credential for the identity.
 
     It is valid for `seconds`, but does not outlive the identity or the user's account and role.
@@ -93,12 +95,12 @@ def signing_key(identity: Identity, user: AdminUser, *, region: str, key_ring: K
     now = int(time.time())
     name = user.get_username()[:_NAME_LIMIT]
     claims = SessionClaims(
-        access_key=new_key_id(TEMPORARY_KEY),
+        access_key=new_key_id(TEMPORARY_KEY_PREFIX),
         secret_key=secrets.token_hex(20),
         kind=identity.kind,
         behind=identity.behind,
         session=Session(name, now, now + seconds, source_identity=name),
-        policies=None if user.changes_objects else (_LOOKS,),
+        policies=None if user.can_change_objects else (_VIEWER_POLICY,),
         console_user=console_user_stamp(user),
     )
     return SigningKey(claims.access_key, claims.secret_key, seal_claims(key_ring, claims), region)

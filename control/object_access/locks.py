@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from anvil.s3.protocol import legal_hold_body, retention_body
-from control.object_access.client import BucketObjects, StoreRefusal
+from control.object_access.client import BucketClient, GatewayError
 from control.object_access.details import send_document
 
 MODES: Final = {
@@ -19,7 +19,7 @@ _HEADER: Final = "x-amz-object-lock-"
 
 
 @dataclass(frozen=True, slots=True)
-class Lock:
+class ObjectLockStatus:
     mode: str
     """The retention mode, or an empty string if there is no retention."""
     until: datetime | None
@@ -37,17 +37,17 @@ class Lock:
         return whole.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S")
 
 
-def lock_of(headers: Mapping[str, str]) -> Lock:
+def parse_lock_headers(headers: Mapping[str, str]) -> ObjectLockStatus:
     """Parse the Object Lock headers of a HEAD response."""
     until = headers.get(f"{_HEADER}retain-until-date")
-    return Lock(
+    return ObjectLockStatus(
         headers.get(f"{_HEADER}mode", ""),
         datetime.fromisoformat(until) if until else None,
         headers.get(f"{_HEADER}legal-hold") == "ON",
     )
 
 
-def set_retention(objects: BucketObjects, key: str, version: str, mode: str, until: str, *, bypass: bool) -> None:
+def set_retention(objects: BucketClient, key: str, version: str, mode: str, until: str, *, bypass: bool) -> None:
     """Set a version's retention, or remove it if `mode` is empty.
 
     With `bypass`, a governance retention can be shortened if the identity has permission.
@@ -57,12 +57,12 @@ def set_retention(objects: BucketObjects, key: str, version: str, mode: str, unt
         try:
             end = datetime.fromisoformat(until).strftime("%Y-%m-%dT%H:%M:%SZ")
         except ValueError:
-            raise StoreRefusal(400, "", f"A retention needs a date and a time; {until!r} is none.") from None
+            raise GatewayError(400, "", f"A retention needs a date and a time; {until!r} is none.") from None
     headers = {"x-amz-bypass-governance-retention": "true"} if bypass else {}
     body = retention_body(mode, end)
     send_document(objects, "PUT", key, "retention", body, version=version, headers=headers)
 
 
-def set_legal_hold(objects: BucketObjects, key: str, version: str, *, on: bool) -> None:
+def set_legal_hold(objects: BucketClient, key: str, version: str, *, on: bool) -> None:
     body = legal_hold_body(on=on)
     send_document(objects, "PUT", key, "legal-hold", body, version=version)

@@ -21,7 +21,7 @@ class StoreRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class StoreReply:
+class StoreResponse:
     status: int
     headers: Mapping[str, str] = field(default_factory=dict)
     """The response headers by lowercase name."""
@@ -36,13 +36,13 @@ class StoreAccess:
     """The URL of the S3 port for browsers (PUBLIC_API_ADDR). If empty, the console's host name is used."""
     port: int
     """The port that the S3 listener is bound to."""
-    send: Callable[[StoreRequest], StoreReply]
-    """A function that sends a request and blocks for the response. It raises `StoreSilent` on timeout."""
+    send: Callable[[StoreRequest], StoreResponse]
+    """A function that sends a request and blocks for the response. It raises `StoreTimeout` on timeout."""
     credentials_file: Path | None = None
     """The file of initial credentials for local shells, which exists only if the node generated them."""
 
 
-def endpoint_beside(console_host: str, access: StoreAccess) -> str:
+def browser_endpoint(console_host: str, access: StoreAccess) -> str:
     """Return the S3 URL for a browser: PUBLIC_API_ADDR if set, otherwise the S3 port on `console_host`."""
     if access.public_url:
         return access.public_url
@@ -50,5 +50,5 @@ def endpoint_beside(console_host: str, access: StoreAccess) -> str:
     return f"http://{f'[{host}]' if ':' in host else host}:{access.port}"
 
 
-class StoreSilent(Exception):
+class StoreTimeout(Exception):
     """The gateway did not send a complete response in time."""

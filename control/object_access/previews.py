@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-OCTETS: Final = frozenset(("", "application/octet-stream", "binary/octet-stream"))
+GENERIC_TYPES: Final = frozenset(("", "application/octet-stream", "binary/octet-stream"))
 TEXT_TYPE: Final = "text/plain; charset=utf-8"
 _PARQUET_TYPES: Final = ("application/vnd.apache.parquet", "application/x-parquet", "application/parquet")
 
@@ -37,7 +37,7 @@ _MEDIA: Final = {
     "video/ogg": ("ogv",),
     "video/quicktime": ("mov",),
 }
-_TEXTS: Final = (
+_TEXT_EXTENSIONS: Final = (
     *(
         "bash",
         "bat",
@@ -77,9 +77,9 @@ _TEXTS: Final = (
     *("txt", "vtt", "vue", "xhtml", "xml", "yaml", "yml"),
 )
 _TEXT_TYPES: Final = ("application/xml", "application/yaml", "application/javascript", "application/x-sh")
-_BY_ENDING: Final = {
+_BY_EXTENSION: Final = {
     **{ending: Preview(name.partition("/")[0], name) for name, endings in _MEDIA.items() for ending in endings},
-    **dict.fromkeys(_TEXTS, Preview("text", TEXT_TYPE)),
+    **dict.fromkeys(_TEXT_EXTENSIONS, Preview("text", TEXT_TYPE)),
     **dict.fromkeys(("json", "geojson", "ipynb", "webmanifest"), Preview("json", TEXT_TYPE)),
     **dict.fromkeys(("jsonl", "ndjson"), Preview("text", TEXT_TYPE)),
     **dict.fromkeys(("csv", "tsv"), Preview("csv", TEXT_TYPE)),
@@ -94,20 +94,20 @@ def preview_of(key: str, content_type: str) -> Preview | None:
     The content type decides, or the file extension if the type is generic.
     """
     kind = content_type.partition(";")[0].strip().lower()
-    if kind in OCTETS:
-        return _BY_ENDING.get(key.rpartition("/")[2].rpartition(".")[2].lower())
+    if kind in GENERIC_TYPES:
+        return _BY_EXTENSION.get(key.rpartition("/")[2].rpartition(".")[2].lower())
     if kind in _MEDIA:
         return Preview(kind.partition("/")[0], kind)
     if kind == "application/pdf":
         return Preview("pdf", kind)
     if kind in _PARQUET_TYPES:
-        return _BY_ENDING["parquet"]
+        return _BY_EXTENSION["parquet"]
     if kind in ("text/csv", "text/tab-separated-values"):
         return Preview("csv", TEXT_TYPE)
     if kind == "application/json" or kind.endswith("+json"):
         return Preview("json", TEXT_TYPE)
     if kind.startswith("text/") or kind in _TEXT_TYPES or kind.endswith("+xml"):
-        named = _BY_ENDING.get(key.rpartition(".")[2].lower())
+        named = _BY_EXTENSION.get(key.rpartition(".")[2].lower())
         return named if named is not None and named.kind in ("csv", "json") else Preview("text", TEXT_TYPE)
     return None
 

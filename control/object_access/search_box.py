@@ -15,7 +15,7 @@ from typing import Any, Final
 from dataplane.errors import InvalidArgument
 from dataplane.search.model.query_tree import QUOTES
 
-_PIECE: Final = re.compile(r'-?"[^"]*(?:"|$)|(?:[^\s"]|"[^"]*(?:"|$))+')
+_TOKEN: Final = re.compile(r'-?"[^"]*(?:"|$)|(?:[^\s"]|"[^"]*(?:"|$))+')
 _CONDITION: Final = re.compile(
     r"(?P<minus>-?)(?P<name>(?:tag:)?[^\W\d][\w.-]*)(?P<operator>!=|>=|<=|:|=|>|<)(?!//)(?P<value>.+)", re.DOTALL
 )
@@ -31,7 +31,7 @@ _UNITS: Final = "kmgt"
 
 
 @dataclass(frozen=True, slots=True)
-class TypedSearch:
+class SearchBoxQuery:
     text: str = ""
     suffix: str = ""
     conditions: list[dict[str, Any]] = field(default_factory=list)
@@ -45,26 +45,26 @@ class TypedSearch:
         }
 
 
-def read_typed(typed: str) -> TypedSearch:
+def parse_search_box(text: str) -> SearchBoxQuery:
     """Parse the text of the search box. Raises `InvalidArgument` for an invalid size or more than one suffix."""
     words: list[str] = []
-    endings: list[str] = []
+    suffixes: list[str] = []
     conditions: list[dict[str, Any]] = []
-    for piece in pieces(typed):
-        if found := _CONDITION.fullmatch(piece):
+    for token in split_tokens(text):
+        if found := _CONDITION.fullmatch(token):
             conditions.append(_condition(found))
-        elif piece.startswith("*.") and len(piece) > len("*."):
-            endings.append(piece[1:])
+        elif token.startswith("*.") and len(token) > len("*."):
+            suffixes.append(token[1:])
         else:
-            words.append(piece)
-    if len(endings) > 1:
-        raise InvalidArgument("search", " *".join(["", *endings]).strip(), "a name has one ending; search for one")
-    return TypedSearch(" ".join(words), "".join(endings), conditions)
+            words.append(token)
+    if len(suffixes) > 1:
+        raise InvalidArgument("search", " *".join(["", *suffixes]).strip(), "a name has one ending; search for one")
+    return SearchBoxQuery(" ".join(words), "".join(suffixes), conditions)
 
 
-def pieces(typed: str) -> Iterator[str]:
+def split_tokens(text: str) -> Iterator[str]:
     """Split the input into words, quoted phrases and conditions."""
-    yield from (found[0] for found in _PIECE.finditer(typed.translate(QUOTES)))
+    yield from (found[0] for found in _TOKEN.finditer(text.translate(QUOTES)))
 
 
 def _condition(found: re.Match[str]) -> dict[str, Any]:
@@ -74,7 +74,7 @@ def _condition(found: re.Match[str]) -> dict[str, Any]:
         operator = _OPPOSITES[operator]
     match name:
         case "size":
-            return {name: {operator: _bytes(value)}}
+            return {name: {operator: _parse_size(value)}}
         case "modified":
             return {name: {operator: value}}
     if value.endswith("*") and operator == "$eq":
@@ -84,7 +84,7 @@ def _condition(found: re.Match[str]) -> dict[str, Any]:
     return {name: {operator: float(value)}}
 
 
-def _bytes(value: str) -> int:
+def _parse_size(value: str) -> int:
     found = _SIZE.fullmatch(value)
     if found is None:
         raise InvalidArgument("size", value[:64], "it must be a number with or without a unit, as 1024, 20kb or 1.5gb")

@@ -8,22 +8,22 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
 
-from control.object_access.client import BucketObjects, StoreRefusal
-from control.object_access.highlight import Part, marked
-from control.object_access.search_box import TypedSearch
-from dataplane.search.model.query_tree import MAX_TERMS, Term, parse_tree
+from control.object_access.client import BucketClient, GatewayError
+from control.object_access.highlight import SnippetSegment, highlight_terms
+from control.object_access.search_box import SearchBoxQuery
+from dataplane.search.model.query_tree import MAX_TERMS, QueryTerm, parse_tree
 
 _INDEX: Final = [("searchIndex", "")]
-_NONE: Final = "NoSuchConfiguration"
+_NO_INDEX_CODE: Final = "NoSuchConfiguration"
 _NOT_READY: Final = 503
 
 
 @dataclass(frozen=True, slots=True)
-class Hit:
+class ConsoleHit:
     key: str
     size: int
     modified: datetime
-    snippet: Sequence[Part]
+    snippet: Sequence[SnippetSegment]
     labels: Mapping[str, str]
     """The object's tags and metadata."""
     partial: str
@@ -31,8 +31,8 @@ class Hit:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
-    hits: Sequence[Hit] = ()
+class ConsoleSearchPage:
+    hits: Sequence[ConsoleHit] = ()
     next_token: str = ""
     is_incomplete: bool = False
     """Whether the search stopped before it had examined all objects."""
@@ -44,7 +44,7 @@ class Found:
 
 
 @dataclass(frozen=True, slots=True)
-class IndexState:
+class TextIndexInfo:
     is_ready: bool
     is_building: bool
     prefix: str
@@ -57,21 +57,21 @@ class IndexState:
 
 
 def search(
-    objects: BucketObjects, typed: TypedSearch, *, prefix: str, token: str, limit: int, any_word: bool = False
-) -> Found | None:
-    """Return one page of hits, or None while the text index is unavailable. Raises `StoreRefusal`."""
+    objects: BucketClient, typed: SearchBoxQuery, *, prefix: str, token: str, limit: int, any_word: bool = False
+) -> ConsoleSearchPage | None:
+    """Return one page of hits, or None while the text index is unavailable. Raises `GatewayError`."""
     any_word = any_word or len(typed.text.split()) > MAX_TERMS
-    asked = {**typed.document(), "any_word": any_word, "names_while_building": True, "limit": limit, "token": token}
+    body = {**typed.document(), "any_word": any_word, "names_while_building": True, "limit": limit, "token": token}
     query = [("search", ""), *([("prefix", prefix)] if prefix else [])]
     try:
-        page = json.loads(objects.ask("POST", query=query, body=json.dumps(asked).encode()).body)
-    except StoreRefusal as refusal:
+        page = json.loads(objects.ask("POST", query=query, body=json.dumps(body).encode()).body)
+    except GatewayError as refusal:
         if typed.text and refusal.status == _NOT_READY:
             return None
         raise
-    wanted = parse_tree(typed.text, any_word=any_word).terms if typed.text else ()
-    return Found(
-        [_hit(each, wanted, page.get("word_forms", ())) for each in page["hits"]],
+    terms = parse_tree(typed.text, any_word=any_word).terms if typed.text else ()
+    return ConsoleSearchPage(
+        [_hit(each, terms, page.get("word_forms", ())) for each in page["hits"]],
         page["next_token"] or "",
         page["incomplete"],
         any_word,
@@ -80,16 +80,16 @@ def search(
     )
 
 
-def index_of(objects: BucketObjects) -> IndexState | None:
-    """Return the state of the bucket's text index, or None if it has none. Raises `StoreRefusal`."""
+def get_index(objects: BucketClient) -> TextIndexInfo | None:
+    """Return the state of the bucket's text index, or None if it has none. Raises `GatewayError`."""
     try:
         found = json.loads(objects.ask("GET", query=_INDEX).body)
-    except StoreRefusal as refusal:
-        if refusal.code == _NONE:
+    except GatewayError as refusal:
+        if refusal.code == _NO_INDEX_CODE:
             return None
         raise
     is_ready = found["state"] == "ready"
-    return IndexState(
+    return TextIndexInfo(
         is_ready,
         not is_ready or found["rebuilding"],
         found["prefix"],
@@ -100,17 +100,17 @@ def index_of(objects: BucketObjects) -> IndexState | None:
     )
 
 
-def make_index(objects: BucketObjects, language: str) -> None:
+def create_index(objects: BucketClient, language: str) -> None:
     """Create a text index for the whole bucket, or rebuild the existing one."""
     objects.ask("PUT", query=_INDEX, body=json.dumps({"language": language}).encode())
 
 
-def _hit(found: Mapping[str, Any], wanted: Sequence[Term], word_forms: Sequence[str]) -> Hit:
-    return Hit(
+def _hit(found: Mapping[str, Any], terms: Sequence[QueryTerm], word_forms: Sequence[str]) -> ConsoleHit:
+    return ConsoleHit(
         found["key"],
         found["size"],
         datetime.fromisoformat(found["modified"]),
-        marked(found.get("snippet", ""), wanted, word_forms),
+        highlight_terms(found.get("snippet", ""), terms, word_forms),
         {**found.get("metadata", {}), **found.get("tags", {})},
         found.get("partial", ""),
     )

@@ -11,22 +11,22 @@ from http import HTTPStatus
 from typing import Any, Final
 
 from anvil.s3.protocol import read_parts, read_write_result
-from control.object_access.client import BucketObjects, StoreRefusal
-from control.object_access.previews import OCTETS
+from control.object_access.client import BucketClient, GatewayError
+from control.object_access.previews import GENERIC_TYPES
 
 MIB: Final = 1024 * 1024
-WHOLE_BYTES: Final = 16 * MIB
+MULTIPART_THRESHOLD_BYTES: Final = 16 * MIB
 """The size of the largest file sent in a single request, which is still cheap to retry."""
 PART_BYTES: Final = 16 * MIB
 MAX_PARTS: Final = 10_000
 URL_SECONDS: Final = 3600
 """The lifetime of a presigned URL. A request must start within this time but may finish later."""
-_PAGE_OF_PARTS: Final = 1_000
+_PARTS_PER_PAGE: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class Uploads:
-    objects: BucketObjects
+class BrowserUploads:
+    objects: BucketClient
     endpoint: str
     """The URL at which the browser reaches the S3 port."""
     origin: str
@@ -35,7 +35,7 @@ class Uploads:
     def exists(self, key: str) -> bool:
         try:
             self.objects.ask("HEAD", key)
-        except StoreRefusal as refusal:
+        except GatewayError as refusal:
             if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN):
                 return False  # A write-only identity must not learn whether the object exists.
             raise
@@ -43,9 +43,9 @@ class Uploads:
 
     def begin(self, key: str, size: int, content_type: str) -> dict[str, Any]:
         """Start an upload. Return a presigned URL for a small file, or the upload ID and part size for a large one."""
-        if size <= WHOLE_BYTES:
+        if size <= MULTIPART_THRESHOLD_BYTES:
             return self.whole(key)
-        headers = {} if content_type in OCTETS else {"content-type": content_type}
+        headers = {} if content_type in GENERIC_TYPES else {"content-type": content_type}
         reply = self.objects.ask("POST", key, query=[("uploads", "")], headers=headers)
         return {"upload": read_write_result(reply.body).upload_id, "part_bytes": part_bytes(size)}
 
@@ -60,10 +60,10 @@ class Uploads:
         found: dict[int, str] = {}
         marker = "0"
         while True:
-            query = [("uploadId", upload_id), ("max-parts", str(_PAGE_OF_PARTS)), ("part-number-marker", marker)]
+            query = [("uploadId", upload_id), ("max-parts", str(_PARTS_PER_PAGE)), ("part-number-marker", marker)]
             try:
                 page, marker = read_parts(self.objects.ask("GET", key, query=query).body)
-            except StoreRefusal as refusal:
+            except GatewayError as refusal:
                 if refusal.code == "NoSuchUpload":
                     return {"gone": True}
                 raise
@@ -81,7 +81,7 @@ class Uploads:
     def cancel(self, key: str, upload_id: str) -> dict[str, Any]:
         try:
             self.objects.ask("DELETE", key, query=[("uploadId", upload_id)])
-        except StoreRefusal as refusal:
+        except GatewayError as refusal:
             if refusal.code != "NoSuchUpload":
                 raise
         return {}

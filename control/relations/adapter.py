@@ -11,17 +11,23 @@ from typing import Final, TypeVar
 
 from django.db import transaction
 
-from control.directory.orm_threads import OrmThreads
+from control.directory.orm_threads import OrmThreadPool
 from control.models import Tenant
 from control.relations import change_log, checks, relationships, schemas
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import DomainError, NoSuchResource
-from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped, Look
-from dataplane.relations.api_types import Condition, Filter, FoundSubject, Question, Update
-from dataplane.relations.changes import KEPT, Moment, RelationChange
-from dataplane.relations.evaluate import Answer
-from dataplane.relations.relationship import Relationship, Subject, Thing
-from dataplane.relations.tree import Tree
+from dataplane.metadata.journal.change_order import ChangePosition, ChangesDropped, TransactionSample
+from dataplane.relations.api_types import (
+    CheckRequest,
+    FoundSubject,
+    RelationshipFilter,
+    RelationshipPrecondition,
+    RelationshipUpdate,
+)
+from dataplane.relations.changes import RETENTION, ChangeLogPosition, RelationChange
+from dataplane.relations.evaluate import PermissionResult
+from dataplane.relations.relationship import ObjectRef, Relationship, Subject
+from dataplane.relations.tree import ExpansionTree
 
 T = TypeVar("T")
 
@@ -36,8 +42,8 @@ class DjangoRelations:
     """
 
     def __init__(self) -> None:
-        self._readers = OrmThreads("relations-read", READ_THREADS, repeatable=True)
-        self._writers = OrmThreads("relations-write", WRITE_THREADS, repeatable=False)
+        self._readers = OrmThreadPool("relations-read", READ_THREADS, repeatable=True)
+        self._writers = OrmThreadPool("relations-write", WRITE_THREADS, repeatable=False)
 
     def close(self) -> None:
         self._readers.close()
@@ -46,77 +52,84 @@ class DjangoRelations:
     async def read_schema(self, tenant_id: int) -> str:
         return await self._readers.submit(schemas.read, tenant_id)
 
-    async def write_schema(self, tenant_id: int, text: str, *, actor: str) -> Moment:
-        return (await self._change(tenant_id, lambda tenant: schemas.write(tenant, text, origin=Origin(actor))))[1]
+    async def write_schema(self, tenant_id: int, text: str, *, actor: str) -> ChangeLogPosition:
+        return (await self._change(tenant_id, lambda tenant: schemas.write(tenant, text, origin=AuditOrigin(actor))))[1]
 
     async def write(
-        self, tenant_id: int, updates: Sequence[Update], conditions: Sequence[Condition] = (), *, actor: str
-    ) -> Moment:
+        self,
+        tenant_id: int,
+        updates: Sequence[RelationshipUpdate],
+        conditions: Sequence[RelationshipPrecondition] = (),
+        *,
+        actor: str,
+    ) -> ChangeLogPosition:
         def write(tenant: Tenant) -> None:
-            relationships.write(tenant, updates, conditions, origin=Origin(actor))
+            relationships.write(tenant, updates, conditions, origin=AuditOrigin(actor))
 
         return (await self._change(tenant_id, write))[1]
 
     async def delete(
         self,
         tenant_id: int,
-        which: Filter,
-        conditions: Sequence[Condition] = (),
+        which: RelationshipFilter,
+        conditions: Sequence[RelationshipPrecondition] = (),
         *,
         limit: int | None,
         partly: bool,
         actor: str,
-    ) -> tuple[int, bool, Moment]:
+    ) -> tuple[int, bool, ChangeLogPosition]:
         def delete(tenant: Tenant) -> tuple[int, bool]:
-            return relationships.delete(tenant, which, conditions, limit=limit, partly=partly, origin=Origin(actor))
+            return relationships.delete(
+                tenant, which, conditions, limit=limit, partly=partly, origin=AuditOrigin(actor)
+            )
 
-        (count, whole), moment = await self._change(tenant_id, delete)
-        return count, whole, moment
+        (count, complete), moment = await self._change(tenant_id, delete)
+        return count, complete, moment
 
     async def read(
-        self, tenant_id: int, which: Filter, *, limit: int, after: Relationship | None = None
+        self, tenant_id: int, which: RelationshipFilter, *, limit: int, after: Relationship | None = None
     ) -> list[Relationship]:
         return await self._readers.submit(lambda: relationships.read(tenant_id, which, limit=limit, after=after))
 
-    async def check(self, tenant_id: int, questions: Sequence[Question]) -> list[Answer | DomainError]:
+    async def check(self, tenant_id: int, questions: Sequence[CheckRequest]) -> list[PermissionResult | DomainError]:
         return await self._readers.submit(checks.check_all, tenant_id, questions)
 
     async def resources(
-        self, tenant_id: int, type_name: str, question: Question, *, after: str
-    ) -> AsyncIterator[list[tuple[str, Answer]]]:
-        found = checks.Resources(tenant_id, type_name, question, after=after)
+        self, tenant_id: int, type_name: str, question: CheckRequest, *, after: str
+    ) -> AsyncIterator[list[tuple[str, PermissionResult]]]:
+        found = checks.ResourceLookup(tenant_id, type_name, question, after=after)
         while page := await self._readers.submit(found.page):
             yield page
 
-    async def subjects(self, tenant_id: int, question: Question) -> list[FoundSubject]:
-        return await self._readers.submit(checks.subjects, tenant_id, question)
+    async def subjects(self, tenant_id: int, question: CheckRequest) -> list[FoundSubject]:
+        return await self._readers.submit(checks.lookup_subjects, tenant_id, question)
 
-    async def expand(self, tenant_id: int, thing: Thing, name: str) -> Tree:
-        return await self._readers.submit(checks.expanded, tenant_id, thing, name)
+    async def expand(self, tenant_id: int, thing: ObjectRef, name: str) -> ExpansionTree:
+        return await self._readers.submit(checks.expand_permission, tenant_id, thing, name)
 
-    async def latest(self, tenant_id: int) -> Moment:
+    async def latest(self, tenant_id: int) -> ChangeLogPosition:
         return await self._readers.submit(change_log.latest, tenant_id)
 
-    async def look(self) -> tuple[Look, str]:
-        return await self._readers.submit(change_log.look)
+    async def look(self) -> tuple[TransactionSample, str]:
+        return await self._readers.submit(change_log.read_horizon)
 
     async def changes(
-        self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
+        self, after: ChangePosition, last: int, bucket_ids: Sequence[int]
     ) -> AsyncIterator[tuple[int, list[RelationChange]]]:
         """Yield batches of the changes after `after` up to `last`, each with the position reached.
 
         Raises `ChangesDropped` if `after` is older than the retention period.
         """
-        if after.since < (kept_since := datetime.now(UTC) - KEPT):
+        if after.since < (kept_since := datetime.now(UTC) - RETENTION):
             raise ChangesDropped(kept_since)
         number = after.number
         while number < last:
-            found = await self._readers.submit(change_log.following, bucket_ids, number, last)
-            number = last if len(found) < change_log.AT_ONCE else found[-1].id
+            found = await self._readers.submit(change_log.changes_after, bucket_ids, number, last)
+            number = last if len(found) < change_log.BATCH_SIZE else found[-1].id
             yield number, found
 
-    async def _change(self, tenant_id: int, change: Callable[[Tenant], T]) -> tuple[T, Moment]:
-        def run() -> tuple[T, Moment]:
+    async def _change(self, tenant_id: int, change: Callable[[Tenant], T]) -> tuple[T, ChangeLogPosition]:
+        def run() -> tuple[T, ChangeLogPosition]:
             with transaction.atomic():
                 return change(_tenant(tenant_id)), change_log.latest(tenant_id)
 
@@ -130,21 +143,21 @@ class DjangoPermissions:
     """
 
     def __init__(self) -> None:
-        self._threads = OrmThreads("permissions", READ_THREADS, repeatable=True)
+        self._threads = OrmThreadPool("permissions", READ_THREADS, repeatable=True)
 
     def close(self) -> None:
         self._threads.close()
 
     async def held(
-        self, tenant_id: int, subject: Subject, things: Sequence[Thing], names: Collection[str]
+        self, tenant_id: int, subject: Subject, things: Sequence[ObjectRef], names: Collection[str]
     ) -> list[frozenset[str]]:
-        return await self._threads.submit(checks.held, tenant_id, subject, things, names)
+        return await self._threads.submit(checks.held_permissions, tenant_id, subject, things, names)
 
-    async def things_with(
+    async def permitted_objects(
         self, tenant_id: int, subject: Subject, name: str, *, types: Sequence[str], id_prefix: str, limit: int
-    ) -> list[Thing]:
-        def find() -> list[Thing]:
-            return checks.things_with(tenant_id, subject, name, types=types, id_prefix=id_prefix, limit=limit)
+    ) -> list[ObjectRef]:
+        def find() -> list[ObjectRef]:
+            return checks.permitted_objects(tenant_id, subject, name, types=types, id_prefix=id_prefix, limit=limit)
 
         return await self._threads.submit(find)
 

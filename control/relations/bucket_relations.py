@@ -10,46 +10,56 @@ from django.db.models import Exists, OuterRef
 from control.models import Bucket, BucketDocument
 from control.relations import schemas
 from control.services.buckets import bucket_documents
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import DocumentKind
-from dataplane.relations.bucket_schema import BUCKET, FOLDER, OBJECT, PERMISSIONS, READY_SCHEMA, containers_of, name_of
-from dataplane.relations.relationship import Thing
+from dataplane.relations.bucket_schema import (
+    BUCKET,
+    DEFAULT_SCHEMA,
+    FOLDER,
+    OBJECT,
+    PERMISSIONS,
+    containers_of,
+    decode_object_id,
+)
+from dataplane.relations.relationship import ObjectRef
 
 _ON: Final = "on"
-IS_ON: Final = Exists(BucketDocument.objects.filter(bucket=OuterRef("pk"), kind=DocumentKind.RELATIONS))
+IS_ENABLED: Final = Exists(BucketDocument.objects.filter(bucket=OuterRef("pk"), kind=DocumentKind.RELATIONS))
 """A bucket query expression that is true if relationship-based access is enabled."""
 
 
-def switch(bucket: Bucket, *, on: bool, origin: Origin) -> Bucket:
+def set_enabled(bucket: Bucket, *, on: bool, origin: AuditOrigin) -> Bucket:
     """Enable or disable relationship-based access to a bucket.
 
     Enabling installs the built-in schema if the tenant has none. The change reaches all workers within a second.
     """
     if on and not schemas.read(bucket.tenant_id):
-        schemas.write(bucket.tenant, READY_SCHEMA, origin=origin)
+        schemas.write(bucket.tenant, DEFAULT_SCHEMA, origin=origin)
     return bucket_documents.put(bucket, DocumentKind.RELATIONS, _ON if on else None, origin=origin)
 
 
-def is_on(bucket: Bucket) -> bool:
+def is_enabled(bucket: Bucket) -> bool:
     return BucketDocument.objects.filter(bucket=bucket, kind=DocumentKind.RELATIONS).exists()
 
 
-def is_defined(tenant_id: int) -> bool:
+def defines_s3_permissions(tenant_id: int) -> bool:
     """Return whether the tenant's schema defines any S3 permission on buckets, folders or objects."""
-    schema = schemas.renewed(tenant_id)[1]
+    schema = schemas.reload(tenant_id)[1]
     return any(schema.names(kind, name) for kind in (BUCKET, FOLDER, OBJECT) for name in PERMISSIONS)
 
 
-def inherited_from(tenant_id: int, things: Iterable[Thing], name: str) -> dict[Thing, list[Thing]]:
+def inherited_from(tenant_id: int, refs: Iterable[ObjectRef], name: str) -> dict[ObjectRef, list[ObjectRef]]:
     """Map objects and folders to the bucket and folders from which S3 lets them inherit the permission `name`.
 
     Only the tenant's buckets that have relationships switched on count. Elsewhere the schema alone decides.
     """
     if name not in PERMISSIONS:
         return {}
-    found = {thing: containers for thing in things if (containers := containers_of(thing))}
+    found = {ref: containers for ref in refs if (containers := containers_of(ref))}
     if not found:
         return {}
-    names = {bucket for containers in found.values() if "\0" not in (bucket := name_of(containers[0].id) or "")}
-    governed = set(Bucket.objects.filter(IS_ON, tenant_id=tenant_id, name__in=names).values_list("name", flat=True))
-    return {thing: containers for thing, containers in found.items() if name_of(containers[0].id) in governed}
+    names = {
+        bucket for containers in found.values() if "\0" not in (bucket := decode_object_id(containers[0].id) or "")
+    }
+    enabled = set(Bucket.objects.filter(IS_ENABLED, tenant_id=tenant_id, name__in=names).values_list("name", flat=True))
+    return {ref: containers for ref, containers in found.items() if decode_object_id(containers[0].id) in enabled}

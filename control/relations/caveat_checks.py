@@ -22,9 +22,9 @@ def check_caveat_values(schema: Schema, relationship: Relationship) -> None:
     """Raise `InvalidArgument` if a value stored with the relationship does not have its parameter's type."""
     if relationship.caveat and relationship.context:
         _require_interpreter(relationship.caveat)
-        from dataplane.relations.caveats import converted  # noqa: PLC0415
+        from dataplane.relations.caveats import to_cel_values  # noqa: PLC0415
 
-        converted(schema.caveats[relationship.caveat], relationship.context)
+        to_cel_values(schema.caveats[relationship.caveat], relationship.context)
 
 
 def _require_interpreter(caveat: str) -> None:

@@ -13,78 +13,78 @@ from typing import Any, Final
 from django.db import connection
 
 from control.models import RelationChange as Row
-from dataplane.metadata.journal.change_order import Look
-from dataplane.metadata.journal.horizon import HOLDER, epoch_of, look_at
-from dataplane.relations.api_types import Update
-from dataplane.relations.changes import KEPT, Moment, RelationChange, read_updates, write_updates
+from dataplane.metadata.journal.change_order import TransactionSample
+from dataplane.metadata.journal.horizon import OLDEST_WRITER, epoch_of, sample_query
+from dataplane.relations.api_types import RelationshipUpdate
+from dataplane.relations.changes import RETENTION, ChangeLogPosition, RelationChange, read_updates, write_updates
 
 TABLE: Final = Row._meta.db_table
-AT_ONCE: Final = 100
+BATCH_SIZE: Final = 100
 """The maximum number of changes read per query. Each can contain up to a thousand relationships."""
 _SLACK: Final = timedelta(hours=1)
-_DROPPED_AT_ONCE: Final = 20
+_PRUNE_BATCH_SIZE: Final = 20
 """The maximum number of expired entries that each write deletes. This keeps the log small without a cleanup job."""
 
-_IN_ORDER = f"SELECT pg_advisory_xact_lock(hashtextextended('{TABLE}', %s))"
+_LOCK_TENANT = f"SELECT pg_advisory_xact_lock(hashtextextended('{TABLE}', %s))"
 _RECORD = f"""
     WITH old AS (
         DELETE FROM {TABLE} WHERE id IN (
             SELECT id FROM (
-                SELECT id, created FROM {TABLE} WHERE tenant_id = %(tenant)s ORDER BY id LIMIT {_DROPPED_AT_ONCE}
+                SELECT id, created FROM {TABLE} WHERE tenant_id = %(tenant)s ORDER BY id LIMIT {_PRUNE_BATCH_SIZE}
             ) first WHERE created < now() - %(kept)s::interval
         )
     )
     INSERT INTO {TABLE} (tenant_id, updates, of_schema) VALUES (%(tenant)s, %(updates)s, %(of_schema)s)
     """
-_LOOK = look_at(TABLE, f"{TABLE}_id_seq")
+_HORIZON = sample_query(TABLE, f"{TABLE}_id_seq")
 _LATEST = f"SELECT {epoch_of(TABLE)}, coalesce(max(id), 0), now() FROM {TABLE} WHERE tenant_id = %s"
-_FOLLOWING = f"""
+_CHANGES_AFTER = f"""
     SELECT id, created, tenant_id, updates, of_schema FROM {TABLE}
     WHERE tenant_id = ANY (%s) AND id > %s AND id <= %s
-    ORDER BY id LIMIT {AT_ONCE}
+    ORDER BY id LIMIT {BATCH_SIZE}
     """
 
 
-def record(tenant_id: int, updates: Iterable[Update] = (), *, of_schema: bool = False) -> None:
+def record(tenant_id: int, updates: Iterable[RelationshipUpdate] = (), *, of_schema: bool = False) -> None:
     """Append an entry to the change log.
 
     Call this last in a transaction, because it blocks the tenant's other writers until the transaction ends.
     """
     values: dict[str, Any] = {
         "tenant": tenant_id,
-        "kept": KEPT + _SLACK,
+        "kept": RETENTION + _SLACK,
         "updates": write_updates(updates),
         "of_schema": of_schema,
     }
     with connection.cursor() as cursor:
-        cursor.execute(_IN_ORDER, [tenant_id])
+        cursor.execute(_LOCK_TENANT, [tenant_id])
         cursor.execute(_RECORD, values)
 
 
-def look() -> tuple[Look, str]:
+def read_horizon() -> tuple[TransactionSample, str]:
     """Return the current position and transaction horizon of the log for all tenants, and the database epoch."""
-    [(next_xid, horizon_xid, number, now, epoch)] = _rows(_LOOK)
-    return Look(next_xid, horizon_xid, number, now), epoch
+    [(next_xid, horizon_xid, number, now, epoch)] = _rows(_HORIZON)
+    return TransactionSample(next_xid, horizon_xid, number, now), epoch
 
 
 def oldest_writer() -> list[Any]:
     """Return a description of the oldest open write transaction, which watchers have to wait for."""
-    return _rows(HOLDER.decode())
+    return _rows(OLDEST_WRITER.decode())
 
 
-def latest(tenant_id: int) -> Moment:
+def latest(tenant_id: int) -> ChangeLogPosition:
     """Return the tenant's current position in the change log.
 
     Call this before reading relationships. The read then includes every change up to the position, and possibly later
     ones.
     """
     [row] = _rows(_LATEST, [tenant_id])
-    return Moment(*row)
+    return ChangeLogPosition(*row)
 
 
-def following(tenant_ids: Collection[int], after: int, last: int) -> list[RelationChange]:
-    """Return up to `AT_ONCE` of the tenants' changes with IDs in the range (`after`, `last`], in order."""
-    rows = _rows(_FOLLOWING, [list(tenant_ids), after, last])
+def changes_after(tenant_ids: Collection[int], after: int, last: int) -> list[RelationChange]:
+    """Return up to `BATCH_SIZE` of the tenants' changes with IDs in the range (`after`, `last`], in order."""
+    rows = _rows(_CHANGES_AFTER, [list(tenant_ids), after, last])
     return [
         RelationChange(number, created, tenant_id, read_updates(text), of_schema)
         for number, created, tenant_id, text, of_schema in rows

@@ -15,7 +15,7 @@ from typing import Any, Final
 from django.db import connection
 
 from dataplane.errors import OverLimit
-from dataplane.relations.relationship import Relationship, Subject, Thing
+from dataplane.relations.relationship import ObjectRef, Relationship, Subject
 from dataplane.relations.schema import Schema
 
 MAX_FACTS: Final = 20_000
@@ -24,7 +24,7 @@ MAX_FACTS: Final = 20_000
 COLUMNS: Final = (
     "object_type, object_id, relation, subject_type, subject_id, subject_relation, caveat, context, expires"
 )
-ALIVE: Final = "(r.expires IS NULL OR r.expires > now())"
+NOT_EXPIRED: Final = "(r.expires IS NULL OR r.expires > now())"
 
 _FACTS = """
     SELECT * FROM control_relation_facts(
@@ -38,7 +38,7 @@ A changed function needs a new name, because nodes running different releases ca
 
 
 def load_facts(
-    tenant_id: int, schema: Schema, subject: Subject, things: Collection[Thing], *, sets: bool
+    tenant_id: int, schema: Schema, subject: Subject, refs: Collection[ObjectRef], *, sets: bool
 ) -> tuple[datetime | None, list[Relationship]]:
     """Return the schema's modification time and the relationships relevant to the subject and objects.
 
@@ -49,8 +49,8 @@ def load_facts(
         subject.type,
         subject.id,
         subject.relation,
-        [thing.type for thing in things],
-        [thing.id for thing in things],
+        [ref.type for ref in refs],
+        [ref.id for ref in refs],
         *_split(schema.subject_sets if sets else ()),
         *_split(schema.arrows),
         *_split(schema.relations),
@@ -67,7 +67,7 @@ def relationship_of(row: Sequence[Any]) -> Relationship:
     """Convert a row of `COLUMNS` to a `Relationship`."""
     object_type, object_id, relation, subject_type, subject_id, subject_relation, caveat, context, expires = row
     subject = Subject(subject_type, subject_id, subject_relation)
-    return Relationship(Thing(object_type, object_id), relation, subject, caveat, _json(context), expires)
+    return Relationship(ObjectRef(object_type, object_id), relation, subject, caveat, _json(context), expires)
 
 
 def _json(context: Any) -> dict[str, Any]:

@@ -9,13 +9,13 @@ from typing import Any, Final
 from django.db import connection
 
 from control.relations.change_log import TABLE as CHANGES
-from control.relations.fact_rows import ALIVE, COLUMNS, relationship_of
-from dataplane.relations import ITSELF
-from dataplane.relations.api_types import MAX_UPDATES, Filter
+from control.relations.fact_rows import COLUMNS, NOT_EXPIRED, relationship_of
+from dataplane.relations import ELLIPSIS
+from dataplane.relations.api_types import MAX_UPDATES, RelationshipFilter
 from dataplane.relations.relationship import Relationship, parse_relationship
 
 _KEY: Final = "object_type, object_id, relation, subject_type, subject_id, subject_relation"
-_GIVEN = """
+_INPUT_ROWS = """
     SELECT %(tenant)s::bigint, * FROM unnest(
         %(object_type)s::text[], %(object_id)s::text[], %(relation)s::text[],
         %(subject_type)s::text[], %(subject_id)s::text[], %(subject_relation)s::text[],
@@ -23,7 +23,7 @@ _GIVEN = """
     )
     """
 _TOUCH = f"""
-    INSERT INTO control_relation AS r (tenant_id, {COLUMNS}) {_GIVEN}
+    INSERT INTO control_relation AS r (tenant_id, {COLUMNS}) {_INPUT_ROWS}
     ORDER BY 2, 3, 4, 5, 6, 7  -- in one order, so that no two writers wait for each other
     ON CONFLICT (tenant_id, {_KEY}) DO UPDATE
     SET caveat = excluded.caveat, context = excluded.context, expires = excluded.expires
@@ -31,10 +31,10 @@ _TOUCH = f"""
 _CREATE = _TOUCH + " WHERE r.expires <= now()"
 _TEXT = f"""concat(
         r.object_type, ':', r.object_id, '#', r.relation, '@', r.subject_type, ':', r.subject_id,
-        '#' || nullif(r.subject_relation, '{ITSELF}')
+        '#' || nullif(r.subject_relation, '{ELLIPSIS}')
     )"""
 _REMOVE = f"""
-    DELETE FROM control_relation r USING ({_GIVEN}) AS given (tenant_id, {COLUMNS})
+    DELETE FROM control_relation r USING ({_INPUT_ROWS}) AS given (tenant_id, {COLUMNS})
     WHERE (r.tenant_id, {", ".join(f"r.{name}" for name in _KEY.split(", "))})
         = (given.tenant_id, {", ".join(f"given.{name}" for name in _KEY.split(", "))})
     RETURNING {_TEXT}
@@ -54,7 +54,7 @@ _CONDITIONS: Final = {
 }
 
 
-def learn_size() -> None:
+def analyze_if_grown() -> None:
     """Run ANALYZE if the table has grown substantially.
 
     PostgreSQL refreshes statistics only about once a minute, and would plan checks for the old size until then.
@@ -81,13 +81,13 @@ def remove(tenant_id: int, relationships: Sequence[Relationship]) -> list[Relati
         return [parse_relationship(text) for (text,) in cursor.fetchall()]
 
 
-def remove_matching(tenant_id: int, which: Filter, *, limit: int | None) -> int:
+def remove_matching(tenant_id: int, relation_filter: RelationshipFilter, *, limit: int | None) -> int:
     """Delete the relationships that match a filter and return their number.
 
     There may be millions, so the same statement writes the change log. The caller must hold the tenant's exclusive
     schema lock.
     """
-    where, values = _where(tenant_id, which)
+    where, values = _where(tenant_id, relation_filter)
     rows = f"SELECT r.ctid FROM control_relation r WHERE {where} ORDER BY {_KEY} LIMIT %(limit)s FOR UPDATE"
     statement = f"""
         WITH gone AS (
@@ -106,9 +106,11 @@ def remove_matching(tenant_id: int, which: Filter, *, limit: int | None) -> int:
         return int(count)
 
 
-def find(tenant_id: int, which: Filter, *, limit: int, after: Relationship | None = None) -> list[Relationship]:
+def find(
+    tenant_id: int, relation_filter: RelationshipFilter, *, limit: int, after: Relationship | None = None
+) -> list[Relationship]:
     """Return the unexpired relationships that match a filter, in primary key order."""
-    where, values = _where(tenant_id, which)
+    where, values = _where(tenant_id, relation_filter)
     if after is not None:
         where += f" AND ({_KEY}) > (%(after)s)".replace("%(after)s", ", ".join(f"%(after_{n})s" for n in range(6)))
         values |= {f"after_{number}": part for number, part in enumerate(_key(after))}
@@ -120,9 +122,9 @@ def find(tenant_id: int, which: Filter, *, limit: int, after: Relationship | Non
         return [relationship_of(row) for row in cursor.fetchall()]
 
 
-def _where(tenant_id: int, which: Filter) -> tuple[str, dict[str, Any]]:
-    given = {name: getattr(which, name) for name in _CONDITIONS if getattr(which, name) is not None}
-    return " AND ".join(["r.tenant_id = %(tenant)s", ALIVE, *map(_CONDITIONS.__getitem__, given)]), {
+def _where(tenant_id: int, relation_filter: RelationshipFilter) -> tuple[str, dict[str, Any]]:
+    given = {name: getattr(relation_filter, name) for name in _CONDITIONS if getattr(relation_filter, name) is not None}
+    return " AND ".join(["r.tenant_id = %(tenant)s", NOT_EXPIRED, *map(_CONDITIONS.__getitem__, given)]), {
         "tenant": tenant_id,
         **given,
     }

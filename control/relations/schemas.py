@@ -14,18 +14,18 @@ from control.models import Relation, RelationSchema, Tenant
 from control.relations import change_log
 from control.relations.caveat_checks import check_caveats
 from control.services import audit
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import NoSuchResource
 from dataplane.relations.api_types import SchemaInUse
-from dataplane.relations.relationship import EVERYONE
+from dataplane.relations.relationship import WILDCARD_ID
 from dataplane.relations.schema import EMPTY, AllowedSubject, Schema
 from dataplane.relations.schema_parser import parse_schema
 from dataplane.relations.schema_validation import check_schema
 
-KEPT: Final = 1_000
+CACHE_CAPACITY: Final = 1_000
 """The maximum number of parsed schemas cached per process."""
 
-_known: dict[int, tuple[datetime | None, Schema]] = {}
+_cache: dict[int, tuple[datetime | None, Schema]] = {}
 
 
 def read(tenant_id: int) -> str:
@@ -33,24 +33,24 @@ def read(tenant_id: int) -> str:
     return RelationSchema.objects.filter(tenant_id=tenant_id).values_list("text", flat=True).first() or ""
 
 
-def current(tenant_id: int) -> tuple[datetime | None, Schema]:
+def cached(tenant_id: int) -> tuple[datetime | None, Schema]:
     """Return the modification time and the parsed schema from the cache.
 
-    The time is None if the tenant has no schema. The result may be stale; `renewed` reloads it.
+    The time is None if the tenant has no schema. The result may be stale; `reload` reloads it.
     """
-    return _known.get(tenant_id) or renewed(tenant_id)
+    return _cache.get(tenant_id) or reload(tenant_id)
 
 
-def renewed(tenant_id: int) -> tuple[datetime | None, Schema]:
+def reload(tenant_id: int) -> tuple[datetime | None, Schema]:
     row = RelationSchema.objects.filter(tenant_id=tenant_id).first()
     found = (row.changed_at, parse_schema(row.text)) if row else (None, EMPTY)
-    if len(_known) >= KEPT:
-        _known.clear()
-    _known[tenant_id] = found
+    if len(_cache) >= CACHE_CAPACITY:
+        _cache.clear()
+    _cache[tenant_id] = found
     return found
 
 
-def held(tenant_id: int, *, alone: bool) -> Schema:
+def lock(tenant_id: int, *, alone: bool) -> Schema:
     """Lock the schema until the transaction ends, and return it.
 
     With `alone`, the lock also excludes other writers of the tenant's relationships.
@@ -59,11 +59,11 @@ def held(tenant_id: int, *, alone: bool) -> Schema:
         mode = "UPDATE" if alone else "SHARE"
         cursor.execute(f"SELECT changed_at FROM control_relationschema WHERE tenant_id = %s FOR {mode}", [tenant_id])
         row = cursor.fetchone()
-    changed_at, schema = current(tenant_id)
-    return schema if changed_at == (row and row[0]) else renewed(tenant_id)[1]
+    changed_at, schema = cached(tenant_id)
+    return schema if changed_at == (row and row[0]) else reload(tenant_id)[1]
 
 
-def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
+def write(tenant: Tenant, text: str, *, origin: AuditOrigin) -> Schema:
     """Validate and store a tenant's schema.
 
     Raises `InvalidArgument` if it is invalid, and `SchemaInUse` if it no longer allows some existing relationships.
@@ -78,7 +78,7 @@ def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
         before = parse_schema(row.text) if row else EMPTY
         # Purge expired rows, which ordinary deletes no longer match.
         Relation.objects.filter(tenant_id=tenant.pk, expires__lte=Now()).delete()
-        for what, relations in _gone(before, schema):
+        for what, relations in _removed_kinds(before, schema):
             if relations.filter(tenant_id=tenant.pk).exists():
                 raise SchemaInUse(what)
         RelationSchema.objects.update_or_create(tenant_id=tenant.pk, defaults={"text": text, "changed_at": Now()})
@@ -91,11 +91,11 @@ def write(tenant: Tenant, text: str, *, origin: Origin) -> Schema:
             after={"definitions": sorted(schema.definitions)},
         )
         change_log.record(tenant.pk, of_schema=True)
-    _known.pop(tenant.pk, None)
+    _cache.pop(tenant.pk, None)
     return schema
 
 
-def _gone(before: Schema, after: Schema) -> Iterator[tuple[str, QuerySet[Relation]]]:
+def _removed_kinds(before: Schema, after: Schema) -> Iterator[tuple[str, QuerySet[Relation]]]:
     """Yield each kind of relationship that the new schema no longer allows, with a query for its rows."""
     for definition in before.definitions.values():
         now = after.definitions.get(definition.name)
@@ -114,4 +114,4 @@ def _of_kind(relations: QuerySet[Relation], allowed: AllowedSubject) -> QuerySet
         caveat=allowed.caveat,
         expires__isnull=not allowed.expires,
     )
-    return found.filter(subject_id=EVERYONE) if allowed.everyone else found.exclude(subject_id=EVERYONE)
+    return found.filter(subject_id=WILDCARD_ID) if allowed.everyone else found.exclude(subject_id=WILDCARD_ID)

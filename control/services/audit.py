@@ -8,7 +8,7 @@ from typing import Any
 from django.db import models, transaction
 
 from control.models import AuditEntry
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 
 
 def snapshot(row: models.Model, *fields: str) -> dict[str, Any]:
@@ -17,7 +17,7 @@ def snapshot(row: models.Model, *fields: str) -> dict[str, Any]:
 
 
 def record(
-    origin: Origin,
+    origin: AuditOrigin,
     action: str,
     target: str,
     *,

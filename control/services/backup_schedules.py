@@ -10,22 +10,22 @@ from django.db import transaction
 from django.db.models import Count, F, Min, Q
 from django.db.models.functions import Least, Now
 
-from control.backup_destination import BackupPlace
+from control.backup_destination import BackupDestination
 from control.models import BackupSchedule, Region
 from control.services import audit
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource
 
-SHORTEST_SECONDS = 300
-AGAIN_SECONDS = 3600
+MIN_INTERVAL_SECONDS = 300
+RETRY_SECONDS = 3600
 """The delay before retrying a failed backup, unless the schedule's interval is shorter."""
 
 LATE_SECONDS = 3600
 """The time after which an overdue backup counts as late. Nodes check for due backups several times a minute."""
 
 
-class Standing(NamedTuple):
+class ScheduleSummary(NamedTuple):
     """A summary of backup schedules: the total, those whose last attempt failed, and those overdue or paused."""
 
     schedules: int
@@ -36,7 +36,7 @@ class Standing(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class ScheduleSettings:
     """The settings of a backup schedule. None keeps the existing value, or selects the default for a new schedule."""
 
     every_seconds: int | None = None
@@ -49,19 +49,19 @@ _AUDITED = ("place", "node_id", "endpoint_url", "access_key", "every_seconds", "
 
 
 def validate_period(every_seconds: int | None) -> None:
-    if every_seconds is not None and every_seconds < SHORTEST_SECONDS:
-        raise InvalidArgument("every", str(every_seconds), f"at least {SHORTEST_SECONDS} seconds are needed")
+    if every_seconds is not None and every_seconds < MIN_INTERVAL_SECONDS:
+        raise InvalidArgument("every", str(every_seconds), f"at least {MIN_INTERVAL_SECONDS} seconds are needed")
 
 
 def put(
     region: Region,
-    place: BackupPlace,
-    settings: Settings,
+    place: BackupDestination,
+    settings: ScheduleSettings,
     *,
     node_id: str,
     resume: bool,
     key_ring: KeyRing,
-    origin: Origin,
+    origin: AuditOrigin,
 ) -> BackupSchedule:
     """Create or update the schedule for a destination. `node_id` is the node with the folder, or empty for a bucket.
 
@@ -95,7 +95,7 @@ def put(
     return schedule
 
 
-def scheduled(region: Region, place: str) -> BackupSchedule:
+def get_schedule(region: Region, place: str) -> BackupSchedule:
     """Return the schedule for a destination. Raises `NoSuchResource`."""
     schedule = BackupSchedule.objects.filter(region=region, place=place).first()
     if schedule is None:
@@ -103,7 +103,7 @@ def scheduled(region: Region, place: str) -> BackupSchedule:
     return schedule
 
 
-def remove(region: Region, place: str, *, origin: Origin) -> None:
+def remove(region: Region, place: str, *, origin: AuditOrigin) -> None:
     """Delete the schedule for a destination, leaving its backups in place."""
     with transaction.atomic():
         schedule = BackupSchedule.objects.select_for_update().filter(region=region, place=place).first()
@@ -114,7 +114,7 @@ def remove(region: Region, place: str, *, origin: Origin) -> None:
         audit.record(origin, "backup.unschedule", place, before=before)
 
 
-def take_due(region: str, node_id: str) -> BackupSchedule | None:
+def claim_due(region: str, node_id: str) -> BackupSchedule | None:
     """Claim a due schedule for this node, or return None. No other node can claim it until it is due again."""
     with transaction.atomic():
         due = BackupSchedule.objects.select_for_update(skip_locked=True, of=("self",)).filter(
@@ -135,11 +135,11 @@ def is_verification_due(schedule: BackupSchedule) -> bool:
     return not BackupSchedule.objects.filter(pk=schedule.pk, verified_at__gt=since).exists()
 
 
-def verified(schedule: BackupSchedule) -> None:
+def mark_verified(schedule: BackupSchedule) -> None:
     BackupSchedule.objects.filter(pk=schedule.pk).update(verified_at=Now())
 
 
-def done(schedule: BackupSchedule, backup_id: str | None, problem: str = "") -> None:
+def mark_done(schedule: BackupSchedule, backup_id: str | None, problem: str = "") -> None:
     """Record a finished backup; its id is None if it lacks content.
 
     A `problem` raises the alert, but does not bring the next backup forward, because each one pushes an old one out.
@@ -149,12 +149,12 @@ def done(schedule: BackupSchedule, backup_id: str | None, problem: str = "") -> 
     )
 
 
-def failed(schedule: BackupSchedule, reason: str) -> None:
-    again = Now() + timedelta(seconds=min(AGAIN_SECONDS, schedule.every_seconds))
-    BackupSchedule.objects.filter(pk=schedule.pk).update(last_error=reason[:1000], due_at=again)
+def mark_failed(schedule: BackupSchedule, reason: str) -> None:
+    retry_at = Now() + timedelta(seconds=min(RETRY_SECONDS, schedule.every_seconds))
+    BackupSchedule.objects.filter(pk=schedule.pk).update(last_error=reason[:1000], due_at=retry_at)
 
 
-def standing(region: str) -> Standing:
+def summarize(region: str) -> ScheduleSummary:
     """Summarize all backup schedules in the region, regardless of which node runs them."""
     late = Now() - timedelta(seconds=LATE_SECONDS)
     found = BackupSchedule.objects.filter(region__name=region).aggregate(
@@ -163,13 +163,16 @@ def standing(region: str) -> Standing:
         late=Count("pk", filter=Q(last_error="") & (Q(due_at__lt=late) | Q(paused=True))),
         oldest=Min("last_backup", filter=~Q(last_backup="")),
     )
-    return Standing(**found)
+    return ScheduleSummary(**found)
 
 
-def place_of(schedule: BackupSchedule, key_ring: KeyRing) -> BackupPlace:
-    """Return the schedule's destination with its decrypted secret. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+def destination_of(schedule: BackupSchedule, key_ring: KeyRing) -> BackupDestination:
+    """Return the schedule's destination with its decrypted secret.
+
+    Raises `EncryptionKeyMissing` or `DecryptionError`.
+    """
     secret = key_ring.open(schedule.key_id, bytes(schedule.sealed_secret or b""), _context(schedule.place))
-    return BackupPlace(
+    return BackupDestination(
         schedule.place,
         schedule.bucket,
         schedule.folder,

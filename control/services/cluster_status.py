@@ -9,20 +9,20 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.embedded_database import EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services.repair import repair_status, repair_totals
 from control.services.repair.redundancy import Redundancy, redundancy
-from control.services.repair.repair_pause import Pause
+from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import RepairStatus, StoreStatus
-from control.services.repair.repair_totals import Tally
+from control.services.repair.repair_totals import RepairTotals
 from control.services.topology import shard_counts
-from control.services.topology.capacity import Room, room_of
-from control.services.topology.shard_counts import Count
+from control.services.topology.capacity import Capacity, total_capacity
+from control.services.topology.shard_counts import ShardCount
 from dataplane.contracts.values import RepairReason, StoreState
 from dataplane.metadata.redundancy import shard_counts as counting
-from dataplane.metadata.redundancy.shard_counts import Amount
+from dataplane.metadata.redundancy.shard_counts import ShardTotal
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +36,8 @@ class NodeStatus:
     """
     stores: Sequence[Store]
     """The node's stores. Removed stores are omitted while the node is active."""
-    room: Room
-    held: Amount | None
+    room: Capacity
+    held: ShardTotal | None
     """The data on the node's stores at the last count, or None if unknown."""
 
     @property
@@ -53,32 +53,32 @@ class NodeStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class Healing:
+class HealingProgress:
     """The progress of shard repairs and moves in this region."""
 
-    pause: Pause | None
-    waiting: Mapping[RepairReason, Amount]
+    pause: RepairPauseInfo | None
+    waiting: Mapping[RepairReason, ShardTotal]
     """The shards queued for repair, by reported reason, excluding those on lost stores."""
-    lost: Amount
+    lost: ShardTotal
     """The shards on unreachable stores at the last count."""
-    leaving: Amount
+    leaving: ShardTotal
     """The shards on stores that are being decommissioned."""
-    rebalancing: Amount
+    rebalancing: ShardTotal
     """An estimate of the shards still to be moved to added or reweighted stores."""
-    done: Tally
+    done: RepairTotals
     left_seconds: float | None
     """The estimated time until all repairs and moves finish at the recent rate, or None if unknown."""
 
     def shards(self, *reasons: RepairReason) -> int:
-        return sum(self.waiting.get(reason, Amount()).shards for reason in reasons)
+        return sum(self.waiting.get(reason, ShardTotal()).shards for reason in reasons)
 
     @property
-    def short(self) -> Amount:
+    def short(self) -> ShardTotal:
         """The shards that are lost, unreachable or were never written, excluding those that only need to move."""
-        return _short(self.waiting) + self.lost
+        return _missing_amount(self.waiting) + self.lost
 
     @property
-    def left(self) -> Amount:
+    def left(self) -> ShardTotal:
         return self.short + self.leaving + self.rebalancing
 
 
@@ -86,9 +86,9 @@ class Healing:
 class ClusterStatus:
     nodes: Sequence[NodeStatus]
     """The nodes in this region, excluding removed nodes that have stopped."""
-    room: Room
+    room: Capacity
     """The combined capacity of all active stores."""
-    healing: Healing
+    healing: HealingProgress
     repair: RepairStatus
     redundancy: Redundancy
     database: EmbeddedDatabase | None
@@ -98,20 +98,20 @@ class ClusterStatus:
         """The numbers of the stores that are `full`, `away`, `leaving` or `read-only`, by condition."""
         found: dict[str, list[int]] = {"full": [], "away": [], "leaving": [], "read-only": []}
         for store in self.repair.stores:
-            if (state := unusual(store)) in found:
+            if (state := store_condition(store)) in found:
                 found[state].append(store.number)
         return found
 
     @property
     def troubles(self) -> list[str]:
         """The messages that describe the cluster's problems. A drain or rebalance is not a problem."""
-        found = [_member_trouble(node) for node in self.nodes]
-        said = {
+        found = [_member_problem(node) for node in self.nodes]
+        reported = {
             store.number for node, trouble in zip(self.nodes, found, strict=True) if trouble for store in node.stores
         }
         # Failed repairs account for only some of the unreadable objects.
-        known = self.repair.unreadable_concern if self.redundancy.short.unreadable else None
-        concerns = [concern for concern in self.repair.concerns if concern.away not in said and concern != known]
+        known = self.repair.unreadable_issue if self.redundancy.short.unreadable else None
+        concerns = [concern for concern in self.repair.concerns if concern.away not in reported and concern != known]
         found += [each.text if each.away is None else f"{each.text} {each.advice}" for each in concerns]
         if self.database is not None:
             found += self.database.problems
@@ -122,7 +122,7 @@ class ClusterStatus:
         return [trouble for trouble in found if trouble]
 
 
-def unusual(store: StoreStatus) -> str:
+def store_condition(store: StoreStatus) -> str:
     """Return a store's abnormal condition (`full`, `away`, `leaving` or `read-only`), or "" if it has none."""
     if store.state != StoreState.ACTIVE:
         return store.state
@@ -133,16 +133,16 @@ def unusual(store: StoreStatus) -> str:
 
 def nodes(region: str | None = None) -> list[NodeStatus]:
     """Return the status of the nodes in one region or all regions, including removed nodes."""
-    home = installed().regional.region
+    local_region = get_deployment().regional.region
     rows = Node.objects.select_related("region", "cell").order_by("region__name", "hostname", "node_id")
     if region is not None:
         rows = rows.filter(region__name=region)
-    view, count = installed().members(), shard_counts.last()
+    view, count = get_deployment().members(), shard_counts.last()
     states = None
     if view is not None:
         states = {member.node_id: member.state for member in view.members} | dict.fromkeys(view.apart, "apart")
     return [
-        _node(row, states, count) if row.region.name == home else _node(row, None, None)
+        _node(row, states, count) if row.region.name == local_region else _node(row, None, None)
         for row in rows.prefetch_related("stores")
     ]
 
@@ -151,32 +151,34 @@ def node(row: Node) -> NodeStatus:
     return next(each for each in nodes(row.region.name) if each.row.pk == row.pk)
 
 
-def _node(row: Node, states: Mapping[str, str] | None, count: Count | None) -> NodeStatus:
+def _node(row: Node, states: Mapping[str, str] | None, count: ShardCount | None) -> NodeStatus:
     stores = sorted(row.stores.all(), key=lambda store: store.number)
     if row.state == NodeState.ACTIVE:
         stores = [store for store in stores if store.state != StoreState.REMOVED]
     held = count.on([store.number for store in stores]) if count is not None else None
     member = "" if states is None else states.get(row.node_id, "unknown")
-    return NodeStatus(row, member, stores, room_of(stores), held)
+    return NodeStatus(row, member, stores, total_capacity(stores), held)
 
 
 def status() -> ClusterStatus:
     """Return the cluster status for this node's region. Raises django.db.Error if a database is unavailable."""
-    region = installed().regional.region
+    region = get_deployment().regional.region
     repair = repair_status.status(region)
     found = [node for node in nodes(region) if node.state != "removed" or node.member in ("alive", "suspect")]
-    taking = [store for node in found for store in node.stores if store.state == StoreState.ACTIVE]
+    active_stores = [store for node in found for store in node.stores if store.state == StoreState.ACTIVE]
     lost, count = [store.number for store in repair.away], shard_counts.last()
     healing = _healing(repair, count, lost)
-    return ClusterStatus(found, room_of(taking), healing, repair, redundancy(lost, count), installed().database())
+    return ClusterStatus(
+        found, total_capacity(active_stores), healing, repair, redundancy(lost, count), get_deployment().database()
+    )
 
 
-def _healing(repair: RepairStatus, count: Count | None, lost: Sequence[int]) -> Healing:
+def _healing(repair: RepairStatus, count: ShardCount | None, lost: Sequence[int]) -> HealingProgress:
     leaving = [store.number for store in repair.stores if store.state == StoreState.LEAVING]
     moving, rebalance_seconds = _rebalancing(repair, count)
-    waiting = counting.waiting(lost)
-    on_leaving, on_lost = (count.on(numbers) if count is not None else Amount() for numbers in (leaving, lost))
-    return Healing(
+    waiting = counting.shards_awaiting_repair(lost)
+    on_leaving, on_lost = (count.on(numbers) if count is not None else ShardTotal() for numbers in (leaving, lost))
+    return HealingProgress(
         pause=repair.pause,
         waiting=waiting,
         lost=on_lost,
@@ -184,13 +186,13 @@ def _healing(repair: RepairStatus, count: Count | None, lost: Sequence[int]) -> 
         rebalancing=moving,
         done=repair_totals.last(),
         left_seconds=_left_seconds(
-            (_short(waiting) + on_lost + on_leaving).shards, repair.repairs_per_second, rebalance_seconds
+            (_missing_amount(waiting) + on_lost + on_leaving).shards, repair.repairs_per_second, rebalance_seconds
         ),
     )
 
 
-def _short(waiting: Mapping[RepairReason, Amount]) -> Amount:
-    return sum((amount for reason, amount in waiting.items() if reason != RepairReason.MOVED), Amount())
+def _missing_amount(waiting: Mapping[RepairReason, ShardTotal]) -> ShardTotal:
+    return sum((amount for reason, amount in waiting.items() if reason != RepairReason.MOVED), ShardTotal())
 
 
 def _left_seconds(shards: int, per_second: float | None, rebalance_seconds: float | None) -> float | None:
@@ -200,33 +202,33 @@ def _left_seconds(shards: int, per_second: float | None, rebalance_seconds: floa
     return max(shards / per_second if per_second else 0.0, rebalance_seconds)
 
 
-def _rebalancing(repair: RepairStatus, count: Count | None) -> tuple[Amount, float | None]:
+def _rebalancing(repair: RepairStatus, count: ShardCount | None) -> tuple[ShardTotal, float | None]:
     """Estimate the data and seconds remaining in the current rebalance from its progress so far."""
-    one, everything = repair.rebalance, count.all if count is not None else Amount()
-    if one.began is None or one.state not in ("running", "waiting") or not everything.shards:
-        return Amount(), 0.0
-    share = min(1.0, one.count("shards") / everything.shards)
+    scan, total = repair.rebalance, count.all if count is not None else ShardTotal()
+    if scan.began is None or scan.state not in ("running", "waiting") or not total.shards:
+        return ShardTotal(), 0.0
+    share = min(1.0, scan.count("shards") / total.shards)
     if not share:
-        return Amount(), None
-    shards = round(one.count("moved") * (1 - share) / share)
-    seconds = (datetime.now(one.began.tzinfo) - one.began).total_seconds() * (1 - share) / share
-    return Amount(shards, round(shards * everything.bytes / everything.shards)), seconds
+        return ShardTotal(), None
+    shards = round(scan.count("moved") * (1 - share) / share)
+    seconds = (datetime.now(scan.began.tzinfo) - scan.began).total_seconds() * (1 - share) / share
+    return ShardTotal(shards, round(shards * total.bytes / total.shards)), seconds
 
 
-def _member_trouble(node: NodeStatus) -> str:
+def _member_problem(node: NodeStatus) -> str:
     # Nodes on one machine share its name, and `cluster status` lists their ids.
-    who = f"{node.row.hostname} ({node.row.node_id})" if node.row.hostname else node.row.node_id
+    label = f"{node.row.hostname} ({node.row.node_id})" if node.row.hostname else node.row.node_id
     if node.state == "removed":
-        return f"The node {who} was removed and still runs: stop it."
+        return f"The node {label} was removed and still runs: stop it."
     if node.member in ("", "alive") or node.state == "drained":
         return ""
     if node.member == "suspect":
-        return f"The node {who} does not answer."
+        return f"The node {label} does not answer."
     if node.member == "apart":
         where = " or ".join(node.row.cluster_addresses)
         return (
-            f"The node {who} is running but unreachable from this one at {where}: allow UDP and TCP in both "
+            f"The node {label} is running but unreachable from this one at {where}: allow UDP and TCP in both "
             "directions, and give both the same CLUSTER_SECRET."
         )
-    how = "has not been seen" if node.member == "unknown" else "was stopped" if node.member == "left" else "is dead"
-    return f"The node {who} {how}: start it, or drain and remove it."
+    reason = "has not been seen" if node.member == "unknown" else "was stopped" if node.member == "left" else "is dead"
+    return f"The node {label} {reason}: start it, or drain and remove it."

@@ -6,6 +6,6 @@ from django.db import IntegrityError
 from psycopg.errors import Error
 
 
-def broken_constraint(error: IntegrityError) -> str | None:
+def violated_constraint(error: IntegrityError) -> str | None:
     cause = error.__cause__
     return cause.diag.constraint_name if isinstance(cause, Error) else None

@@ -11,12 +11,12 @@ from functools import partial
 
 from django.db import transaction
 
-from control.deployment import installed_if_any
+from control.deployment import get_deployment_or_none
 
 CHANNEL = "anvil_invalidate"
 
 
-class Changed(enum.StrEnum):
+class InvalidationKind(enum.StrEnum):
     BUCKET = "bucket"
     """A bucket changed. The key is its name."""
     CREDENTIAL = "credential"
@@ -31,13 +31,13 @@ class Changed(enum.StrEnum):
     """A live request trace changed. The key is the watcher's ID."""
 
 
-def announce(kind: Changed, key: str | int) -> None:
+def publish_invalidation(kind: InvalidationKind, key: str | int) -> None:
     connection = transaction.get_connection()
     if not connection.in_atomic_block:
         raise RuntimeError(f"notice of a changed {kind} outside the transaction of its change")
     notice = f"{kind}:{key}"
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_notify(%s, %s)", [CHANNEL, notice])
-    deployment = installed_if_any()
-    if deployment is not None and deployment.tell_nodes is not None:
-        transaction.on_commit(partial(deployment.tell_nodes, notice), robust=True)
+    deployment = get_deployment_or_none()
+    if deployment is not None and deployment.notify_nodes is not None:
+        transaction.on_commit(partial(deployment.notify_nodes, notice), robust=True)

@@ -9,35 +9,35 @@ from control.naming import is_key_id
 from dataplane.errors import InvalidArgument, NoSuchBucket, NoSuchResource
 
 
-def region_named(name: str) -> Region:
+def get_region(name: str) -> Region:
     region = Region.objects.filter(name=name).first()
     if region is None:
         raise NoSuchResource("region", name)
     return region
 
 
-def tenant_named(name: str) -> Tenant:
+def get_tenant(name: str) -> Tenant:
     tenant = Tenant.objects.filter(name=name).first()
     if tenant is None:
         raise NoSuchResource("tenant", name)
     return tenant
 
 
-def tenant_named_or_only(name: str | None) -> Tenant:
+def get_tenant_or_only(name: str | None) -> Tenant:
     """Return the named tenant, or the only tenant if `name` is None."""
     if name is not None:
-        return tenant_named(name)
+        return get_tenant(name)
     found = list(Tenant.objects.all()[:2])
     if len(found) != 1:
         raise InvalidArgument("tenant name", "", "there is more than one tenant; name the one you mean.")
     return found[0]
 
 
-def app_named(name: str, *, tenant_name: str | None = None) -> App:
+def get_app(name: str, *, tenant_name: str | None = None) -> App:
     """Return the named app. The tenant can be omitted if the name is unique across tenants."""
     apps = App.objects.select_related("tenant").filter(name=name)
     if tenant_name is not None:
-        app = apps.filter(tenant=tenant_named(tenant_name)).first()
+        app = apps.filter(tenant=get_tenant(tenant_name)).first()
         if app is None:
             raise NoSuchResource("app", f"{tenant_name}/{name}")
         return app
@@ -49,18 +49,18 @@ def app_named(name: str, *, tenant_name: str | None = None) -> App:
     return found[0]
 
 
-def credential_of(access_key: str) -> Credential:
+def get_credential(access_key: str) -> Credential:
     credential = Credential.objects.select_related("app__tenant").filter(access_key=access_key).first()
     if credential is None:
         raise NoSuchResource("credential", access_key)
     return credential
 
 
-def key_named(name: str, *, tenant_name: str | None = None) -> EncryptionKey:
+def get_encryption_key(name: str, *, tenant_name: str | None = None) -> EncryptionKey:
     """Return the encryption key with the given name or ID. The tenant can be omitted if the name is unique."""
     keys = EncryptionKey.objects.select_related("tenant")
     if tenant_name is not None:
-        keys = keys.filter(tenant=tenant_named(tenant_name))
+        keys = keys.filter(tenant=get_tenant(tenant_name))
     found = list(keys.filter(Q(pk=name) if is_key_id(name) else Q(name=name)).order_by("tenant__name")[:2])
     if not found:
         raise NoSuchResource("encryption key", name if tenant_name is None else f"{tenant_name}/{name}")
@@ -69,29 +69,29 @@ def key_named(name: str, *, tenant_name: str | None = None) -> EncryptionKey:
     return found[0]
 
 
-def bucket_named(name: str) -> Bucket:
+def get_bucket(name: str) -> Bucket:
     bucket = Bucket.objects.select_related("tenant", "region").filter(name=name).first()
     if bucket is None:
         raise NoSuchBucket(name)
     return bucket
 
 
-def user_named(username: str) -> AdminUser:
+def get_user(username: str) -> AdminUser:
     user = AdminUser.objects.filter(username=username).first()
     if user is None:
         raise NoSuchResource("user", username)
     return user
 
 
-def webhook_named(name: str, *, tenant_name: str) -> Webhook:
-    webhook = Webhook.objects.filter(tenant=tenant_named(tenant_name), name=name).select_related("tenant").first()
+def get_webhook(name: str, *, tenant_name: str) -> Webhook:
+    webhook = Webhook.objects.filter(tenant=get_tenant(tenant_name), name=name).select_related("tenant").first()
     if webhook is None:
         raise NoSuchResource("webhook", f"{tenant_name}/{name}")
     return webhook
 
 
-def remote_named(name: str, *, tenant_name: str) -> Remote:
-    remote = Remote.objects.filter(tenant=tenant_named(tenant_name), name=name).select_related("tenant").first()
+def get_remote(name: str, *, tenant_name: str) -> Remote:
+    remote = Remote.objects.filter(tenant=get_tenant(tenant_name), name=name).select_related("tenant").first()
     if remote is None:
         raise NoSuchResource("remote", f"{tenant_name}/{name}")
     return remote

@@ -10,7 +10,7 @@ REASON_LIMIT_CHARACTERS = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class AuditOrigin:
     """The source of a change.
 
     `actor` is `user:NAME`, `app:TENANT/NAME`, `role:TENANT/NAME/SESSION`, `command:SYSTEM USER` or `node:ID`.

@@ -14,7 +14,7 @@ from django.db import connection, transaction
 from control.models import AdminUser, Role, Tenant
 from control.services.accounts import admin_users, apps, grants, tenants
 from control.services.accounts.credentials import new_access_key, new_secret_key
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 
@@ -26,7 +26,7 @@ _LOCK = 0x616E76696C_70  # This advisory lock ("anvilp" in ASCII) lets only one 
 
 
 @dataclass(frozen=True, slots=True)
-class FirstSecrets:
+class InitialSecrets:
     """The initial credentials that a node writes to `credentials.env`.
 
     They are generated before provisioning so that the file can be written first, and a crash cannot lose a secret.
@@ -39,7 +39,7 @@ class FirstSecrets:
 
 
 @dataclass(frozen=True, slots=True)
-class Provisioned:
+class ProvisioningResult:
     """The result of provisioning. Credentials that already existed are None, because secrets are shown only once."""
 
     region_created: bool
@@ -49,8 +49,8 @@ class Provisioned:
     admin_password: str | None = field(repr=False)
 
 
-def new_first_secrets() -> FirstSecrets:
-    return FirstSecrets(
+def new_initial_secrets() -> InitialSecrets:
+    return InitialSecrets(
         client_id=new_access_key(),
         client_secret=new_secret_key(),
         admin_username=DEFAULT_USER,
@@ -59,9 +59,9 @@ def new_first_secrets() -> FirstSecrets:
 
 
 def provision_defaults(
-    *, region: str, key_ring: KeyRing, origin: Origin, first_secrets: FirstSecrets | None = None
-) -> Provisioned:
-    given = first_secrets or new_first_secrets()
+    *, region: str, key_ring: KeyRing, origin: AuditOrigin, first_secrets: InitialSecrets | None = None
+) -> ProvisioningResult:
+    given = first_secrets or new_initial_secrets()
     with transaction.atomic():
         with connection.cursor() as cursor:
             cursor.execute("SELECT pg_advisory_xact_lock(%s)", [_LOCK])
@@ -83,7 +83,7 @@ def provision_defaults(
             admin_users.create(
                 given.admin_username, password=given.admin_password, role=Role.SUPER_ADMIN, origin=origin
             )
-    return Provisioned(
+    return ProvisioningResult(
         region_created=region_created,
         client_id=given.client_id if makes_app else None,
         client_secret=given.client_secret if makes_app else None,

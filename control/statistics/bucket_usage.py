@@ -7,25 +7,25 @@ from collections.abc import Iterable
 
 from django.db import DatabaseError, InterfaceError
 
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import Bucket
 from dataplane.metadata.models import BucketUsageRow
 
 logger = logging.getLogger(__name__)
 
-SILENCE = "Bucket usage is not available: the regional database is unreachable"
+USAGE_UNAVAILABLE = "Bucket usage is not available: the regional database is unreachable"
 
 
-def learn_usage(rows: Iterable[Bucket]) -> None:
+def attach_usage(rows: Iterable[Bucket]) -> None:
     """Attach usage to each bucket with one regional query. Buckets in other regions are skipped."""
-    ours = {row.pk: row for row in rows if row.region.name == installed().regional.region}
+    local = {row.pk: row for row in rows if row.region.name == get_deployment().regional.region}
     try:
-        held = BucketUsageRow.objects.in_bulk(list(ours))
+        usage = BucketUsageRow.objects.in_bulk(list(local))
     except (DatabaseError, InterfaceError):
-        logger.warning(SILENCE, exc_info=True)
+        logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return
-    for bucket_id, row in ours.items():
-        row.usage = held.get(bucket_id) or BucketUsageRow(bucket_id=bucket_id, versions=0, bytes=0)  # type: ignore[attr-defined]
+    for bucket_id, row in local.items():
+        row.usage = usage.get(bucket_id) or BucketUsageRow(bucket_id=bucket_id, versions=0, bytes=0)  # type: ignore[attr-defined]
 
 
 def usage_of(row: Bucket) -> BucketUsageRow | None:

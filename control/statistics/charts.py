@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from control.statistics.history import Span
+from control.statistics.history import HistorySpan
 from control.statistics.number_format import count_text, seconds_text, short_count, short_size, size_text
 
-Values = Sequence[float | None]
+SeriesValues = Sequence[float | None]
 
 
 @dataclass(frozen=True, slots=True)
-class Unit:
+class ChartUnit:
     text: Callable[[float], str]
     short: Callable[[float], str]
     base: int
@@ -28,15 +28,15 @@ class Unit:
     """The smallest allowed axis maximum."""
 
 
-COUNT: Final = Unit(count_text, short_count, 1000, 10)
-SIZE: Final = Unit(size_text, short_size, 1024, 1024)
-SECONDS: Final = Unit(seconds_text, seconds_text, 1000, 0.01)
+COUNT: Final = ChartUnit(count_text, short_count, 1000, 10)
+SIZE: Final = ChartUnit(size_text, short_size, 1024, 1024)
+SECONDS: Final = ChartUnit(seconds_text, seconds_text, 1000, 0.01)
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class ChartSeries:
     name: str
-    values: Values
+    values: SeriesValues
     colour: str
     """The name of a class in charts.css."""
     summary: str
@@ -44,7 +44,7 @@ class Line:
 
 
 @dataclass(frozen=True, slots=True)
-class DrawnLine:
+class RenderedSeries:
     name: str
     colour: str
     summary: str
@@ -56,7 +56,7 @@ class DrawnLine:
 class Chart:
     title: str
     note: str
-    lines: Sequence[DrawnLine]
+    lines: Sequence[RenderedSeries]
     steps: int
     top: str
     middle: str
@@ -66,10 +66,12 @@ class Chart:
     """The tooltip text for each step."""
 
 
-def draw(title: str, lines: Sequence[Line], unit: Unit, *, note: str = "", empty: str = "", top: float = 0) -> Chart:
+def draw(
+    title: str, lines: Sequence[ChartSeries], unit: ChartUnit, *, note: str = "", empty: str = "", top: float = 0
+) -> Chart:
     """Build a chart, which is empty if no line has a nonzero value. `top` overrides the automatic axis maximum."""
     highest = max((value for line in lines for value in line.values if value), default=0.0)
-    top = top or axis_end(highest, unit)
+    top = top or axis_max(highest, unit)
     several = len(lines) > 1
     texts = [
         ", ".join(
@@ -82,7 +84,7 @@ def draw(title: str, lines: Sequence[Line], unit: Unit, *, note: str = "", empty
     return Chart(
         title,
         note,
-        [DrawnLine(line.name, line.colour, line.summary, *_paths(line.values, top)) for line in lines]
+        [RenderedSeries(line.name, line.colour, line.summary, *_paths(line.values, top)) for line in lines]
         if highest
         else [],
         len(lines[0].values),
@@ -93,7 +95,7 @@ def draw(title: str, lines: Sequence[Line], unit: Unit, *, note: str = "", empty
     )
 
 
-def axis_end(highest: float, unit: Unit) -> float:
+def axis_max(highest: float, unit: ChartUnit) -> float:
     """Return a round axis maximum that is at least `highest`."""
     if highest <= unit.least:
         return unit.least
@@ -102,7 +104,7 @@ def axis_end(highest: float, unit: Unit) -> float:
     return next(end * factor for end in ends if end * factor >= highest * 0.999999)
 
 
-def _paths(values: Values, top: float) -> tuple[str, str]:
+def _paths(values: SeriesValues, top: float) -> tuple[str, str]:
     """Return the SVG paths of a step line and the area below it, with gaps for unknown values.
 
     An all-zero series is not drawn, because it would cover other lines.
@@ -134,7 +136,7 @@ class Tick:
     text: str
 
 
-def ticks(starts: Sequence[datetime], span: Span) -> list[Tick]:
+def ticks(starts: Sequence[datetime], span: HistorySpan) -> list[Tick]:
     """Return the time axis ticks: every six hours for a day, weekly for a month, and quarterly for a year."""
     found = []
     for step, start in enumerate(starts):
@@ -150,7 +152,7 @@ def ticks(starts: Sequence[datetime], span: Span) -> list[Tick]:
     return found
 
 
-def moment_text(start: datetime, span: Span) -> str:
+def format_step_time(start: datetime, span: HistorySpan) -> str:
     if span.name == "day":
         return f"{start:%H:%M}"
     return f"{start:%b} {start.day}, {start:%H:%M}" if span.name == "month" else f"{start:%b} {start.day}"

@@ -6,44 +6,44 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-LEAST: Final = timedelta(days=3)
+MIN_HISTORY: Final = timedelta(days=3)
 """The minimum history needed for a meaningful forecast."""
-LOOKS_BACK: Final = timedelta(days=30)
-LONGEST_DAYS: Final = 3650
+LOOKBACK: Final = timedelta(days=30)
+MAX_DAYS: Final = 3650
 
-Level = tuple[datetime, int]
+UsageSample = tuple[datetime, int]
 """A time and the amount stored from that time on."""
 
 
-def days_left(levels: Sequence[Level], limit: int, now: datetime) -> float | None:
+def days_left(levels: Sequence[UsageSample], limit: int, now: datetime) -> float | None:
     """Return the days until `limit` is reached at the last month's growth rate.
 
     The result is infinite if there was no growth, and None if the history is too short.
     """
-    if not levels or now - levels[0][0] < LEAST:
+    if not levels or now - levels[0][0] < MIN_HISTORY:
         return None
     since, before = levels[0]
     for moment, size in levels:
-        if now - moment < LOOKS_BACK:
+        if now - moment < LOOKBACK:
             break
-        since, before = now - LOOKS_BACK, size
-    held = levels[-1][1]
-    grown = held - before
-    if held >= limit:
+        since, before = now - LOOKBACK, size
+    current = levels[-1][1]
+    grown = current - before
+    if current >= limit:
         return 0.0
-    return (limit - held) / grown * ((now - since) / timedelta(days=1)) if grown > 0 else float("inf")
+    return (limit - current) / grown * ((now - since) / timedelta(days=1)) if grown > 0 else float("inf")
 
 
-def full_text(levels: Sequence[Level], limit: int | None, now: datetime) -> str:
+def format_forecast(levels: Sequence[UsageSample], limit: int | None, now: datetime) -> str:
     """Return the forecast as display text, or "" if there is no limit."""
     if not limit:
         return ""
     left = days_left(levels, limit, now)
     if left is None:
-        return f"full in: not enough data yet, {LEAST.days} days are needed"
+        return f"full in: not enough data yet, {MIN_HISTORY.days} days are needed"
     if left == 0:
         return "full"
-    if left > LONGEST_DAYS:
+    if left > MAX_DAYS:
         return "not filling up"
     days = max(1, round(left))
     return f"full in {days:,} day{'' if days == 1 else 's'} at this growth"

@@ -7,36 +7,36 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from control.deployment import installed
+from control.deployment import get_deployment
 from dataplane.metadata.models import StatisticsRow
-from dataplane.metadata.statistics.statistics_rows import DAY_MINUTES, HOURS_MINUTES, MINUTES, beginning
+from dataplane.metadata.statistics.statistics_rows import DAY_MINUTES, HOURS_MINUTES, MINUTES, interval_start
 from dataplane.telemetry.traffic import percentile
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class HistorySpan:
     name: str
     steps: int
     minutes: int
     """The length of a step, which matches the resolution of the oldest rows in the span."""
 
     def starts(self, now: datetime) -> list[datetime]:
-        last, step = beginning(now, self.minutes), timedelta(minutes=self.minutes)
+        last, step = interval_start(now, self.minutes), timedelta(minutes=self.minutes)
         return [last - step * back for back in range(self.steps - 1, -1, -1)]
 
 
-SPANS: Final[Mapping[str, Span]] = {
+SPANS: Final[Mapping[str, HistorySpan]] = {
     span.name: span
     for span in (
-        Span("day", 24 * 60 // MINUTES, MINUTES),
-        Span("month", 31 * DAY_MINUTES // HOURS_MINUTES, HOURS_MINUTES),
-        Span("year", 365, DAY_MINUTES),
+        HistorySpan("day", 24 * 60 // MINUTES, MINUTES),
+        HistorySpan("month", 31 * DAY_MINUTES // HOURS_MINUTES, HOURS_MINUTES),
+        HistorySpan("year", 365, DAY_MINUTES),
     )
 }
 
 
 @dataclass(slots=True)
-class Point:
+class HistoryPoint:
     """The requests completed in one step and the storage levels at its end. None means unknown."""
 
     starts: datetime
@@ -54,79 +54,81 @@ class Point:
     def latency_seconds(self, share: float) -> float | None:
         return percentile(self.latencies, share)
 
-    def add(self, other: Point) -> None:
+    def add(self, other: HistoryPoint) -> None:
         """Merge a later point into this one, summing its counters and adopting its storage levels."""
-        for name in _SUMS:
+        for name in _COUNTERS:
             setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in _LEVELS:
+        for name in _GAUGES:
             if getattr(other, name) is not None:
                 setattr(self, name, getattr(other, name))
-        mine, more = self.latencies, other.latencies
-        if len(mine) < len(more):
-            mine, more = more, mine
-        self.latencies = [count + more[place] if place < len(more) else count for place, count in enumerate(mine)]
+        longer, shorter = self.latencies, other.latencies
+        if len(longer) < len(shorter):
+            longer, shorter = shorter, longer
+        self.latencies = [
+            count + shorter[index] if index < len(shorter) else count for index, count in enumerate(longer)
+        ]
 
 
-_SUMS: Final = ("requests", "client_errors", "server_errors", "received_bytes", "sent_bytes")
-_LEVELS: Final = ("stored_bytes", "stored_versions", "used_bytes", "capacity_bytes")
+_COUNTERS: Final = ("requests", "client_errors", "server_errors", "received_bytes", "sent_bytes")
+_GAUGES: Final = ("stored_bytes", "stored_versions", "used_bytes", "capacity_bytes")
 
 
 @dataclass(frozen=True, slots=True)
-class History:
-    span: Span
-    points: Sequence[Point]
-    levels: Sequence[Point]
+class StatisticsHistory:
+    span: HistorySpan
+    points: Sequence[HistoryPoint]
+    levels: Sequence[HistoryPoint]
     """The storage measurements for the whole year, used to follow slow growth."""
 
     @property
-    def total(self) -> Point:
-        return joined(self.points, lambda _: 0)[0]
+    def total(self) -> HistoryPoint:
+        return merge_points(self.points, lambda _: 0)[0]
 
 
-def history_of(subject: str, span: Span, now: datetime | None = None) -> History:
+def history_of(subject: str, span: HistorySpan, now: datetime | None = None) -> StatisticsHistory:
     """Return the history of a subject, named as in `dataplane.telemetry.traffic`.
 
     Raises django.db.Error if the regional database is unavailable.
     """
     query = StatisticsRow.objects.filter(subject=subject).order_by("starts")
-    rows = installed().regional.report(query.values_list("starts", *_SUMS, *_LEVELS, "latencies"))
+    rows = get_deployment().regional.report(query.values_list("starts", *_COUNTERS, *_GAUGES, "latencies"))
     points = [_point(row) for row in rows]
-    return arranged(points, span, now or datetime.now(UTC))
+    return aggregate(points, span, now or datetime.now(UTC))
 
 
-def _point(row: Any) -> Point:
-    point = Point(*row[:-1])
+def _point(row: Any) -> HistoryPoint:
+    point = HistoryPoint(*row[:-1])
     point.latencies = row[-1] or []
     return point
 
 
-def arranged(rows: Sequence[Point], span: Span, now: datetime) -> History:
+def aggregate(rows: Sequence[HistoryPoint], span: HistorySpan, now: datetime) -> StatisticsHistory:
     """Aggregate rows, which must be sorted by time, into the steps of a span."""
-    points = [Point(starts) for starts in span.starts(now)]
-    places = {point.starts: point for point in points}
+    points = [HistoryPoint(starts) for starts in span.starts(now)]
+    by_start = {point.starts: point for point in points}
     levels = [row for row in rows if row.stored_bytes is not None or row.used_bytes is not None]
-    held = Point(points[0].starts)
+    carried = HistoryPoint(points[0].starts)
     for row in rows:
         if row.starts < points[0].starts:
-            held.add(Point(row.starts, 0, 0, 0, 0, 0, *(getattr(row, name) for name in _LEVELS)))
-        elif (place := places.get(beginning(row.starts, span.minutes))) is not None:
-            place.add(row)
+            carried.add(HistoryPoint(row.starts, 0, 0, 0, 0, 0, *(getattr(row, name) for name in _GAUGES)))
+        elif (step := by_start.get(interval_start(row.starts, span.minutes))) is not None:
+            step.add(row)
     for point in points:  # Carry the last measurement forward into steps that have none.
-        for name in _LEVELS:
+        for name in _GAUGES:
             if getattr(point, name) is None:
-                setattr(point, name, getattr(held, name))
+                setattr(point, name, getattr(carried, name))
             else:
-                setattr(held, name, getattr(point, name))
-    return History(span, points, levels)
+                setattr(carried, name, getattr(point, name))
+    return StatisticsHistory(span, points, levels)
 
 
-def joined(points: Iterable[Point], period: Callable[[datetime], object]) -> list[Point]:
+def merge_points(points: Iterable[HistoryPoint], period: Callable[[datetime], object]) -> list[HistoryPoint]:
     """Merge consecutive points that belong to the same `period`."""
-    found: list[Point] = []
+    found: list[HistoryPoint] = []
     last: object = None
     for point in points:
         if not found or period(point.starts) != last:
-            found.append(Point(point.starts))
+            found.append(HistoryPoint(point.starts))
             last = period(point.starts)
         found[-1].add(point)
     return found

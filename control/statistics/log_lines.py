@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from django.db.models import Q, QuerySet
 
-from control.services.topology.node_lifecycle import node_named
+from control.services.topology.node_lifecycle import get_node
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models.trace import LogLineRow
 
@@ -31,7 +31,7 @@ def log_lines(
         raise InvalidArgument("level", level, f"give one of {', '.join(LEVELS)}.")
     found = LogLineRow.objects.order_by("-id")
     if node:
-        found = found.filter(node=node_named(node).node_id)
+        found = found.filter(node=get_node(node).node_id)
     if process:
         found = found.filter(process__startswith=process)
     if level:

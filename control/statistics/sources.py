@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from control.models import Bucket, BucketPhase, Store
-from control.services.topology.capacity import Room, room_of
+from control.services.topology.capacity import Capacity, total_capacity
 from dataplane.contracts.values import StoreState
 from dataplane.telemetry.traffic import REGION, node_subject
 
 
-class Space(NamedTuple):
+class DriveUsage(NamedTuple):
     subject: str
     used_bytes: int
     capacity_bytes: int
@@ -22,15 +22,17 @@ def tenants_of_buckets(region: str) -> dict[int, int]:
     return dict(rows.order_by("pk").values_list("pk", "tenant_id"))
 
 
-def drive_spaces(region: str) -> list[Space]:
+def drive_usage(region: str) -> list[DriveUsage]:
     """Return the reported drive usage and capacity of the region and of each of its nodes."""
     stores = Store.objects.filter(region__name=region, state=StoreState.ACTIVE, last_seen_at__isnull=False)
     by_node: dict[str, list[Store]] = {}
     for store in stores.select_related("node"):
         by_node.setdefault(node_subject(store.node.node_id), []).append(store)
-    everything = [store for its in by_node.values() for store in its]
-    return [_space(subject, room_of(its)) for subject, its in [(REGION, everything), *by_node.items()] if its]
+    all_stores = [store for group in by_node.values() for store in group]
+    return [
+        _space(subject, total_capacity(group)) for subject, group in [(REGION, all_stores), *by_node.items()] if group
+    ]
 
 
-def _space(subject: str, room: Room) -> Space:
-    return Space(subject, room.used_bytes, room.capacity_bytes)
+def _space(subject: str, room: Capacity) -> DriveUsage:
+    return DriveUsage(subject, room.used_bytes, room.capacity_bytes)

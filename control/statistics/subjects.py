@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from control.services.lookup import bucket_named, tenant_named
-from control.services.topology.node_lifecycle import node_named
-from control.statistics.history import SPANS, Point, history_of
+from control.services.lookup import get_bucket, get_tenant
+from control.services.topology.node_lifecycle import get_node
+from control.statistics.history import SPANS, HistoryPoint, history_of
 from dataplane.errors import InvalidArgument
 from dataplane.telemetry.traffic import REGION, bucket_subject, node_subject, tenant_subject
 
@@ -16,7 +16,7 @@ COLUMNS = (
 )  # fmt: skip
 
 
-def subject_named(region: str, *, bucket: str = "", tenant: str = "", node: str = "") -> str:
+def resolve_subject(region: str, *, bucket: str = "", tenant: str = "", node: str = "") -> str:
     """Return the subject for a bucket, tenant or node, or for the region if none is given.
 
     Raises `InvalidArgument`, `NoSuchBucket` or `NoSuchResource`.
@@ -24,10 +24,10 @@ def subject_named(region: str, *, bucket: str = "", tenant: str = "", node: str 
     if sum(map(bool, (bucket, tenant, node))) > 1:
         raise InvalidArgument("bucket, tenant, node", bucket or tenant, "name one of them, or none for the region.")
     if bucket:
-        return bucket_subject(bucket_named(bucket).pk)
+        return bucket_subject(get_bucket(bucket).pk)
     if tenant:
-        return tenant_subject(tenant_named(tenant).pk)
-    return node_subject(node_named(node, region=region).node_id) if node else REGION
+        return tenant_subject(get_tenant(tenant).pk)
+    return node_subject(get_node(node, region=region).node_id) if node else REGION
 
 
 def history_rows(subject: str, span: str) -> list[dict[str, Any]]:
@@ -37,7 +37,7 @@ def history_rows(subject: str, span: str) -> list[dict[str, Any]]:
     return [_row(point) for point in history_of(subject, SPANS[span]).points]
 
 
-def _row(point: Point) -> dict[str, Any]:
+def _row(point: HistoryPoint) -> dict[str, Any]:
     p50, p99 = point.latency_seconds(0.5), point.latency_seconds(0.99)
     known = {"p50_seconds": p50 and round(p50, 6), "p99_seconds": p99 and round(p99, 6)}
     return {name: known[name] if name in known else getattr(point, name) for name in COLUMNS}

@@ -25,7 +25,7 @@ class Ownership(enum.StrEnum):
     """Each object belongs to its writer. This is the default."""
 
 
-class Permission(enum.StrEnum):
+class AclPermission(enum.StrEnum):
     """An ACL permission. The values are stored and must not be renamed."""
 
     READ = "READ"
@@ -35,7 +35,7 @@ class Permission(enum.StrEnum):
     FULL_CONTROL = "FULL_CONTROL"
 
 
-class Group(enum.StrEnum):
+class AclGroup(enum.StrEnum):
     """A predefined grantee group.
 
     The values cannot collide with tenant names; they are stored and must not be renamed.
@@ -51,49 +51,52 @@ class Group(enum.StrEnum):
 @dataclass(frozen=True, slots=True)
 class AclGrant:
     grantee: str
-    """A `Group` or the name of a tenant."""
-    permission: Permission
+    """A `AclGroup` or the name of a tenant."""
+    permission: AclPermission
 
 
 Acl = tuple[AclGrant, ...]
 
 MAX_GRANTS: Final = 100
 """The maximum number of grants in an ACL, as in S3."""
-_NOBODY: Final = "-"
-_PERMISSIONS: Final = frozenset(Permission)
-_PUBLIC: Final = frozenset((Group.ALL_USERS, Group.AUTHENTICATED_USERS))
+_EMPTY_ACL: Final = "-"
+_PERMISSIONS: Final = frozenset(AclPermission)
+_PUBLIC: Final = frozenset((AclGroup.ALL_USERS, AclGroup.AUTHENTICATED_USERS))
 
-_OF_GROUPS: Final[Mapping[str, tuple[tuple[Group, Permission], ...]]] = {
+_GROUP_GRANTS: Final[Mapping[str, tuple[tuple[AclGroup, AclPermission], ...]]] = {
     "private": (),
-    "public-read": ((Group.ALL_USERS, Permission.READ),),
-    "public-read-write": ((Group.ALL_USERS, Permission.READ), (Group.ALL_USERS, Permission.WRITE)),
-    "authenticated-read": ((Group.AUTHENTICATED_USERS, Permission.READ),),
+    "public-read": ((AclGroup.ALL_USERS, AclPermission.READ),),
+    "public-read-write": ((AclGroup.ALL_USERS, AclPermission.READ), (AclGroup.ALL_USERS, AclPermission.WRITE)),
+    "authenticated-read": ((AclGroup.AUTHENTICATED_USERS, AclPermission.READ),),
 }
-_OF_BUCKET_OWNER: Final[Mapping[str, Permission | None]] = {
+_BUCKET_OWNER_GRANTS: Final[Mapping[str, AclPermission | None]] = {
     "aws-exec-read": None,  # This grants access to EC2, which does not exist here.
-    "bucket-owner-read": Permission.READ,
-    "bucket-owner-full-control": Permission.FULL_CONTROL,
+    "bucket-owner-read": AclPermission.READ,
+    "bucket-owner-full-control": AclPermission.FULL_CONTROL,
 }
-_LOG_DELIVERY_WRITE: Final = ((Group.LOG_DELIVERY, Permission.WRITE), (Group.LOG_DELIVERY, Permission.READ_ACP))
+_LOG_DELIVERY_WRITE: Final = (
+    (AclGroup.LOG_DELIVERY, AclPermission.WRITE),
+    (AclGroup.LOG_DELIVERY, AclPermission.READ_ACP),
+)
 
-CANNED_OF_OBJECTS: Final = frozenset((*_OF_GROUPS, *_OF_BUCKET_OWNER))
-CANNED_OF_BUCKETS: Final = frozenset((*CANNED_OF_OBJECTS, "log-delivery-write"))
+CANNED_OBJECT_ACLS: Final = frozenset((*_GROUP_GRANTS, *_BUCKET_OWNER_GRANTS))
+CANNED_BUCKET_ACLS: Final = frozenset((*CANNED_OBJECT_ACLS, "log-delivery-write"))
 
 
-def private(owner: str) -> Acl:
+def private_acl(owner: str) -> Acl:
     """Return the default ACL, which gives only the owner full control."""
-    return (AclGrant(owner, Permission.FULL_CONTROL),)
+    return (AclGrant(owner, AclPermission.FULL_CONTROL),)
 
 
-def canned(name: str, owner: str, bucket_owner: str) -> Acl:
-    """Return the canned ACL for a name in `CANNED_OF_OBJECTS` or `CANNED_OF_BUCKETS`.
+def canned_acl(name: str, owner: str, bucket_owner: str) -> Acl:
+    """Return the canned ACL for a name in `CANNED_OBJECT_ACLS` or `CANNED_BUCKET_ACLS`.
 
     The bucket owner gets no additional grant on a resource that it already owns.
     """
-    groups = _LOG_DELIVERY_WRITE if name == "log-delivery-write" else _OF_GROUPS.get(name, ())
-    more = _OF_BUCKET_OWNER.get(name)
+    groups = _LOG_DELIVERY_WRITE if name == "log-delivery-write" else _GROUP_GRANTS.get(name, ())
+    more = _BUCKET_OWNER_GRANTS.get(name)
     grants = [AclGrant(group, permission) for group, permission in groups]
-    grants += private(owner)
+    grants += private_acl(owner)
     if more is not None and bucket_owner != owner:
         grants.append(AclGrant(bucket_owner, more))
     return tuple(grants)
@@ -101,18 +104,18 @@ def canned(name: str, owner: str, bucket_owner: str) -> Acl:
 
 def write_acl(acl: Acl, owner: str) -> str:
     """Serialize an ACL for storage. The default private ACL is stored as an empty string."""
-    if acl == private(owner):
+    if acl == private_acl(owner):
         return ""
-    return ",".join(f"{grant.permission} {grant.grantee}" for grant in acl) or _NOBODY
+    return ",".join(f"{grant.permission} {grant.grantee}" for grant in acl) or _EMPTY_ACL
 
 
 @lru_cache(maxsize=1024)
 def read_acl(text: str, owner: str) -> Acl:
     """Parse the output of `write_acl`, ignoring grants with permissions known only to a newer release."""
     if not text:
-        return private(owner)
-    grants = (grant.partition(" ") for grant in text.split(",") if text != _NOBODY)
-    return tuple(AclGrant(grantee, Permission(name)) for name, _, grantee in grants if name in _PERMISSIONS)
+        return private_acl(owner)
+    grants = (grant.partition(" ") for grant in text.split(",") if text != _EMPTY_ACL)
+    return tuple(AclGrant(grantee, AclPermission(name)) for name, _, grantee in grants if name in _PERMISSIONS)
 
 
 def is_public(acl: Acl) -> bool:
@@ -125,7 +128,7 @@ def without_public(acl: Acl) -> Acl:
     return tuple(grant for grant in acl if grant.grantee not in _PUBLIC)
 
 
-class Reach(enum.IntEnum):
+class AclMatch(enum.IntEnum):
     """The way in which an ACL matches a caller, ordered from weaker to stronger."""
 
     TENANT = 1
@@ -134,55 +137,55 @@ class Reach(enum.IntEnum):
     """The ACL names a public group. The caller needs no permission of its own."""
 
 
-def reach(
-    acl: Acl, principal: Principal | None, permission: Permission, *, ignore_public: bool = False
-) -> Reach | None:
+def match_acl(
+    acl: Acl, principal: Principal | None, permission: AclPermission, *, ignore_public: bool = False
+) -> AclMatch | None:
     """Return how the ACL gives the principal a permission, or None if it does not.
 
     `ignore_public` is the bucket's IgnorePublicAcls setting.
     """
     found = None
     for grant in acl:
-        if grant.permission not in (permission, Permission.FULL_CONTROL):
+        if grant.permission not in (permission, AclPermission.FULL_CONTROL):
             continue
         if grant.grantee in _PUBLIC:
-            if not ignore_public and (principal is not None or grant.grantee == Group.ALL_USERS):
-                return Reach.GROUP
+            if not ignore_public and (principal is not None or grant.grantee == AclGroup.ALL_USERS):
+                return AclMatch.GROUP
         elif principal is not None and principal.tenant_name == grant.grantee:
-            found = Reach.TENANT
+            found = AclMatch.TENANT
     return found
 
 
-_ON_BUCKETS: Final[Mapping[str, Permission]] = {
-    "s3:ListBucket": Permission.READ,
-    "s3:ListBucketVersions": Permission.READ,
-    "s3:ListBucketMultipartUploads": Permission.READ,
-    "s3:PutObject": Permission.WRITE,
-    "s3:DeleteObject": Permission.WRITE,
-    "s3:AbortMultipartUpload": Permission.WRITE,
-    "s3:ListMultipartUploadParts": Permission.WRITE,
-    "s3:GetBucketAcl": Permission.READ_ACP,
-    "s3:PutBucketAcl": Permission.WRITE_ACP,
+_BUCKET_PERMISSIONS: Final[Mapping[str, AclPermission]] = {
+    "s3:ListBucket": AclPermission.READ,
+    "s3:ListBucketVersions": AclPermission.READ,
+    "s3:ListBucketMultipartUploads": AclPermission.READ,
+    "s3:PutObject": AclPermission.WRITE,
+    "s3:DeleteObject": AclPermission.WRITE,
+    "s3:AbortMultipartUpload": AclPermission.WRITE,
+    "s3:ListMultipartUploadParts": AclPermission.WRITE,
+    "s3:GetBucketAcl": AclPermission.READ_ACP,
+    "s3:PutBucketAcl": AclPermission.WRITE_ACP,
 }
-_ON_OBJECTS: Final[Mapping[str, Permission]] = {
-    "s3:GetObject": Permission.READ,
-    "s3:GetObjectVersion": Permission.READ,
-    "s3:GetObjectVersionForReplication": Permission.READ,
-    "s3:GetObjectAttributes": Permission.READ,
-    "s3:GetObjectVersionAttributes": Permission.READ,
-    "s3:GetObjectAcl": Permission.READ_ACP,
-    "s3:GetObjectVersionAcl": Permission.READ_ACP,
-    "s3:PutObjectAcl": Permission.WRITE_ACP,
-    "s3:PutObjectVersionAcl": Permission.WRITE_ACP,
+_OBJECT_PERMISSIONS: Final[Mapping[str, AclPermission]] = {
+    "s3:GetObject": AclPermission.READ,
+    "s3:GetObjectVersion": AclPermission.READ,
+    "s3:GetObjectVersionForReplication": AclPermission.READ,
+    "s3:GetObjectAttributes": AclPermission.READ,
+    "s3:GetObjectVersionAttributes": AclPermission.READ,
+    "s3:GetObjectAcl": AclPermission.READ_ACP,
+    "s3:GetObjectVersionAcl": AclPermission.READ_ACP,
+    "s3:PutObjectAcl": AclPermission.WRITE_ACP,
+    "s3:PutObjectVersionAcl": AclPermission.WRITE_ACP,
 }
 
 
-def bucket_permission(action: str) -> Permission | None:
+def bucket_permission(action: str) -> AclPermission | None:
     """Return the bucket ACL permission that allows a policy action, or None if there is none."""
-    return _ON_BUCKETS.get(action)
+    return _BUCKET_PERMISSIONS.get(action)
 
 
-def object_permission(actions: Collection[str]) -> Permission | None:
+def object_permission(actions: Collection[str]) -> AclPermission | None:
     """Return the single object ACL permission that allows all of the actions, or None if there is none."""
-    (permission, *others) = {_ON_OBJECTS.get(action) for action in actions} or {None}
+    (permission, *others) = {_OBJECT_PERMISSIONS.get(action) for action in actions} or {None}
     return None if others else permission

@@ -24,7 +24,7 @@ RELATION_SCHEMA = "relation:schema"
 POLICY_GRANT = "policy:grant"
 POLICY_REVOKE = "policy:revoke"
 
-MEANINGS: Final[Mapping[str, str]] = {
+DESCRIPTIONS: Final[Mapping[str, str]] = {
     BUCKET_CREATE: "create buckets",
     BUCKET_DELETE: "delete buckets",
     BUCKET_READ: "read the configuration of buckets",
@@ -46,13 +46,13 @@ MEANINGS: Final[Mapping[str, str]] = {
 }
 """Each action, and what a grant of it allows."""
 
-ACTIONS = frozenset(MEANINGS)
+ACTIONS = frozenset(DESCRIPTIONS)
 
 FAMILIES = frozenset(f"{action.partition(':')[0]}:*" for action in ACTIONS)
 """The wildcards that match all actions in a family, such as `bucket:*` and `object:*`."""
 
-EVERYTHING = "*"
+WILDCARD = "*"
 """The wildcard for all actions or all of a tenant's resources. It is also the resource of ListBuckets."""
 
-CHOICES = ", ".join([*sorted(ACTIONS), *sorted(FAMILIES), EVERYTHING])
+CHOICES = ", ".join([*sorted(ACTIONS), *sorted(FAMILIES), WILDCARD])
 """The valid actions for a grant or scope, formatted for error messages."""

@@ -21,18 +21,18 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from dataplane.access.acl import Acl, Group, Permission, Reach, bucket_permission, object_permission, reach
-from dataplane.access.actions import EVERYTHING, OBJECT_READ
-from dataplane.access.grants import covers_action, matches, reaches_below
+from dataplane.access.acl import Acl, AclGroup, AclMatch, AclPermission, bucket_permission, match_acl, object_permission
+from dataplane.access.actions import OBJECT_READ, WILDCARD
+from dataplane.access.grants import covers_action, matches, overlaps_prefix
 from dataplane.access.policy.conditions import Effect
-from dataplane.access.policy.document import Policy, Question
-from dataplane.access.policy.patterns import Values
+from dataplane.access.policy.document import Policy, PolicyRequest
+from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.access.rules import BucketRules
-from dataplane.contracts.identity import PrincipalKind, Standing
+from dataplane.contracts.identity import IdentityPolicyResult, PrincipalKind
 from dataplane.contracts.values import BucketRecord, Principal
 
 
-class Reason(enum.Enum):
+class DecisionReason(enum.Enum):
     """The reason for a decision, for logs and auditing.
 
     It is never sent to the client, to avoid leaking information.
@@ -58,27 +58,27 @@ class Reason(enum.Enum):
     @property
     def is_denial(self) -> bool:
         """Whether the request was blocked by a Deny, boundary or session policy, rather than lacking a permission."""
-        return self in (Reason.POLICY_DENIES, Reason.IDENTITY_DENIES, Reason.CAPPED)
+        return self in (DecisionReason.POLICY_DENIES, DecisionReason.IDENTITY_DENIES, DecisionReason.CAPPED)
 
 
 @dataclass(frozen=True, slots=True)
 class Decision:
     allowed: bool
-    reason: Reason
+    reason: DecisionReason
 
 
 @dataclass(frozen=True, slots=True)
-class Ruling:
+class PolicyResult:
     """The result of evaluating a request against the bucket's rules and the caller's policies."""
 
     effect: Effect | None = None
     """The effect of the bucket policy, or None if it does not apply."""
     closed: bool = False
     """Whether the public access block overrides the bucket's public read setting."""
-    reach: Reach | None = None
+    reach: AclMatch | None = None
     """The way in which the bucket ACL admits the caller, alone or combined with the policy."""
     ignores_public_acls: bool = False
-    standing: Standing = Standing.SILENT
+    standing: IdentityPolicyResult = IdentityPolicyResult.SILENT
     """The result of the caller's identity policies."""
 
 
@@ -95,26 +95,26 @@ class ObjectAccess:
     acl: Acl
 
 
-SILENT: Final = Ruling()
+NO_POLICY_RESULT: Final = PolicyResult()
 """The ruling used when the bucket has no rules and the caller has no policies."""
 
-_GRANTED = Decision(True, Reason.GRANTED)
-_PUBLIC_READ = Decision(True, Reason.PUBLIC_READ)
-_POLICY_ALLOWS = Decision(True, Reason.POLICY_ALLOWS)
-_POLICY_DENIES = Decision(False, Reason.POLICY_DENIES)
-_IDENTITY_ALLOWS = Decision(True, Reason.IDENTITY_ALLOWS)
-_IDENTITY_DENIES = Decision(False, Reason.IDENTITY_DENIES)
-_CAPPED = Decision(False, Reason.CAPPED)
-_BUCKET_ACL = Decision(True, Reason.BUCKET_ACL)
-_OBJECT_ACL = Decision(True, Reason.OBJECT_ACL)
-_ANONYMOUS = Decision(False, Reason.ANONYMOUS)
-_FOREIGN_TENANT = Decision(False, Reason.FOREIGN_TENANT)
-_NO_GRANT = Decision(False, Reason.NO_GRANT)
-_FOREIGN_OBJECT = Decision(False, Reason.FOREIGN_OBJECT)
-_TRUSTED = Decision(True, Reason.TRUSTED)
-_UNTRUSTED = Decision(False, Reason.UNTRUSTED)
+_GRANTED = Decision(True, DecisionReason.GRANTED)
+_PUBLIC_READ = Decision(True, DecisionReason.PUBLIC_READ)
+_POLICY_ALLOWS = Decision(True, DecisionReason.POLICY_ALLOWS)
+_POLICY_DENIES = Decision(False, DecisionReason.POLICY_DENIES)
+_IDENTITY_ALLOWS = Decision(True, DecisionReason.IDENTITY_ALLOWS)
+_IDENTITY_DENIES = Decision(False, DecisionReason.IDENTITY_DENIES)
+_CAPPED = Decision(False, DecisionReason.CAPPED)
+_BUCKET_ACL = Decision(True, DecisionReason.BUCKET_ACL)
+_OBJECT_ACL = Decision(True, DecisionReason.OBJECT_ACL)
+_ANONYMOUS = Decision(False, DecisionReason.ANONYMOUS)
+_FOREIGN_TENANT = Decision(False, DecisionReason.FOREIGN_TENANT)
+_NO_GRANT = Decision(False, DecisionReason.NO_GRANT)
+_FOREIGN_OBJECT = Decision(False, DecisionReason.FOREIGN_OBJECT)
+_TRUSTED = Decision(True, DecisionReason.TRUSTED)
+_UNTRUSTED = Decision(False, DecisionReason.UNTRUSTED)
 
-_OF_THE_POLICY: Final = frozenset(
+_POLICY_MANAGEMENT_ACTIONS: Final = frozenset(
     action
     for verb in ("Get", "Put", "Delete")
     for action in (f"s3:{verb}BucketPolicy", f"s3vectors:{verb}VectorBucketPolicy")
@@ -122,7 +122,7 @@ _OF_THE_POLICY: Final = frozenset(
 LOG_SERVICE: Final = "logging.s3.amazonaws.com"
 
 
-def consult(rules: BucketRules, question: Question, *, below: bool = False) -> Ruling:
+def evaluate_policies(rules: BucketRules, question: PolicyRequest, *, below: bool = False) -> PolicyResult:
     """Evaluate a request against the bucket's rules and the caller's policies.
 
     Set `below` for a request that lists its keys in the body, to test whether any key could be allowed. Each key must
@@ -130,112 +130,120 @@ def consult(rules: BucketRules, question: Question, *, below: bool = False) -> R
     """
     principal = question.principal
     if principal is None or principal.policies is None:
-        return _of_bucket(rules, question, below=below)
-    standing = principal.policies.standing(question, below=below)
-    if standing is Standing.CAPPED:
+        return _evaluate_bucket_rules(rules, question, below=below)
+    identity_result = principal.policies.standing(question, below=below)
+    if identity_result is IdentityPolicyResult.CAPPED:
         # The bucket policy can then allow the request only by naming this exact caller.
         question = replace(question, session_only=True)
-    return replace(_of_bucket(rules, question, below=below), standing=standing)
+    return replace(_evaluate_bucket_rules(rules, question, below=below), standing=identity_result)
 
 
-def _of_bucket(rules: BucketRules, question: Question, *, below: bool) -> Ruling:
+def _evaluate_bucket_rules(rules: BucketRules, request: PolicyRequest, *, below: bool) -> PolicyResult:
     block = rules.block
-    effect = _policy_effect(rules, question, below=below)
+    effect = _policy_effect(rules, request, below=below)
     found = None
     if effect is None:
-        found, left = _acl_reach(rules, question)
-        if left and (found is None or _policy_effect(rules, replace(question, actions=left), below=below) is None):
+        found, uncovered = _match_bucket_acl(rules, request)
+        if uncovered and (
+            found is None or _policy_effect(rules, replace(request, actions=uncovered), below=below) is None
+        ):
             found = None
     closed = block.ignore_public_acls or block.restrict_public_buckets
-    return Ruling(effect, closed, found, block.ignore_public_acls)
+    return PolicyResult(effect, closed, found, block.ignore_public_acls)
 
 
-def _policy_effect(rules: BucketRules, question: Question, *, below: bool) -> Effect | None:
+def _policy_effect(rules: BucketRules, request: PolicyRequest, *, below: bool) -> Effect | None:
     policy = rules.policy
     if policy is None:
         return None
-    effect = policy.judge_any(question) if below else policy.judge(question)
-    if effect is Effect.DENY and _cannot_be_locked_out(question):
+    effect = policy.evaluate_any(request) if below else policy.judge(request)
+    if effect is Effect.DENY and _cannot_be_locked_out(request):
         return None
-    if effect is Effect.ALLOW and policy.is_public and rules.block.restrict_public_buckets and not question.own_tenant:
+    if effect is Effect.ALLOW and policy.is_public and rules.block.restrict_public_buckets and not request.own_tenant:
         return None
     return effect
 
 
-def _acl_reach(rules: BucketRules, question: Question) -> tuple[Reach | None, list[str]]:
+def _match_bucket_acl(rules: BucketRules, request: PolicyRequest) -> tuple[AclMatch | None, list[str]]:
     """Return how the bucket ACL allows the actions that it covers, and the actions that it does not allow."""
-    found: list[Reach] = []
-    left: list[str] = []
-    writes = "s3:PutObject" in question.actions and not question.own_tenant
-    for action in question.actions:
+    found: list[AclMatch] = []
+    uncovered: list[str] = []
+    writes = "s3:PutObject" in request.actions and not request.own_tenant
+    for action in request.actions:
         if writes and action == "s3:PutObjectAcl":
-            found.append(Reach.GROUP)  # The caller will own the object.
+            found.append(AclMatch.GROUP)  # The caller will own the object.
             continue
         permission = bucket_permission("s3:PutObject" if writes and action == "s3:PutObjectTagging" else action)
-        how = permission and reach(
-            rules.acl, question.principal, permission, ignore_public=rules.block.ignore_public_acls
+        acl_match = permission and match_acl(
+            rules.acl, request.principal, permission, ignore_public=rules.block.ignore_public_acls
         )
-        if how:
-            found.append(how)
+        if acl_match:
+            found.append(acl_match)
         else:
-            left.append(action)
-    return min(found, default=None), left
+            uncovered.append(action)
+    return min(found, default=None), uncovered
 
 
-def _cannot_be_locked_out(question: Question) -> bool:
+def _cannot_be_locked_out(request: PolicyRequest) -> bool:
     """Return whether a caller with full rights in the owning tenant is managing the policy itself.
 
     As for the AWS root user, the policy cannot deny this.
     """
     return (
-        question.own_tenant
-        and question.principal is not None
-        and _OF_THE_POLICY.issuperset(question.actions)
-        and _holds_everything(question.principal)
+        request.own_tenant
+        and request.principal is not None
+        and _POLICY_MANAGEMENT_ACTIONS.issuperset(request.actions)
+        and _has_full_access(request.principal)
     )
 
 
 def decide(
-    principal: Principal | None, action: str, resource: str, bucket: BucketRecord | None, ruling: Ruling = SILENT
+    principal: Principal | None,
+    action: str,
+    resource: str,
+    bucket: BucketRecord | None,
+    policy_result: PolicyResult = NO_POLICY_RESULT,
 ) -> Decision:
     """Decide whether a principal (None if anonymous) may perform an action on `*`, a bucket name or `bucket/key`.
 
     `bucket` is the bucket that contains the resource, or None if there is none, as for ListBuckets and CreateBucket.
     """
-    if ruling is not SILENT:
-        if ruling.effect is Effect.DENY:
+    if policy_result is not NO_POLICY_RESULT:
+        if policy_result.effect is Effect.DENY:
             return _POLICY_DENIES
-        if ruling.standing is Standing.DENIED:
+        if policy_result.standing is IdentityPolicyResult.DENIED:
             return _IDENTITY_DENIES
     if principal is None:
-        return _opened(action, bucket, ruling) or _ANONYMOUS
+        return _bucket_decision(action, bucket, policy_result) or _ANONYMOUS
     has_grant = _has_grant(principal, action, resource)
-    if has_grant and ruling is SILENT and (bucket is None or bucket.tenant_id == principal.tenant_id):
+    if has_grant and policy_result is NO_POLICY_RESULT and (bucket is None or bucket.tenant_id == principal.tenant_id):
         return _GRANTED  # This is the common case.
-    own = _own_side(ruling, has_grant=has_grant)
-    return _both_sides(principal, action, bucket, ruling, own)
+    own = _identity_decision(policy_result, has_grant=has_grant)
+    return _combine_decisions(principal, action, bucket, policy_result, own)
 
 
-def decide_administration(principal: Principal, action: str, arn: str, values: Values) -> Decision:
+def decide_administration(principal: Principal, action: str, arn: str, values: ConditionLookup) -> Decision:
     """Decide whether a principal may perform an action such as `iam:CreateUser` on an ARN in its own tenant.
 
     The only grant that allows this is `*` on `*`.
     """
-    return _decide_identity(Question(principal, True, (action,), arn, values), has_grant=_holds_everything(principal))
+    return _decide_identity(
+        PolicyRequest(principal, True, (action,), arn, values), has_grant=_has_full_access(principal)
+    )
 
 
 def is_unrestricted(principal: Principal) -> bool:
     """Return whether `decide_administration` allows everything, so that the caller need not look up an ARN."""
-    return principal.policies is None and _holds_everything(principal)
+    return principal.policies is None and _has_full_access(principal)
 
 
-def decide_relation(principal: Principal, action: str, object_type: str, values: Values) -> Decision:
+def decide_relation(principal: Principal, action: str, object_type: str, values: ConditionLookup) -> Decision:
     """Decide whether a principal may perform an action such as `relation:read` on its tenant's relationships.
 
     Grants name an object type. Policies name all of a tenant's relationships, because one call can span every type.
     """
-    question = Question(principal, True, (action,), relations_arn(principal), values)
-    return _decide_identity(question, has_grant=_has_grant(principal, action, object_type))
+    request = PolicyRequest(principal, True, (action,), relations_arn(principal), values)
+    return _decide_identity(request, has_grant=_has_grant(principal, action, object_type))
 
 
 def relations_arn(principal: Principal) -> str:
@@ -243,34 +251,36 @@ def relations_arn(principal: Principal) -> str:
     return f"arn:aws:relation::{principal.account}:relationships"
 
 
-def _decide_identity(question: Question, *, has_grant: bool) -> Decision:
+def _decide_identity(request: PolicyRequest, *, has_grant: bool) -> Decision:
     """Decide by the caller's own grants and policies alone."""
-    standing = _standing(question)
-    if standing is Standing.DENIED:
+    identity_result = _identity_result(request)
+    if identity_result is IdentityPolicyResult.DENIED:
         return _IDENTITY_DENIES
-    return _own_side(Ruling(standing=standing), has_grant=has_grant)
+    return _identity_decision(PolicyResult(standing=identity_result), has_grant=has_grant)
 
 
-def _standing(question: Question) -> Standing:
-    policies = None if question.principal is None else question.principal.policies
-    return Standing.SILENT if policies is None else policies.standing(question)
+def _identity_result(request: PolicyRequest) -> IdentityPolicyResult:
+    policies = None if request.principal is None else request.principal.policies
+    return IdentityPolicyResult.SILENT if policies is None else policies.standing(request)
 
 
-def decide_resource(principal: Principal, action: str, arn: str, values: Values, policy: Policy | None) -> Decision:
+def decide_resource(
+    principal: Principal, action: str, arn: str, values: ConditionLookup, policy: Policy | None
+) -> Decision:
     """Decide access to a resource that has its own policy.
 
     The rules of `decide_administration` apply, but the resource policy can also allow the action, and its Deny takes
     precedence.
     """
     own = decide_administration(principal, action, arn, values)
-    question = Question(principal, True, (action,), arn, values)
-    effect = None if policy is None else policy.judge(question)
-    if effect is Effect.DENY and not _cannot_be_locked_out(question):
+    request = PolicyRequest(principal, True, (action,), arn, values)
+    effect = None if policy is None else policy.judge(request)
+    if effect is Effect.DENY and not _cannot_be_locked_out(request):
         return _POLICY_DENIES
     return _POLICY_ALLOWS if effect is Effect.ALLOW and not own.allowed and not own.reason.is_denial else own
 
 
-def decide_assumption(question: Question, trust: Policy | None) -> Decision:
+def decide_assume_role(question: PolicyRequest, trust: Policy | None) -> Decision:
     """Decide whether the caller may assume the role in `question`. `trust` is None if the role does not exist.
 
     The trust policy must allow every action. That is sufficient for a web identity, and for a caller in the role's
@@ -284,7 +294,7 @@ def decide_assumption(question: Question, trust: Policy | None) -> Decision:
         return _UNTRUSTED
     if is_web_identity:
         return _TRUSTED
-    if _standing(question) is Standing.DENIED:
+    if _identity_result(question) is IdentityPolicyResult.DENIED:
         return _IDENTITY_DENIES
     own = decide_administration(principal, question.actions[0], question.resource, question.values)
     if own.allowed or own.reason.is_denial:
@@ -292,62 +302,69 @@ def decide_assumption(question: Question, trust: Policy | None) -> Decision:
     return _TRUSTED if question.own_tenant and trust.judge(question) is Effect.ALLOW else own
 
 
-def decide_log_delivery(rules: BucketRules, resources: Sequence[str], values: Values, *, same_owner: bool) -> Decision:
+def decide_log_delivery(
+    rules: BucketRules, resources: Sequence[str], values: ConditionLookup, *, same_owner: bool
+) -> Decision:
     """Decide whether the logging service may write to a target bucket.
 
     `resources` are the names by which a policy may refer to the log objects. A Deny for any of them takes precedence.
     The ACL applies only if the source bucket has the same owner.
     """
     policy = rules.policy
-    questions = (Question(None, False, ("s3:PutObject",), resource, values, LOG_SERVICE) for resource in resources)
-    effects = set() if policy is None else {policy.judge(question) for question in questions}
+    requests = (PolicyRequest(None, False, ("s3:PutObject",), resource, values, LOG_SERVICE) for resource in resources)
+    effects = set() if policy is None else {policy.judge(request) for request in requests}
     if Effect.DENY in effects:
         return _POLICY_DENIES
     if Effect.ALLOW in effects:
         return _POLICY_ALLOWS
-    writing = (Permission.WRITE, Permission.FULL_CONTROL)
-    by_acl = any(grant.grantee == Group.LOG_DELIVERY and grant.permission in writing for grant in rules.acl)
+    writing = (AclPermission.WRITE, AclPermission.FULL_CONTROL)
+    by_acl = any(grant.grantee == AclGroup.LOG_DELIVERY and grant.permission in writing for grant in rules.acl)
     return _BUCKET_ACL if same_owner and by_acl else _NO_GRANT
 
 
-def _holds_everything(principal: Principal) -> bool:
-    return any(grant.action == grant.resource == EVERYTHING for grant in principal.grants)
+def _has_full_access(principal: Principal) -> bool:
+    return any(grant.action == grant.resource == WILDCARD for grant in principal.grants)
 
 
-def decide_below(principal: Principal | None, action: str, bucket: BucketRecord, ruling: Ruling = SILENT) -> Decision:
+def decide_any_key(
+    principal: Principal | None, action: str, bucket: BucketRecord, policy_result: PolicyResult = NO_POLICY_RESULT
+) -> Decision:
     """Decide whether a principal may perform an action on at least one key in a bucket.
 
     This is the first check for requests that list their keys in the body.
     """
     if principal is None:
-        return _opened(action, bucket, ruling) or _ANONYMOUS
-    own = _own_side(ruling, has_grant=_has_grant_below(principal, action, bucket))
-    return _both_sides(principal, action, bucket, ruling, own)
+        return _bucket_decision(action, bucket, policy_result) or _ANONYMOUS
+    own = _identity_decision(policy_result, has_grant=_has_grant_below(principal, action, bucket))
+    return _combine_decisions(principal, action, bucket, policy_result, own)
 
 
 def decide_object(
-    principal: Principal | None, access: ObjectAccess, bucket: BucketRecord, ruling: Ruling = SILENT
+    principal: Principal | None,
+    access: ObjectAccess,
+    bucket: BucketRecord,
+    policy_result: PolicyResult = NO_POLICY_RESULT,
 ) -> Decision:
     """Decide access to a specific object, taking its owner and ACL into account in addition to `decide`."""
-    decision = decide(principal, access.action, access.resource, bucket, ruling)
+    decision = decide(principal, access.action, access.resource, bucket, policy_result)
     denied = decision is _POLICY_DENIES or decision is _IDENTITY_DENIES
     if denied or (decision.allowed and access.owner == bucket.tenant_name):
         return decision
     permission = object_permission((access.policy_action,))
     if permission is None:
-        return _FOREIGN_OBJECT if decision.allowed and _is_withheld(principal, access, ruling) else decision
+        return _FOREIGN_OBJECT if decision.allowed and _is_withheld(principal, access, policy_result) else decision
     own = _NO_GRANT
     if principal is not None:
-        own = _own_side(ruling, has_grant=_has_grant(principal, access.action, access.resource))
+        own = _identity_decision(policy_result, has_grant=_has_grant(principal, access.action, access.resource))
         if own.allowed and principal.tenant_name == access.owner:
             return own
-    how = reach(access.acl, principal, permission, ignore_public=ruling.ignores_public_acls)
-    if how is Reach.GROUP or (how is Reach.TENANT and own.allowed):
+    acl_match = match_acl(access.acl, principal, permission, ignore_public=policy_result.ignores_public_acls)
+    if acl_match is AclMatch.GROUP or (acl_match is AclMatch.TENANT and own.allowed):
         return _OBJECT_ACL
     return _FOREIGN_OBJECT if decision.allowed else decision
 
 
-def _is_withheld(principal: Principal | None, access: ObjectAccess, ruling: Ruling) -> bool:
+def _is_withheld(principal: Principal | None, access: ObjectAccess, policy_result: PolicyResult) -> bool:
     """Return whether the owner of a foreign object withholds something that no ACL permission stands for.
 
     Tags, retention, legal hold and anything else that a `Get` action returns need the owner's consent to read the
@@ -355,35 +372,35 @@ def _is_withheld(principal: Principal | None, access: ObjectAccess, ruling: Ruli
     """
     if not access.policy_action.startswith("s3:Get") or (principal and principal.tenant_name == access.owner):
         return False
-    return reach(access.acl, principal, Permission.READ, ignore_public=ruling.ignores_public_acls) is None
+    return match_acl(access.acl, principal, AclPermission.READ, ignore_public=policy_result.ignores_public_acls) is None
 
 
-def _own_side(ruling: Ruling, *, has_grant: bool) -> Decision:
+def _identity_decision(policy_result: PolicyResult, *, has_grant: bool) -> Decision:
     """Return the decision of the caller's own grants and policies."""
-    if ruling is SILENT:
+    if policy_result is NO_POLICY_RESULT:
         return _GRANTED if has_grant else _NO_GRANT
-    if ruling.standing is Standing.CAPPED:
+    if policy_result.standing is IdentityPolicyResult.CAPPED:
         return _CAPPED
     if has_grant:
         return _GRANTED
-    return _IDENTITY_ALLOWS if ruling.standing is Standing.ALLOWED else _NO_GRANT
+    return _IDENTITY_ALLOWS if policy_result.standing is IdentityPolicyResult.ALLOWED else _NO_GRANT
 
 
-def _both_sides(
-    principal: Principal, action: str, bucket: BucketRecord | None, ruling: Ruling, own: Decision
+def _combine_decisions(
+    principal: Principal, action: str, bucket: BucketRecord | None, policy_result: PolicyResult, own: Decision
 ) -> Decision:
     """Combine `own`, the decision of the caller's grants and policies, with the bucket's rules.
 
     As in AWS, neither `own` nor the bucket policy alone is sufficient for cross-tenant access.
     """
     if bucket is None or bucket.tenant_id == principal.tenant_id:
-        return own if own.allowed else _opened(action, bucket, ruling) or own
-    if ruling.reach is Reach.TENANT and own.allowed:
+        return own if own.allowed else _bucket_decision(action, bucket, policy_result) or own
+    if policy_result.reach is AclMatch.TENANT and own.allowed:
         return _BUCKET_ACL
-    opened = _opened(action, bucket, ruling)
-    if opened is None:
+    by_bucket = _bucket_decision(action, bucket, policy_result)
+    if by_bucket is None:
         return _FOREIGN_TENANT
-    return own if opened is _POLICY_ALLOWS and not own.allowed else opened
+    return own if by_bucket is _POLICY_ALLOWS and not own.allowed else by_bucket
 
 
 def _has_grant(principal: Principal, action: str, resource: str) -> bool:
@@ -396,14 +413,14 @@ def _has_grant(principal: Principal, action: str, resource: str) -> bool:
 def _has_grant_below(principal: Principal, action: str, bucket: BucketRecord) -> bool:
     below = f"{bucket.name}/"
     return any(
-        covers_action(grant.action, action) and reaches_below(grant.resource, below) for grant in principal.grants
+        covers_action(grant.action, action) and overlaps_prefix(grant.resource, below) for grant in principal.grants
     )
 
 
-def _opened(action: str, bucket: BucketRecord | None, ruling: Ruling) -> Decision | None:
+def _bucket_decision(action: str, bucket: BucketRecord | None, policy_result: PolicyResult) -> Decision | None:
     """Return a decision if the bucket's public read setting, ACL or policy allows the action without a grant."""
-    if bucket is not None and bucket.public_read and action == OBJECT_READ and not ruling.closed:
+    if bucket is not None and bucket.public_read and action == OBJECT_READ and not policy_result.closed:
         return _PUBLIC_READ
-    if ruling.reach is Reach.GROUP:
+    if policy_result.reach is AclMatch.GROUP:
         return _BUCKET_ACL
-    return _POLICY_ALLOWS if ruling.effect is Effect.ALLOW else None
+    return _POLICY_ALLOWS if policy_result.effect is Effect.ALLOW else None

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 
-class Rule(enum.StrEnum):
+class AccessRule(enum.StrEnum):
     """A rule that governs object access. The values are the names used in the manual."""
 
     DENY = "Deny"
@@ -26,7 +26,7 @@ class Rule(enum.StrEnum):
     ACCESS_LOG = "access log"
 
 
-class Work(enum.StrEnum):
+class ExemptWork(enum.StrEnum):
     """A kind of work that can be exempt from a rule. The values are the names used in the manual."""
 
     LOG_DELIVERY = "delivery of access logs"
@@ -45,100 +45,106 @@ class Work(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Exemption:
-    work: Work
-    rules: tuple[Rule, ...]
+    work: ExemptWork
+    rules: tuple[AccessRule, ...]
     reason: str
     modules: tuple[str, ...] = ()
     """The modules that change versions or uploads for this work without passing the gateway."""
 
 
-_PRINCIPAL: Final = (Rule.DENY, Rule.GRANTS, Rule.TENANT)
+_PRINCIPAL: Final = (AccessRule.DENY, AccessRule.GRANTS, AccessRule.TENANT)
 
 EXEMPTIONS: Final = (
     Exemption(
-        Work.LOG_DELIVERY,
-        (Rule.GRANTS,),
+        ExemptWork.LOG_DELIVERY,
+        (AccessRule.GRANTS,),
         "As on AWS, the logging service is the principal, and the target bucket's policy or ACL must allow it. An "
         "audit trail must not stop when the person who set it up leaves.",
     ),
     Exemption(
-        Work.LOG_DELIVERY,
-        (Rule.BUCKET_ID,),
+        ExemptWork.LOG_DELIVERY,
+        (AccessRule.BUCKET_ID,),
         "As on AWS, delivery resumes if the source's own tenant creates the target again. A target in another tenant "
         "is bound by its id.",
     ),
     Exemption(
-        Work.LOG_DELIVERY,
-        (Rule.QUOTA,),
+        ExemptWork.LOG_DELIVERY,
+        (AccessRule.QUOTA,),
         "Otherwise anyone who can fill the quota could switch logging off. Log objects still count towards the quota.",
     ),
-    Exemption(Work.LOG_DELIVERY, (Rule.ACCESS_LOG,), "Each delivery would cause the next one."),
+    Exemption(ExemptWork.LOG_DELIVERY, (AccessRule.ACCESS_LOG,), "Each delivery would cause the next one."),
     Exemption(
-        Work.REPLICA_WRITES,
-        (Rule.DENY,),
+        ExemptWork.REPLICA_WRITES,
+        (AccessRule.DENY,),
         "As on AWS, a Deny of `s3:PutObject` or `s3:DeleteObject` for everybody makes a bucket of replicas read-only. "
         "To stop replicas, it must name `s3:ReplicateObject` or `s3:ReplicateDelete`, or single out the rule's author.",
     ),
     Exemption(
-        Work.LIFECYCLE,
-        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        ExemptWork.LIFECYCLE,
+        (*_PRINCIPAL, AccessRule.ACCESS_LOG),
         "As on AWS, the rules belong to the bucket and no policy stops them. Putting them needs `bucket:write` and is "
         "audited. Watches and notifications report what they delete.",
         ("anvil_site.node.features.lifecycle", "dataplane.jobs.cleanup.lifecycle"),
     ),
     Exemption(
-        Work.ABANDONED_UPLOADS,
-        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        ExemptWork.ABANDONED_UPLOADS,
+        (*_PRINCIPAL, AccessRule.ACCESS_LOG),
         "The operator orders it with `ABANDONED_UPLOAD_SECONDS`. It removes only parts that never became an object.",
         ("anvil_site.roles.steward", "dataplane.jobs.cleanup.abandoned_uploads", "dataplane.jobs.steward_jobs"),
     ),
     Exemption(
-        Work.NOTIFICATIONS,
-        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        ExemptWork.NOTIFICATIONS,
+        (*_PRINCIPAL, AccessRule.ACCESS_LOG),
         "As on AWS, the configuration belongs to the bucket. Events carry no contents, and they go only to webhooks "
         "that an administrator has created for the bucket's tenant.",
     ),
     Exemption(
-        Work.INDEXING,
-        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        ExemptWork.INDEXING,
+        (*_PRINCIPAL, AccessRule.ACCESS_LOG),
         "An index belongs to its bucket and shows nothing by itself. Each search checks each hit against the rights "
         "of its caller.",
     ),
     Exemption(
-        Work.EARLIER_UPLOAD,
-        (Rule.PUBLIC_ACCESS_BLOCK, Rule.DEFAULT_ENCRYPTION),
+        ExemptWork.EARLIER_UPLOAD,
+        (AccessRule.PUBLIC_ACCESS_BLOCK, AccessRule.DEFAULT_ENCRYPTION),
         "As on AWS, an upload keeps the encryption and the ACL that it began with. `IgnorePublicAcls` still applies.",
     ),
     Exemption(
-        Work.PERSONALDB_ENTRIES,
-        (Rule.LOCK, Rule.DEFAULT_ENCRYPTION),
+        ExemptWork.PERSONALDB_ENTRIES,
+        (AccessRule.LOCK, AccessRule.DEFAULT_ENCRYPTION),
         "Groups and their small entries are database rows, not objects. Large entries and projections are objects.",
     ),
     Exemption(
-        Work.IMPORT,
-        (Rule.LOCK,),
+        ExemptWork.IMPORT,
+        (AccessRule.LOCK,),
         "An imported version gets no default retention, because it keeps the retention that it had. This needs "
         "`s3:PutBucketObjectLockConfiguration`, whose holder could remove the default anyway.",
     ),
     Exemption(
-        Work.BACKUP,
-        (*_PRINCIPAL, Rule.ACCESS_LOG),
+        ExemptWork.BACKUP,
+        (*_PRINCIPAL, AccessRule.ACCESS_LOG),
         "The operator orders them and holds the server key. They copy encrypted bytes and change no object.",
     ),
     Exemption(
-        Work.RESTORE,
-        (*_PRINCIPAL, Rule.PUBLIC_ACCESS_BLOCK, Rule.QUOTA, Rule.DEFAULT_ENCRYPTION, Rule.ACCESS_LOG),
+        ExemptWork.RESTORE,
+        (
+            *_PRINCIPAL,
+            AccessRule.PUBLIC_ACCESS_BLOCK,
+            AccessRule.QUOTA,
+            AccessRule.DEFAULT_ENCRYPTION,
+            AccessRule.ACCESS_LOG,
+        ),
         "The operator replaces the tables of an empty cluster, rules included, with an earlier state. The audit trail "
         "records it.",
     ),
     Exemption(
-        Work.BUCKET_RESTORE,
-        (Rule.DENY, Rule.GRANTS, Rule.ACCESS_LOG),
+        ExemptWork.BUCKET_RESTORE,
+        (AccessRule.DENY, AccessRule.GRANTS, AccessRule.ACCESS_LOG),
         "The operator has no IAM identity. Versions must keep their ids, dates and ciphertext, which PutObject cannot "
         "do, so the command applies the other rules itself. The audit trail records it.",
     ),
 )
 
 
-def is_exempt(work: Work | None, rule: Rule) -> bool:
+def is_exempt(work: ExemptWork | None, rule: AccessRule) -> bool:
     return any(row.work is work and rule in row.rules for row in EXEMPTIONS)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from dataplane.access.actions import ACTIONS, EVERYTHING, FAMILIES
+from dataplane.access.actions import ACTIONS, FAMILIES, WILDCARD
 from dataplane.contracts.values import Grant
 
 
 def covers_action(pattern: str, action: str) -> bool:
     """Return whether a pattern (an action, a family such as `object:*`, or `*`) matches an action."""
-    if pattern in (action, EVERYTHING):
+    if pattern in (action, WILDCARD):
         return True
     return pattern.endswith(":*") and action.startswith(pattern[:-1])
 
@@ -23,7 +23,7 @@ def covers_resource(pattern: str, resource: str) -> bool:
     return pattern.endswith("*") and resource.startswith(pattern[:-1])
 
 
-def reaches_below(pattern: str, prefix: str) -> bool:
+def overlaps_prefix(pattern: str, prefix: str) -> bool:
     """Return whether `pattern` covers any resource that starts with `prefix`."""
     if pattern.startswith(prefix):
         return True
@@ -36,7 +36,7 @@ def matches(grant: Grant, action: str, resource: str) -> bool:
 
 def action_is_known(pattern: str) -> bool:
     """Return whether an action pattern can ever match. The control plane checks this before storing a grant."""
-    return pattern == EVERYTHING or pattern in ACTIONS or pattern in FAMILIES
+    return pattern == WILDCARD or pattern in ACTIONS or pattern in FAMILIES
 
 
 def intersect(wanted: Grant, held: Grant) -> Grant | None:

@@ -7,12 +7,12 @@ Searches in large buckets start from these ranges. An object's tags, ACL and own
 from __future__ import annotations
 
 from dataplane.access.actions import OBJECT_READ
-from dataplane.access.grants import covers_action, reaches_below
-from dataplane.access.policy.document import Question
+from dataplane.access.grants import covers_action, overlaps_prefix
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.scope import KeyScope, keys_below, scope_of_policy
 from dataplane.access.rules import BucketRules
 from dataplane.contracts.values import BucketRecord, Principal
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, KeyRange, Ranges, united, without
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, KeyRange, KeyRanges, difference, union
 
 
 def key_scope(
@@ -21,15 +21,15 @@ def key_scope(
     bucket: BucketRecord,
     *,
     rules: BucketRules,
-    question: Question | None,
-    shared: Ranges = NO_KEYS,
+    question: PolicyRequest | None,
+    shared: KeyRanges = NO_KEYS,
 ) -> KeyScope:
     """Return the keys on which the principal may be allowed the action.
 
     `question` is the request for policy evaluation, or None if there are no policies. `shared` holds the ranges that
     relationships allow.
     """
-    own = KeyScope(united([*scope_of_grants(principal, action, bucket.name), *shared]))
+    own = KeyScope(union([*scope_of_grants(principal, action, bucket.name), *shared]))
     if principal is not None and principal.policies is not None and question is not None:
         own = principal.policies.scope(question, bucket.name, own)
     is_foreign = principal is None or principal.tenant_id != bucket.tenant_id
@@ -38,22 +38,22 @@ def key_scope(
     if bucket.public_read and action == OBJECT_READ and not closed:
         # The caller's policies may still deny access.
         is_sure = principal is None or principal.policies is None
-        found = KeyScope(ALL_KEYS) if is_sure else KeyScope(found.sure, without(ALL_KEYS, found.sure))
+        found = KeyScope(ALL_KEYS) if is_sure else KeyScope(found.sure, difference(ALL_KEYS, found.sure))
     if rules.policy is None or question is None:
         return found
-    said = scope_of_policy(rules.policy, question, bucket.name)
+    policy_scope = scope_of_policy(rules.policy, question, bucket.name)
     # The caller's own policies and tenant must also allow access.
     is_sure = not is_foreign and principal is not None and principal.policies is None
-    more = said.allowed if is_sure else KeyScope(perhaps=said.allowed.possible)
-    return found.joined(more).doubting(said.denied)
+    more = policy_scope.allowed if is_sure else KeyScope(perhaps=policy_scope.allowed.possible)
+    return found.joined(more).demote(policy_scope.denied)
 
 
-def scope_of_grants(principal: Principal | None, action: str, bucket: str) -> Ranges:
+def scope_of_grants(principal: Principal | None, action: str, bucket: str) -> KeyRanges:
     below = f"{bucket}/"
     found = []
     for grant in () if principal is None else principal.grants:
-        if not covers_action(grant.action, action) or not reaches_below(grant.resource, below):
+        if not covers_action(grant.action, action) or not overlaps_prefix(grant.resource, below):
             continue
         stem = grant.resource.removesuffix("*")
         found.append(keys_below(stem, below) if stem != grant.resource else KeyRange.of_key(stem.removeprefix(below)))
-    return united(found)
+    return union(found)

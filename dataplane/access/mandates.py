@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from dataplane.access.actions import EVERYTHING
+from dataplane.access.actions import WILDCARD
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.access.sessions import within_session
 from dataplane.contracts.identity import PrincipalKind, Session
@@ -20,7 +20,7 @@ from dataplane.contracts.values import BucketRecord, Grant, Principal
 FORMAT: Final = 1
 
 
-class Mandator(enum.StrEnum):
+class MandateKind(enum.StrEnum):
     """The kind of identity behind a mandate. The values are stored."""
 
     APP = "app"
@@ -35,7 +35,7 @@ class Mandator(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Mandate:
-    mandator: Mandator
+    mandator: MandateKind
     actor: str
     """The identity as the audit trail names it, for messages."""
     identity_id: int = 0
@@ -54,9 +54,9 @@ class Mandate:
 def mandate_of(principal: Principal | None, *, address: str | None, secure: bool) -> Mandate:
     """Return the mandate of the caller of a request."""
     if principal is None:
-        return Mandate(Mandator.ANONYMOUS, "anonymous", address=address, secure=secure)
+        return Mandate(MandateKind.ANONYMOUS, "anonymous", address=address, secure=secure)
     return Mandate(
-        Mandator.ROLE if principal.kind is PrincipalKind.ROLE else Mandator.APP,
+        MandateKind.ROLE if principal.kind is PrincipalKind.ROLE else MandateKind.APP,
         principal.actor,
         identity_id=principal.app_id,
         tenant_id=principal.tenant_id,
@@ -75,13 +75,13 @@ def owner_mandate(bucket: BucketRecord) -> Mandate:
     """
     actor = f"tenant:{bucket.tenant_name}"
     return Mandate(
-        Mandator.BUCKET_OWNER, actor, tenant_id=bucket.tenant_id, tenant_name=bucket.tenant_name, secure=True
+        MandateKind.BUCKET_OWNER, actor, tenant_id=bucket.tenant_id, tenant_name=bucket.tenant_name, secure=True
     )
 
 
 def owner_principal(mandate: Mandate, *, accountless: bool) -> Principal:
     """Return the principal of an `owner_mandate`. Policies know it as the account's root user."""
-    everything = (Grant(EVERYTHING, EVERYTHING),)
+    everything = (Grant(WILDCARD, WILDCARD),)
     return Principal(mandate.tenant_id, mandate.tenant_name, 0, ROOT_APP, "", everything, accountless=accountless)
 
 
@@ -120,10 +120,10 @@ def write_mandate(mandate: Mandate) -> dict[str, Any]:
 def read_mandate(stored: Mapping[str, Any]) -> Mandate:
     """Return the mandate that `write_mandate` stored."""
     if stored.get("format") != FORMAT:
-        return Mandate(Mandator.UNKNOWN, f"a mandate of format {stored.get('format')}")
+        return Mandate(MandateKind.UNKNOWN, f"a mandate of format {stored.get('format')}")
     session = stored.get("session")
     return Mandate(
-        Mandator(stored["mandator"]),
+        MandateKind(stored["mandator"]),
         stored["actor"],
         identity_id=stored["identity_id"],
         tenant_id=stored["tenant_id"],

@@ -13,10 +13,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from dataplane.access.policy.identity import IdentityPolicies, read_stored, united
+from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
 from dataplane.contracts.identity import PrincipalKind, Session
 from dataplane.contracts.values import Credential, Principal
-from dataplane.crypto.keys import BrokenSeal, KeyRing
+from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing, InvalidToken, QuotaExceeded
 
 MAX_TOKEN_CHARACTERS: Final = 6 * 1024
@@ -75,28 +75,28 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         raise InvalidToken(f"it has {len(token)} characters, at most {MAX_TOKEN_CHARACTERS} are allowed")
     try:
         packed = base64.b64decode(token, altchars=b"-_", validate=True)
-        border = 1 + packed[0]
-        opened = key_ring.open(packed[1:border].decode(), packed[border:], _CONTEXT)
-    except (ValueError, IndexError, binascii.Error, BrokenSeal, EncryptionKeyMissing):
+        boundary = 1 + packed[0]
+        opened = key_ring.open(packed[1:boundary].decode(), packed[boundary:], _CONTEXT)
+    except (ValueError, IndexError, binascii.Error, DecryptionError, EncryptionKeyMissing):
         raise InvalidToken("it was not issued by this store") from None
-    said: dict[str, Any] = json.loads(zlib.decompressobj().decompress(opened, _MAX_PLAIN_BYTES))
+    payload: dict[str, Any] = json.loads(zlib.decompressobj().decompress(opened, _MAX_PLAIN_BYTES))
     return SessionClaims(
-        access_key=said["a"],
-        secret_key=said["s"],
-        kind=PrincipalKind(said["k"]),
-        behind=said["b"],
+        access_key=payload["a"],
+        secret_key=payload["s"],
+        kind=PrincipalKind(payload["k"]),
+        behind=payload["b"],
         # Earlier releases omit the last two fields, and ignore them when reading.
-        session=Session(said["n"], said["i"], said["e"], said.get("d", ""), tuple(said.get("r", ()))),
-        policies=None if said["p"] is None else tuple(said["p"]),
-        tags={key: tuple(values) for key, values in said["t"].items()},
-        console_user=said.get("u", ""),
+        session=Session(payload["n"], payload["i"], payload["e"], payload.get("d", ""), tuple(payload.get("r", ()))),
+        policies=None if payload["p"] is None else tuple(payload["p"]),
+        tags={key: tuple(values) for key, values in payload["t"].items()},
+        console_user=payload.get("u", ""),
     )
 
 
-def session_credential(claims: SessionClaims, behind: Principal) -> Credential:
-    """Build a session's credential from its claims and `behind`, the current state of its parent role or app."""
+def session_credential(claims: SessionClaims, parent: Principal) -> Credential:
+    """Build a session's credential from its claims and `parent`, the current state of its parent role or app."""
     session = replace(claims.session, policies=claims.policies, tags=claims.tags)
-    principal = replace(within_session(behind, session), access_key=claims.access_key, kind=claims.kind)
+    principal = replace(within_session(parent, session), access_key=claims.access_key, kind=claims.kind)
     return Credential(claims.access_key, claims.secret_key, principal)
 
 
@@ -105,5 +105,5 @@ def within_session(identity: Principal, session: Session) -> Principal:
     policies = identity.policies
     if session.policies is not None:
         own = policies if isinstance(policies, IdentityPolicies) else IdentityPolicies()
-        policies = own.limited(united(map(read_stored, session.policies)))
+        policies = own.limited(merge_policies(map(read_stored_policy, session.policies)))
     return replace(identity, session=session, policies=policies, tags={**identity.tags, **session.tags})

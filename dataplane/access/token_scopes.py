@@ -11,17 +11,17 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from dataplane.access import actions
-from dataplane.access.grants import covers_action, matches, reaches_below
-from dataplane.access.policy.document import Question
+from dataplane.access.grants import covers_action, matches, overlaps_prefix
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts.identity import Entitlements, Standing
+from dataplane.contracts.identity import Entitlements, IdentityPolicyResult
 from dataplane.contracts.values import Grant, Principal
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, Ranges, without
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, KeyRanges, difference
 
 _LIST_BUCKET: Final = "s3:ListBucket"
 _LIST_BUCKETS: Final = "s3:ListAllMyBuckets"
 _RELATION: Final = "relation:"
-_NEEDED: Final[Mapping[str, str]] = {
+_SCOPE_ACTIONS: Final[Mapping[str, str]] = {
     "s3:CreateBucket": actions.BUCKET_CREATE,
     "s3:DeleteBucket": actions.BUCKET_DELETE,
     "s3:GetBucketLocation": actions.BUCKET_READ,
@@ -52,21 +52,23 @@ class ScopedPolicies:
     scopes: tuple[Grant, ...]
     policies: Entitlements | None
 
-    def standing(self, question: Question, /, *, below: bool = False) -> Standing:
-        own = Standing.SILENT if self.policies is None else self.policies.standing(question, below=below)
+    def standing(self, question: PolicyRequest, /, *, below: bool = False) -> IdentityPolicyResult:
+        own = IdentityPolicyResult.SILENT if self.policies is None else self.policies.standing(question, below=below)
         if question.actions[0].startswith(_RELATION):
             # Scopes name object types, which policies do not know. Only the token's grants can allow these actions.
-            return Standing.SILENT if own is Standing.ALLOWED else own
-        if own is Standing.DENIED or all(self._covers(question, action, below=below) for action in question.actions):
+            return IdentityPolicyResult.SILENT if own is IdentityPolicyResult.ALLOWED else own
+        if own is IdentityPolicyResult.DENIED or all(
+            self._covers(question, action, below=below) for action in question.actions
+        ):
             return own
         # Callers that may not list all buckets are shown those that they may use: a denial would hide them too.
-        return Standing.CAPPED if _LIST_BUCKETS in question.actions else Standing.DENIED
+        return IdentityPolicyResult.CAPPED if _LIST_BUCKETS in question.actions else IdentityPolicyResult.DENIED
 
-    def scope(self, question: Question, bucket: str, granted: KeyScope, /) -> KeyScope:
+    def scope(self, question: PolicyRequest, bucket: str, granted: KeyScope, /) -> KeyScope:
         own = granted if self.policies is None else self.policies.scope(question, bucket, granted)
-        return own.doubting(without(ALL_KEYS, granted.sure))
+        return own.demote(difference(ALL_KEYS, granted.sure))
 
-    def denied_keys(self, question: Question, bucket: str, /) -> Ranges:
+    def denied_keys(self, question: PolicyRequest, bucket: str, /) -> KeyRanges:
         """Return the keys that the app's policies may deny. Keys outside the scopes have no Deny statement."""
         return NO_KEYS if self.policies is None else self.policies.denied_keys(question, bucket)
 
@@ -76,22 +78,22 @@ class ScopedPolicies:
     def needs_request_tags(self, actions: Sequence[str]) -> bool:
         return self.policies is not None and self.policies.needs_request_tags(actions)
 
-    def _covers(self, question: Question, action: str, *, below: bool) -> bool:
-        needed, resource = _NEEDED.get(action, action), question.resource
+    def _covers(self, request: PolicyRequest, action: str, *, below: bool) -> bool:
+        needed, resource = _SCOPE_ACTIONS.get(action, action), request.resource
         if any(matches(scope, needed, resource) for scope in self.scopes):
             return True
         if action == _LIST_BUCKET:
             needed = actions.OBJECT_LIST
             if not below:  # Key scopes allow a listing within their prefix.
-                prefix = question.values("s3:prefix")
+                prefix = request.values("s3:prefix")
                 wanted = f"{resource}/{prefix[0] if isinstance(prefix, tuple) else ''}"
                 return any(matches(scope, needed, wanted) for scope in self.scopes)
         return below and any(
-            covers_action(scope.action, needed) and reaches_below(scope.resource, f"{resource}/")
+            covers_action(scope.action, needed) and overlaps_prefix(scope.resource, f"{resource}/")
             for scope in self.scopes
         )
 
 
-def confined(principal: Principal, grants: tuple[Grant, ...]) -> Principal:
+def restrict_to_scopes(principal: Principal, grants: tuple[Grant, ...]) -> Principal:
     """Return the principal restricted to `grants`, the effective scopes of its token."""
     return replace(principal, grants=grants, policies=ScopedPolicies(grants, principal.policies))

@@ -1,7 +1,7 @@
 """Issues and verifies access tokens for the native API, and narrows their scopes to an app's grants.
 
 A token is an HS256 JWT that carries the permissions granted when it was issued. Code that accepts a token intersects
-them with the app's current grants (`cut_to_grants`), so that revocation takes effect immediately.
+them with the app's current grants (`intersect_grants`), so that revocation takes effect immediately.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 
 import jwt
 
-from dataplane.access.actions import CHOICES, EVERYTHING
+from dataplane.access.actions import CHOICES, WILDCARD
 from dataplane.access.grants import action_is_known, intersect
 from dataplane.contracts.values import Grant, Principal
 from dataplane.errors import AccessDenied, InvalidArgument, InvalidToken
@@ -66,14 +66,14 @@ def granted_scopes(held: Sequence[Grant], wanted: Sequence[str]) -> tuple[Grant,
     """
     if len(wanted) > MAX_SCOPES:
         raise InvalidArgument("scopes", len(wanted), f"at most {MAX_SCOPES} are allowed")
-    everything = not wanted or list(wanted) == [EVERYTHING]
-    allowed = tuple(held) if everything else cut_to_grants([parse_scope(scope) for scope in wanted], held)
+    everything = not wanted or list(wanted) == [WILDCARD]
+    allowed = tuple(held) if everything else intersect_grants([parse_scope(scope) for scope in wanted], held)
     if not allowed:
         raise AccessDenied("None of the scopes asked for is granted to this app.")
     return allowed
 
 
-def cut_to_grants(wanted: Sequence[Grant], held: Sequence[Grant]) -> tuple[Grant, ...]:
+def intersect_grants(wanted: Sequence[Grant], held: Sequence[Grant]) -> tuple[Grant, ...]:
     """Return the intersections of the wanted and the held grants, without duplicates."""
     both = (intersect(one, other) for one in wanted for other in held)
     return tuple(dict.fromkeys(grant for grant in both if grant is not None))

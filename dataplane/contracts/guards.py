@@ -28,7 +28,7 @@ class Fence:
 
 
 @dataclass(frozen=True, slots=True)
-class FormerPut:
+class RecordedPut:
     """The recorded result of an earlier put with the same idempotency token."""
 
     version_id: str | None
@@ -42,13 +42,13 @@ class FormerPut:
 class PutBefore(Conflict):
     """A put with this token has already succeeded. The client receives the recorded result instead of this error."""
 
-    def __init__(self, former: FormerPut) -> None:
+    def __init__(self, former: RecordedPut) -> None:
         super().__init__("this put is done already")
         self.former = former
 
 
 @dataclass(frozen=True, slots=True)
-class Observed:
+class ObservedVersion:
     """A version as it appeared in a listing. The ID cannot identify it, because all null versions share one ID."""
 
     modified: datetime
@@ -67,9 +67,9 @@ class ImportedVersion:
     version_id: str
     """The version ID in its stored form."""
     created: datetime
-    current: Observed | None = None
+    current: ObservedVersion | None = None
     """The current version that the import may hide. The import is still placed below any newer version."""
-    replaces: Observed | None = None
+    replaces: ObservedVersion | None = None
     """The null version that the import must replace. If None, no version with the imported ID may exist."""
     skips_default_retention: bool = False
     is_noncurrent: bool = False
@@ -77,7 +77,7 @@ class ImportedVersion:
 
 
 @dataclass(frozen=True, slots=True)
-class Guards(WriteConditions):
+class WriteGuards(WriteConditions):
     """Write conditions beyond those of S3, checked in the committing transaction.
 
     `exists`, `version_id` and `user_metadata` require the object to exist.
@@ -97,20 +97,20 @@ class Guards(WriteConditions):
     imported: ImportedVersion | None = None
 
     def __bool__(self) -> bool:
-        besides = self.token or self.fence or self.replica_of or self.imported
-        return self.needs_object or besides is not None or WriteConditions.__bool__(self)
+        extra = self.token or self.fence or self.replica_of or self.imported
+        return self.needs_object or extra is not None or WriteConditions.__bool__(self)
 
     @property
     def needs_object(self) -> bool:
         return self.exists or self.version_id is not None or bool(self.user_metadata)
 
 
-def original_of(conditions: WriteConditions) -> str | None:
+def original_version_id(conditions: WriteConditions) -> str | None:
     """Return the id that a replica or an imported version keeps, or None for an ordinary write."""
-    if not isinstance(conditions, Guards):
+    if not isinstance(conditions, WriteGuards):
         return None
     return conditions.replica_of if conditions.imported is None else conditions.imported.version_id
 
 
 def import_of(conditions: WriteConditions) -> ImportedVersion | None:
-    return conditions.imported if isinstance(conditions, Guards) else None
+    return conditions.imported if isinstance(conditions, WriteGuards) else None

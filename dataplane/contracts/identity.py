@@ -21,7 +21,7 @@ class PrincipalKind(enum.Enum):
     """A caller authenticated by an OpenID Connect provider, which can only assume a role."""
 
 
-class Standing(enum.Enum):
+class IdentityPolicyResult(enum.Enum):
     """The result of evaluating a request against an identity's own policies."""
 
     SILENT = "they do not say"
@@ -33,7 +33,7 @@ class Standing(enum.Enum):
 class Entitlements(Protocol):
     """The parsed policies of an identity. `dataplane.access` creates and evaluates them; other code passes them on."""
 
-    def standing(self, question: Any, /, *, below: bool = False) -> Standing: ...
+    def standing(self, question: Any, /, *, below: bool = False) -> IdentityPolicyResult: ...
 
     def scope(self, question: Any, bucket: str, granted: Any, /) -> Any: ...
 

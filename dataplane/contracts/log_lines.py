@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 
-class Destination(NamedTuple):
+class LogDestination(NamedTuple):
     """The place to which log lines are delivered. Rows with the same destination are combined into one object."""
 
     target_bucket: str
@@ -15,7 +15,7 @@ class Destination(NamedTuple):
     day: str
 
 
-class Source(NamedTuple):
+class LogSource(NamedTuple):
     """The bucket whose requests were logged, and the tenant that owned it at the time."""
 
     bucket: str
@@ -23,17 +23,17 @@ class Source(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Lines:
+class LogBatch:
     """A batch of access log lines for one bucket. `text` ends with a line feed."""
 
-    destination: Destination
-    source: Source
+    destination: LogDestination
+    source: LogSource
     roll_seconds: int
     text: str
 
 
 @dataclass(frozen=True, slots=True)
-class TakenLines:
+class ClaimedLogBatch:
     id: int
-    source: Source
+    source: LogSource
     text: str

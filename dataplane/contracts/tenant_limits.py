@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-MOST_BURST_SECONDS: Final = 60
+MAX_BURST_SECONDS: Final = 60
 """The maximum burst, in seconds of the rate. The state of a tenant that is idle for this long is discarded."""
 
 
@@ -34,7 +34,7 @@ class Quotas:
 
 
 @dataclass(frozen=True, slots=True)
-class Rates:
+class RateLimits:
     """The rate limits of a tenant on one node. Each worker enforces its share."""
 
     requests_per_second: int | None = None
@@ -46,7 +46,7 @@ class Rates:
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class QuotaUsage:
     """The current usage that counts against quotas, including delete markers and the parts of open uploads."""
 
     objects: int

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from dataplane.contracts.identity import Entitlements, PrincipalKind, Session
 from dataplane.contracts.seals import ObjectSeal
-from dataplane.contracts.tenant_limits import Quotas, Rates
+from dataplane.contracts.tenant_limits import Quotas, RateLimits
 
 NULL_VERSION = ""
 """The stored ID of the version that S3 calls `null`."""
@@ -109,7 +109,7 @@ class Principal:
     """The session of a temporary credential, or None for a long-term credential."""
     accountless: bool = False
     """Whether ARNs leave out the account (the tenant), as Ceph's do."""
-    rates: Rates | None = None
+    rates: RateLimits | None = None
     quota_bytes: int | None = None  # The tenant's quota applies to writes outside buckets.
 
     @property
@@ -145,13 +145,13 @@ STORAGE_CLASSES = (
     "DEEP_ARCHIVE",
 )
 """The storage classes from warm to cold. They are only labels unless the operator assigns one an erasure profile."""
-ARCHIVES = frozenset(("GLACIER", "DEEP_ARCHIVE"))
+ARCHIVE_CLASSES = frozenset(("GLACIER", "DEEP_ARCHIVE"))
 """The storage classes whose objects clients expect to restore before reading."""
 
 
-def restored_at(moment: datetime, storage_class: str, until: datetime | None) -> datetime | None:
+def restore_expiry(moment: datetime, storage_class: str, until: datetime | None) -> datetime | None:
     """Return the expiry of an object's restore, or None if it is not archived or not restored at `moment`."""
-    return until if until is not None and until > moment and storage_class in ARCHIVES else None
+    return until if until is not None and until > moment and storage_class in ARCHIVE_CLASSES else None
 
 
 class DocumentKind(enum.StrEnum):
@@ -180,7 +180,7 @@ class DocumentKind(enum.StrEnum):
 
 
 NO_DOCUMENTS: frozenset[DocumentKind] = frozenset()
-NOTHING_SAID: Mapping[DocumentKind, str] = MappingProxyType({})
+EMPTY_DOCUMENTS: Mapping[DocumentKind, str] = MappingProxyType({})
 """The empty mapping of configuration documents, which is the default for a new bucket."""
 
 
@@ -201,8 +201,8 @@ class BucketRecord:
     generation: int = 0
     """A counter that is incremented by every configuration change."""
     quotas: Quotas | None = None
-    rates: Rates | None = None
-    profile: Profile | None = None
+    rates: RateLimits | None = None
+    profile: ErasureProfile | None = None
     """The erasure profile to use while enough stores are available, or None to choose by the number of stores."""
 
 
@@ -257,7 +257,7 @@ class Encryption:
 
 
 @dataclass(frozen=True, slots=True)
-class Profile:
+class ErasureProfile:
     """An erasure coding profile of k data and m parity fragments. k=1 is mirroring, and m=0 has no redundancy."""
 
     k: int
@@ -282,7 +282,7 @@ class BlobRecord:
 
     id: UUID
     size: int
-    profile: Profile
+    profile: ErasureProfile
     segment_bytes: int
     stores: tuple[int, ...]
     encryption: Encryption | None
@@ -290,7 +290,7 @@ class BlobRecord:
     """The 32-byte BLAKE3 hash of the plaintext, or empty if it was not computed."""
     coded_as: UUID | None = None
     """The ID of the blob's shards if it has been re-encoded, otherwise None."""
-    wanted_profile: Profile | None = None
+    wanted_profile: ErasureProfile | None = None
     """The profile that the bucket requests, even if it could not be used, or None for the default."""
 
     @property
@@ -401,7 +401,7 @@ class ObjectVersion:
     acl: str = ""  # See `ObjectAttributes.acl`.
     replication: str = ""  # a `ReplicationStatus`
     restored_until: datetime | None = None
-    """The expiry of the restore, for an object in one of the `ARCHIVES` classes."""
+    """The expiry of the restore, for an object in one of the `ARCHIVE_CLASSES` classes."""
     parts_start: int = 0  # The offset of the first of `parts`; a `Portion` loads only the parts that it overlaps.
 
 
@@ -493,7 +493,7 @@ class NewVersion:
 
 
 @dataclass(frozen=True, slots=True)
-class Committed:
+class CommitResult:
     """The result of committing a version. `version_id` is None if the bucket has never had versioning."""
 
     version_id: str | None
@@ -501,7 +501,7 @@ class Committed:
 
 
 @dataclass(frozen=True, slots=True)
-class Rename:
+class RenameRequest:
     """A request to move an object to another key in the same bucket."""
 
     source: ObjectVersion
@@ -518,7 +518,7 @@ class Rename:
 
 
 @dataclass(frozen=True, slots=True)
-class Deleted:
+class DeleteResult:
     """The result of one delete. `version_id` identifies the new delete marker or the removed version."""
 
     version_id: str | None = None
@@ -596,5 +596,5 @@ class StoreCondition:
     """The free space for shards at the node's last report, or -1 if there has been none."""
 
     @property
-    def takes_shards(self) -> bool:
+    def accepts_shards(self) -> bool:
         return self.state is StoreState.ACTIVE and not self.record.read_only

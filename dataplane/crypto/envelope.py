@@ -17,7 +17,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from dataplane.contracts.values import Encryption, InlineBody
-from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, TAG_BYTES, BrokenSeal, KeyRing
+from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, TAG_BYTES, DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
 
 __all__ = ["INLINE_BINDING", "TAG_BYTES", "Envelope", "SegmentCipher"]
@@ -40,11 +40,11 @@ class SegmentCipher:
         return self._key.encrypt(index.to_bytes(NONCE_BYTES, "big"), plain, self._last if last else self._inner)
 
     def open(self, index: int, sealed: bytes | bytearray | memoryview, *, last: bool) -> bytes:
-        """Decrypt a segment. Raises `BrokenSeal` if authentication fails."""
+        """Decrypt a segment. Raises `DecryptionError` if authentication fails."""
         try:
             return self._key.decrypt(index.to_bytes(NONCE_BYTES, "big"), sealed, self._last if last else self._inner)
         except InvalidTag:
-            raise BrokenSeal(
+            raise DecryptionError(
                 f"segment {index}: decryption failed: altered, moved or truncated, or another key"
             ) from None
 
@@ -61,11 +61,11 @@ class Envelope:
         return self._ring.wrap(data_key, binding), SegmentCipher(data_key, binding)
 
     def cipher(self, encryption: Encryption, binding: bytes) -> SegmentCipher:
-        """Return the cipher for an existing body. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Return the cipher for an existing body. Raises `EncryptionKeyMissing` or `DecryptionError`."""
         return SegmentCipher(self.data_key(encryption, binding), binding)
 
     def data_key(self, encryption: Encryption, binding: bytes) -> bytes:
-        """Unwrap a body's data key. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Unwrap a body's data key. Raises `EncryptionKeyMissing` or `DecryptionError`."""
         return self._ring.unwrap(encryption, binding)
 
     def seal_inline(self, plain: bytes) -> InlineBody:
@@ -73,7 +73,10 @@ class Envelope:
         return InlineBody(cipher.seal(0, plain, last=True), encryption)
 
     def open_inline(self, body: InlineBody) -> bytes:
-        """Return an inline body's plaintext, decrypting it if needed. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+        """Return an inline body's plaintext, decrypting it if needed.
+
+        Raises `EncryptionKeyMissing` or `DecryptionError`.
+        """
         if body.encryption is None:
             return body.data
         return self.cipher(body.encryption, INLINE_BINDING).open(0, body.data, last=True)

@@ -30,7 +30,7 @@ _SECRET_PURPOSE = b"anvil/v1/sealed-secret"
 _DATA_KEY_PURPOSE = b"anvil/v1/wrapped-data-key"
 
 
-class BrokenSeal(ValueError):
+class DecryptionError(ValueError):
     """Decryption failed because the data was altered or truncated, or the key or context is wrong."""
 
 
@@ -70,8 +70,8 @@ class KeyRing:
         return self._current_id, _seal(self._secret_keys[self._current_id], plain, context.encode())
 
     def open(self, key_id: str, sealed: bytes, context: str) -> bytes:
-        """Decrypt a secret. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
-        return _open(_known(self._secret_keys, key_id), sealed, context.encode(), f"the secret {context!r}")
+        """Decrypt a secret. Raises `EncryptionKeyMissing` or `DecryptionError`."""
+        return _open(_require_key(self._secret_keys, key_id), sealed, context.encode(), f"the secret {context!r}")
 
     def wrap(self, data_key: bytes, binding: bytes) -> Encryption:
         """Wrap a data key with the current key. Unwrapping requires the same `binding`, such as the blob ID."""
@@ -80,8 +80,8 @@ class KeyRing:
         return Encryption(self._current_id, _seal(self._wrapping_keys[self._current_id], data_key, binding))
 
     def unwrap(self, encryption: Encryption, binding: bytes) -> bytes:
-        """Unwrap a data key. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
-        key = _known(self._wrapping_keys, encryption.key_id)
+        """Unwrap a data key. Raises `EncryptionKeyMissing` or `DecryptionError`."""
+        key = _require_key(self._wrapping_keys, encryption.key_id)
         return _open(key, encryption.wrapped_key, binding, "a wrapped data key")
 
 
@@ -89,7 +89,7 @@ def _derive(key: bytes, purpose: bytes) -> AESGCM:
     return AESGCM(HKDF(algorithm=SHA256(), length=KEY_BYTES, salt=None, info=purpose).derive(key))
 
 
-def _known(keys: Mapping[str, AESGCM], key_id: str) -> AESGCM:
+def _require_key(keys: Mapping[str, AESGCM], key_id: str) -> AESGCM:
     key = keys.get(key_id)
     if key is None:
         raise EncryptionKeyMissing(key_id)
@@ -103,10 +103,10 @@ def _seal(key: AESGCM, plain: bytes, associated: bytes) -> bytes:
 
 def _open(key: AESGCM, sealed: bytes, associated: bytes, what: str) -> bytes:
     if len(sealed) < NONCE_BYTES + TAG_BYTES:
-        raise BrokenSeal(f"{what} is truncated: {len(sealed)} bytes are too few for encrypted data")
+        raise DecryptionError(f"{what} is truncated: {len(sealed)} bytes are too few for encrypted data")
     try:
         return key.decrypt(sealed[:NONCE_BYTES], sealed[NONCE_BYTES:], associated)
     except InvalidTag:
-        raise BrokenSeal(
+        raise DecryptionError(
             f"decryption of {what} failed: it was altered, or encrypted under another key or context"
         ) from None

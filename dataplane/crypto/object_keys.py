@@ -31,7 +31,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from dataplane.contracts.seals import ObjectSeal, SealKind
 from dataplane.contracts.values import SEALED_VALUE, Checksum, Encryption
-from dataplane.crypto.keys import KEY_BYTES, BrokenSeal, KeyRing
+from dataplane.crypto.keys import KEY_BYTES, DecryptionError, KeyRing
 
 _BODY_PURPOSE = b"anvil/v1/object-body"
 _ETAG_PURPOSE = b"anvil/v1/object-etag"
@@ -42,7 +42,7 @@ _BLOCK_BYTES = 16
 Transform = Callable[[bytes | memoryview], bytes]
 
 
-class WrongHolderKey(ValueError):
+class WrongWrappingKey(ValueError):
     """The customer's key or named key is not the one that wrapped the object's key."""
 
 
@@ -51,7 +51,7 @@ def customer_ring(key: bytes) -> KeyRing:
     return KeyRing(_ONLY_KEY, {_ONLY_KEY: key})
 
 
-class ObjectKey:
+class ObjectCipher:
     """A thread-safe cipher for one object's data, ETags and checksums."""
 
     __slots__ = ("_key", "_ring")
@@ -82,7 +82,7 @@ class ObjectKey:
         return replace(checksum, value=SEALED_VALUE + base64.b64encode(sealed).decode())
 
     def show(self, checksum: Checksum | None) -> Checksum | None:
-        """Decrypt a checksum if it is encrypted. Raises `BrokenSeal`."""
+        """Decrypt a checksum if it is encrypted. Raises `DecryptionError`."""
         if checksum is None or not checksum.sealed:
             return checksum
         sealed = base64.b64decode(checksum.value.removeprefix(SEALED_VALUE))
@@ -111,15 +111,15 @@ class ObjectKeyRing:
     def open(self, seal: ObjectSeal, holder: KeyRing, place: str) -> ObjectSeal:
         """Return the seal with its object key unwrapped.
 
-        Raises `WrongHolderKey`, `BrokenSeal` or `EncryptionKeyMissing`.
+        Raises `WrongWrappingKey`, `DecryptionError` or `EncryptionKeyMissing`.
         """
         wrapped = self._ring.open(seal.server_key_id, seal.wrapped_key, _WRAPPED_OBJECT_KEY)
         try:
             key = holder.unwrap(Encryption(seal.holder_key_version, wrapped), _binding(place, seal.context))
-        except BrokenSeal:
-            raise WrongHolderKey("the given key does not decrypt the object's key") from None
+        except DecryptionError:
+            raise WrongWrappingKey("the given key does not decrypt the object's key") from None
         return replace(seal, object_key=key)
 
 
-def _binding(place: str, context: str) -> bytes:
-    return f"{place}\0{context}".encode()
+def _binding(object_name: str, context: str) -> bytes:
+    return f"{object_name}\0{context}".encode()

@@ -17,7 +17,7 @@ from functools import lru_cache
 
 from pyeclib.ec_iface import ECDriver
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 from dataplane.erasure.profile import MAX_SHARDS
 
 PYECLIB_HEADER_BYTES = 80
@@ -29,10 +29,10 @@ MAX_CACHED_HEADERS = 256
 Fragment = bytes | bytearray | memoryview
 
 
-class Codec:
+class ErasureCodec:
     """The encoder and decoder for one profile. Its only state is its driver. Obtain it with `codec_for`."""
 
-    def __init__(self, profile: Profile) -> None:
+    def __init__(self, profile: ErasureProfile) -> None:
         if profile.k < 1 or profile.m < 0 or profile.shards > MAX_SHARDS:
             raise ValueError(f"the codec cannot do {profile}: k >= 1, m >= 0, at most {MAX_SHARDS} shards")
         self.profile = profile
@@ -105,13 +105,13 @@ class Codec:
 
 
 @lru_cache(maxsize=MAX_CACHED_PROFILES)
-def codec_for(profile: Profile) -> Codec:
+def codec_for(profile: ErasureProfile) -> ErasureCodec:
     """Return the codec for a profile, cached per process."""
-    return Codec(profile)
+    return ErasureCodec(profile)
 
 
 @lru_cache(maxsize=MAX_CACHED_HEADERS)
-def _headers(profile: Profile, segment_bytes: int) -> tuple[bytes, ...]:
+def _headers(profile: ErasureProfile, segment_bytes: int) -> tuple[bytes, ...]:
     driver = codec_for(profile)._driver
     if driver is None:
         raise ValueError(f"{profile} has no headers: it is not coded")

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import re
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 
-LADDER: tuple[tuple[int, Profile], ...] = (
-    (12, Profile(8, 4)),
-    (9, Profile(6, 3)),
-    (6, Profile(4, 2)),
-    (4, Profile(2, 2)),
-    (3, Profile(2, 1)),
-    (2, Profile(1, 1)),
-    (1, Profile(1, 0)),
+LADDER: tuple[tuple[int, ErasureProfile], ...] = (
+    (12, ErasureProfile(8, 4)),
+    (9, ErasureProfile(6, 3)),
+    (6, ErasureProfile(4, 2)),
+    (4, ErasureProfile(2, 2)),
+    (3, ErasureProfile(2, 1)),
+    (2, ErasureProfile(1, 1)),
+    (1, ErasureProfile(1, 0)),
 )
 """The default profiles as (stores needed, profile), best first."""
 
@@ -29,12 +29,12 @@ MAX_SHARDS = 32
 _PROFILE = re.compile(r"([1-9][0-9]?)\+([0-9]{1,2})")
 
 
-def parse_profile(text: str) -> Profile:
+def parse_profile(text: str) -> ErasureProfile:
     """Parse a profile such as `4+2`. Raises ValueError if it is invalid."""
     match = _PROFILE.fullmatch(text.strip())
     if match is None:
         raise ValueError(f"{text!r} is not an erasure profile: write data+parity, for example 4+2")
-    profile = Profile(int(match[1]), int(match[2]))
+    profile = ErasureProfile(int(match[1]), int(match[2]))
     if profile.shards > MAX_SHARDS:
         raise ValueError(f"{text!r} has {profile.shards} shards; at most {MAX_SHARDS} are possible")
     if profile.m == 0 and profile.k > 1:
@@ -42,12 +42,14 @@ def parse_profile(text: str) -> Profile:
     return profile
 
 
-def losses_survived(profile: Profile) -> int:
+def tolerated_losses(profile: ErasureProfile) -> int:
     """Return the number of shards that can be lost simultaneously without data loss."""
     return profile.m
 
 
-def candidate_profiles(*, floor: Profile | None = None, wanted: Profile | None = None) -> list[Profile]:
+def candidate_profiles(
+    *, floor: ErasureProfile | None = None, wanted: ErasureProfile | None = None
+) -> list[ErasureProfile]:
     """Return the profiles that a write may use: the bucket's or region's `wanted` profile, then the ladder.
 
     Profiles that tolerate fewer losses than `floor` are omitted.
@@ -55,10 +57,12 @@ def candidate_profiles(*, floor: Profile | None = None, wanted: Profile | None =
     listed = [profile for _, profile in LADDER]
     if wanted is not None:
         listed = [wanted, *(profile for profile in listed if profile != wanted)]
-    return [profile for profile in listed if floor is None or losses_survived(profile) >= losses_survived(floor)]
+    return [profile for profile in listed if floor is None or tolerated_losses(profile) >= tolerated_losses(floor)]
 
 
-def choose_profile(domains: int, *, floor: Profile | None = None, wanted: Profile | None = None) -> Profile | None:
+def choose_profile(
+    domains: int, *, floor: ErasureProfile | None = None, wanted: ErasureProfile | None = None
+) -> ErasureProfile | None:
     """Return the best profile for the number of available failure domains, or None if no allowed profile fits."""
     candidates = candidate_profiles(floor=floor, wanted=wanted)
     return next((profile for profile in candidates if profile.shards <= domains), None)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 
 SHARD_HEADER_BYTES = 64
 FRAME_HEAD_BYTES = 20
@@ -27,16 +27,16 @@ class SegmentRange:
 
 
 @dataclass(frozen=True, slots=True)
-class Stripes:
+class StripeLayout:
     """The layout of one blob."""
 
     size: int
     segment_bytes: int
-    profile: Profile
+    profile: ErasureProfile
     sealed: bool
 
     @classmethod
-    def of(cls, blob: BlobRecord) -> Stripes:
+    def of(cls, blob: BlobRecord) -> StripeLayout:
         return cls(blob.size, blob.segment_bytes, blob.profile, blob.encryption is not None)
 
     @property

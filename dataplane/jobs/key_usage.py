@@ -12,16 +12,16 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
 NAME = "server-key"
-EVERY_SECONDS = 3600.0
-MOST_USES = 1 << 32
-WARN_FROM = MOST_USES // 4
+INTERVAL_SECONDS = 3600.0
+MAX_USES = 1 << 32
+WARNING_THRESHOLD = MAX_USES // 4
 """The use count at which warnings begin. At a thousand writes per second, five weeks remain."""
 
 
@@ -31,7 +31,7 @@ class CursorRows(Protocol):
     async def read_cursor(self, name: str) -> Any: ...
 
 
-class KeyUses:
+class KeyUsageJob:
     """A job that reports the server key's use count. `changes` returns the latest journal sequence number."""
 
     def __init__(self, key_id: str, changes: Callable[[], Awaitable[int]], rows: CursorRows) -> None:
@@ -39,8 +39,8 @@ class KeyUses:
         self._changes = changes
         self._rows = rows
 
-    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
-        return keeper.periodic(NAME, self.run, EVERY_SECONDS)
+    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
+        return keeper.periodic(NAME, self.run, INTERVAL_SECONDS)
 
     async def run(self, lease: HeldLease) -> None:
         changes = await self._changes()
@@ -51,8 +51,8 @@ class KeyUses:
             await self._rows.save_cursor(NAME, lease.holder, lease.token, first_changes)
         uses = changes - first_changes[self._key_id]
         metrics.SERVER_KEY_USES.set(uses)
-        if uses >= WARN_FROM:
+        if uses >= WARNING_THRESHOLD:
             logger.warning(
                 "Server key is close to its usage limit: rotate it (docs/deploy/configure.md, Encryption key)",
-                extra={"key_id": self._key_id, "uses": uses, "bound": MOST_USES},
+                extra={"key_id": self._key_id, "uses": uses, "bound": MAX_USES},
             )

@@ -6,24 +6,24 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploads
-from dataplane.jobs.cleanup.completed_uploads import ForgetUploads
-from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
-from dataplane.jobs.cleanup.delete_object import GRACE_SECONDS, DeleteObject, IsHeld
-from dataplane.jobs.cleanup.expire_spool import ExpireSpool
-from dataplane.jobs.redundancy.repair_blob import RepairBlob
-from dataplane.jobs.store_metrics import MeasureStores
+from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploadsJob
+from dataplane.jobs.cleanup.completed_uploads import CompletedUploadsJob
+from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
+from dataplane.jobs.cleanup.delete_object import GRACE_SECONDS, DeleteObjectHandler, IsHeld
+from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
+from dataplane.jobs.redundancy.repair_blob import RepairHandler
+from dataplane.jobs.store_metrics import StoreMetricsJob
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.journal.horizon import HOLDER
+from dataplane.metadata.journal.horizon import OLDEST_WRITER
 from dataplane.metadata.journal.journal import Journal
-from dataplane.metadata.journal.open_transactions import OpenWriters
+from dataplane.metadata.journal.open_transactions import OpenTransactionMonitor
 from dataplane.metadata.journal.usage_rows import UsageRows
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.search.vectors.upkeep import VectorUpkeep
 from dataplane.search.vectors.upkeep_job import VectorJob
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob, Registry, TaskKind
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskRegistry
 from dataplane.transport.base import ShardTransport
 from dataplane.transport.local import LocalTransport
 
@@ -34,32 +34,32 @@ OPEN_WRITERS_EVERY_SECONDS = 15.0
 def steward_tasks(
     metadata: ReleasedBlobs,
     transport: ShardTransport,
-    uploads: UploadUpkeep,
-    repair: RepairBlob,
-    *others: TaskKind,
+    uploads: UploadCleanup,
+    repair: RepairHandler,
+    *others: TaskDefinition,
     delete_grace_seconds: float = GRACE_SECONDS,
     is_held: IsHeld | None = None,
-) -> Registry:
+) -> TaskRegistry:
     """Return the task kinds that this node handles. `others` are those with dependencies outside the engine."""
-    return Registry(
+    return TaskRegistry(
         [
-            DeleteObject(metadata, transport, grace_seconds=delete_grace_seconds, is_held=is_held).task_kind(),
-            DeleteBucket(uploads).task_kind(),
+            DeleteObjectHandler(metadata, transport, grace_seconds=delete_grace_seconds, is_held=is_held).task_kind(),
+            DeleteBucketHandler(uploads).task_kind(),
             repair.task_kind(),
             *others,
         ]
     )
 
 
-def node_periodic(own_stores: LocalTransport, store_paths: Sequence[Path]) -> list[PeriodicJob]:
+def node_periodic_jobs(own_stores: LocalTransport, store_paths: Sequence[Path]) -> list[PeriodicJob]:
     """Return the periodic jobs that each node runs for its own stores."""
-    return [ExpireSpool(store_paths).periodic_job(), MeasureStores(own_stores.spaces).periodic_job()]
+    return [SpoolCleanupJob(store_paths).periodic_job(), StoreMetricsJob(own_stores.spaces).periodic_job()]
 
 
-def region_periodic(
+def region_periodic_jobs(
     pool: MetadataPool,
-    uploads: UploadUpkeep,
-    keeper: LeaseKeeper,
+    uploads: UploadCleanup,
+    keeper: LeaseManager,
     *,
     journal: Journal,
     abandoned_upload_seconds: float,
@@ -73,12 +73,16 @@ def region_periodic(
     jobs = [
         keeper.periodic("journal", journal.maintain, journal.every_seconds),
         keeper.periodic(
-            "usage", usage.catch_up, USAGE_EVERY_SECONDS, is_due=usage.is_due, rest_seconds=UNCHANGED_REST_SECONDS
+            "usage", usage.catch_up, USAGE_EVERY_SECONDS, is_due=usage.is_due, rest_seconds=LONG_IDLE_INTERVAL_SECONDS
         ),
-        PeriodicJob("open-writers", OpenWriters(partial(pool.read, HOLDER, {})).look, OPEN_WRITERS_EVERY_SECONDS),
-        ForgetUploads(uploads, remembered_seconds=completed_upload_seconds).periodic_job(keeper),
+        PeriodicJob(
+            "open-writers",
+            OpenTransactionMonitor(partial(pool.read, OLDEST_WRITER, {})).look,
+            OPEN_WRITERS_EVERY_SECONDS,
+        ),
+        CompletedUploadsJob(uploads, retention_seconds=completed_upload_seconds).periodic_job(keeper),
         VectorJob(VectorUpkeep(pool)).periodic_job(keeper),
     ]
     if abandoned_upload_seconds > 0:
-        jobs.append(AbandonedUploads(uploads, abandoned_upload_seconds).periodic_job(keeper))
+        jobs.append(AbandonedUploadsJob(uploads, abandoned_upload_seconds).periodic_job(keeper))
     return jobs

@@ -11,22 +11,22 @@ from dataplane.transport.base import ShardFailure, StoreSpace
 
 logger = logging.getLogger(__name__)
 
-EVERY_SECONDS = 10.0
+INTERVAL_SECONDS = 10.0
 FULL_BYTES = 64 << 20
 """The free space below which a store counts as full."""
 
-Spaces = Callable[[], Awaitable[Mapping[int, StoreSpace | ShardFailure]]]
+SpaceReader = Callable[[], Awaitable[Mapping[int, StoreSpace | ShardFailure]]]
 
 
-class MeasureStores:
+class StoreMetricsJob:
     """A job that measures the local stores. `spaces` is the local transport's method of that name."""
 
-    def __init__(self, spaces: Spaces) -> None:
+    def __init__(self, spaces: SpaceReader) -> None:
         self._spaces = spaces
         self._full: set[int] = set()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("measure-stores", self.run, EVERY_SECONDS)
+        return PeriodicJob("measure-stores", self.run, INTERVAL_SECONDS)
 
     async def run(self) -> None:
         for number, space in (await self._spaces()).items():
@@ -42,10 +42,10 @@ class MeasureStores:
         is_full = space.free_bytes < FULL_BYTES
         if is_full == (number in self._full):
             return
-        about = {"store": number, "free_bytes": space.free_bytes, "capacity_bytes": space.total_bytes}
+        extra = {"store": number, "free_bytes": space.free_bytes, "capacity_bytes": space.total_bytes}
         if is_full:
             self._full.add(number)
-            logger.warning("Store full: it takes no new shards. Add a store or delete objects", extra=about)
+            logger.warning("Store full: it takes no new shards. Add a store or delete objects", extra=extra)
         else:
             self._full.discard(number)
-            logger.info("Store is no longer full", extra=about)
+            logger.info("Store is no longer full", extra=extra)

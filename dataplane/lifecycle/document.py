@@ -12,34 +12,41 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Any
 
-from dataplane.lifecycle.rules import Configuration, Expiration, Filter, NoncurrentExpiration, Rule, Transition
+from dataplane.lifecycle.rules import (
+    Expiration,
+    LifecycleConfig,
+    LifecycleRule,
+    NoncurrentExpiration,
+    RuleFilter,
+    Transition,
+)
 
 
 class UnreadableRulesError(Exception):
     """The stored rules cannot be parsed, because a newer release wrote them."""
 
 
-def write_configuration(configuration: Configuration) -> str:
-    return json.dumps(_set(asdict(configuration)), default=datetime.isoformat, ensure_ascii=False)
+def write_configuration(configuration: LifecycleConfig) -> str:
+    return json.dumps(_drop_none(asdict(configuration)), default=datetime.isoformat, ensure_ascii=False)
 
 
-def _set(value: Any) -> Any:
+def _drop_none(value: Any) -> Any:
     """Return `value` with all dictionary entries that are None removed, recursively."""
     if isinstance(value, dict):
-        return {name: _set(each) for name, each in value.items() if each is not None}
-    return [_set(each) for each in value] if isinstance(value, list | tuple) else value
+        return {name: _drop_none(each) for name, each in value.items() if each is not None}
+    return [_drop_none(each) for each in value] if isinstance(value, list | tuple) else value
 
 
 # The cache covers the buckets that a worker serves at a time. A thousand rules take about 1 MB.
 @lru_cache(maxsize=64)
-def read_configuration(text: str) -> Configuration:
+def read_configuration(text: str) -> LifecycleConfig:
     """Parse stored lifecycle rules.
 
     Raises `UnreadableRulesError` if any part is not understood, because rules must never be applied partially.
     """
     try:
         raw = json.loads(text)
-        return Configuration(tuple(_rule(**rule) for rule in raw.pop("rules")), **raw)
+        return LifecycleConfig(tuple(_rule(**rule) for rule in raw.pop("rules")), **raw)
     except (KeyError, TypeError, ValueError) as error:
         raise UnreadableRulesError(f"{error!r}") from error
 
@@ -52,17 +59,17 @@ def _rule(
     transitions: Sequence[dict[str, Any]] = (),
     noncurrent_transitions: Sequence[dict[str, Any]] = (),
     **plain: Any,
-) -> Rule:
+) -> LifecycleRule:
     tags = tuple((name, value) for name, value in filter.pop("tags"))
-    return Rule(
-        filter=Filter(tags=tags, **filter),
-        expiration=Expiration(**_dated(expiration)) if expiration else None,
+    return LifecycleRule(
+        filter=RuleFilter(tags=tags, **filter),
+        expiration=Expiration(**_parse_date(expiration)) if expiration else None,
         noncurrent_expiration=NoncurrentExpiration(**noncurrent_expiration) if noncurrent_expiration else None,
-        transitions=tuple(Transition(**_dated(each)) for each in transitions),
+        transitions=tuple(Transition(**_parse_date(each)) for each in transitions),
         noncurrent_transitions=tuple(Transition(**each) for each in noncurrent_transitions),
         **plain,
     )
 
 
-def _dated(raw: dict[str, Any]) -> dict[str, Any]:
+def _parse_date(raw: dict[str, Any]) -> dict[str, Any]:
     return {**raw, "date": datetime.fromisoformat(raw["date"])} if "date" in raw else raw

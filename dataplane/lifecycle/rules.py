@@ -11,17 +11,17 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from operator import itemgetter
 
-from dataplane.contracts.values import ARCHIVES, STORAGE_CLASSES
+from dataplane.contracts.values import ARCHIVE_CLASSES, STORAGE_CLASSES
 
 DAY_SECONDS = 86400.0
 NEVER = datetime.max.replace(tzinfo=UTC)
 
-TRANSITION_BYTES = 128 * 1024
+MIN_TRANSITION_BYTES = 128 * 1024
 """The minimum object size for a transition, unless the rule's filter has its own size condition."""
 
 
 @dataclass(frozen=True, slots=True)
-class Filter:
+class RuleFilter:
     """The conditions that select objects for a rule. All must match, and an empty filter matches every object."""
 
     prefix: str | None = None
@@ -30,7 +30,7 @@ class Filter:
     smaller_than: int | None = None
 
     @property
-    def speaks_of_size(self) -> bool:
+    def has_size_condition(self) -> bool:
         return self.larger_than is not None or self.smaller_than is not None
 
     def matches(self, key: str, size: int, tags: Mapping[str, str]) -> bool:
@@ -79,10 +79,10 @@ class Transition:
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class LifecycleRule:
     id: str
     enabled: bool
-    filter: Filter
+    filter: RuleFilter
     old_form: bool = False
     """Whether the prefix was given directly in the rule, without a Filter. It is returned in the same form."""
     expiration: Expiration | None = None
@@ -93,8 +93,8 @@ class Rule:
 
 
 @dataclass(frozen=True, slots=True)
-class Configuration:
-    rules: tuple[Rule, ...]
+class LifecycleConfig:
+    rules: tuple[LifecycleRule, ...]
     transition_minimum: str = "all_storage_classes_128K"
     """The value of the x-amz-transition-default-minimum-object-size header."""
 
@@ -124,7 +124,7 @@ REAL_DAYS = Calendar()
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class LifecycleVersion:
     """The properties of a version that lifecycle rules examine. A delete marker has no size and no tags."""
 
     key: str
@@ -140,21 +140,23 @@ class Subject:
     """The number of newer noncurrent versions, excluding delete markers."""
 
 
-class Due(enum.Enum):
+class ExpiryAction(enum.Enum):
     EXPIRE = "expire"
     """Delete the object as a request without a version id would. A versioned bucket gets a delete marker."""
     REMOVE = "remove"
     """Delete this version permanently."""
 
 
-def due(rules: Iterable[Rule], subject: Subject, now: datetime, calendar: Calendar = REAL_DAYS) -> Due | None:
+def due_action(
+    rules: Iterable[LifecycleRule], subject: LifecycleVersion, now: datetime, calendar: Calendar = REAL_DAYS
+) -> ExpiryAction | None:
     """Return the kind of deletion that the rules require for a version at `now`, or None."""
-    if not any(_wants(rule, subject, now, calendar) for rule in rules):
+    if not any(_expires(rule, subject, now, calendar) for rule in rules):
         return None
-    return Due.REMOVE if subject.noncurrent_since is not None or subject.delete_marker else Due.EXPIRE
+    return ExpiryAction.REMOVE if subject.noncurrent_since is not None or subject.delete_marker else ExpiryAction.EXPIRE
 
 
-def _wants(rule: Rule, subject: Subject, now: datetime, calendar: Calendar) -> bool:
+def _expires(rule: LifecycleRule, subject: LifecycleVersion, now: datetime, calendar: Calendar) -> bool:
     if not rule.enabled or not rule.filter.matches(subject.key, subject.size, subject.tags):
         return False
     if subject.noncurrent_since is not None:
@@ -173,18 +175,18 @@ def _wants(rule: Rule, subject: Subject, now: datetime, calendar: Calendar) -> b
     return moment is not None and moment <= now
 
 
-def _expiry(rule: Rule, created: datetime, calendar: Calendar) -> datetime | None:
+def _expiry(rule: LifecycleRule, created: datetime, calendar: Calendar) -> datetime | None:
     """Return the time at which a current version that matches the rule expires, or None."""
-    return None if rule.expiration is None else _moment(rule.expiration, created, calendar)
+    return None if rule.expiration is None else _due_time(rule.expiration, created, calendar)
 
 
-def _moment(action: Expiration | Transition, since: datetime, calendar: Calendar) -> datetime | None:
+def _due_time(action: Expiration | Transition, since: datetime, calendar: Calendar) -> datetime | None:
     return action.date if action.days is None else calendar.after(since, action.days)
 
 
 def storage_class_due(
-    rules: Iterable[Rule],
-    subject: Subject,
+    rules: Iterable[LifecycleRule],
+    subject: LifecycleVersion,
     now: datetime,
     calendar: Calendar = REAL_DAYS,
     *,
@@ -198,12 +200,12 @@ def storage_class_due(
         if rule.enabled and not subject.delete_marker and rule.filter.matches(subject.key, subject.size, subject.tags)
         for transition in (rule.noncurrent_transitions if past else rule.transitions)
         if (
-            subject.size >= TRANSITION_BYTES
-            or rule.filter.speaks_of_size
-            or (archives_small_objects and transition.storage_class in ARCHIVES)
+            subject.size >= MIN_TRANSITION_BYTES
+            or rule.filter.has_size_condition
+            or (archives_small_objects and transition.storage_class in ARCHIVE_CLASSES)
         )
         and subject.newer_noncurrent >= transition.newer_versions
-        and (_moment(transition, subject.noncurrent_since or subject.created, calendar) or NEVER) <= now
+        and (_due_time(transition, subject.noncurrent_since or subject.created, calendar) or NEVER) <= now
     ]
     return max(due_classes, key=STORAGE_CLASSES.index, default=None)
 
@@ -214,10 +216,10 @@ def is_colder(storage_class: str, present: str) -> bool:
 
 
 def expiry(
-    rules: Iterable[Rule], key: str, size: int, tags: Mapping[str, str], created: datetime
+    rules: Iterable[LifecycleRule], key: str, size: int, tags: Mapping[str, str], created: datetime
 ) -> tuple[datetime, str] | None:
     """Return an object's earliest expiry time, using real days, and the rule's id. On a tie, the first rule wins."""
-    return _first(
+    return _earliest(
         (_expiry(rule, created, REAL_DAYS), rule.id)
         for rule in rules
         if rule.enabled and rule.filter.matches(key, size, tags)
@@ -225,24 +227,24 @@ def expiry(
 
 
 def upload_expiry(
-    rules: Iterable[Rule], key: str, begun: datetime, calendar: Calendar = REAL_DAYS
+    rules: Iterable[LifecycleRule], key: str, begun: datetime, calendar: Calendar = REAL_DAYS
 ) -> tuple[datetime, str] | None:
     """Return the time at which an incomplete multipart upload is aborted and the rule's id, or None."""
-    return _first(
+    return _earliest(
         (calendar.after(begun, rule.abort_upload_days), rule.id)
         for rule in rules
         if rule.enabled and rule.abort_upload_days is not None and key.startswith(_prefix(rule))
     )
 
 
-def _first(said: Iterable[tuple[datetime | None, str]]) -> tuple[datetime, str] | None:
-    moments = [(moment, name) for moment, name in said if moment is not None]
+def _earliest(candidates: Iterable[tuple[datetime | None, str]]) -> tuple[datetime, str] | None:
+    moments = [(moment, name) for moment, name in candidates if moment is not None]
     return min(moments, key=itemgetter(0), default=None)
 
 
-def prefixes_of_versions(rules: Iterable[Rule]) -> tuple[str, ...]:
+def prefixes_of_versions(rules: Iterable[LifecycleRule]) -> tuple[str, ...]:
     """Return the disjoint key prefixes under which the rules can expire or transition a version."""
-    return _apart(
+    return _disjoint(
         [
             _prefix(rule)
             for rule in rules
@@ -252,18 +254,18 @@ def prefixes_of_versions(rules: Iterable[Rule]) -> tuple[str, ...]:
     )
 
 
-def prefixes_of_uploads(rules: Iterable[Rule]) -> tuple[str, ...]:
-    return _apart([_prefix(rule) for rule in rules if rule.enabled and rule.abort_upload_days is not None])
+def prefixes_of_uploads(rules: Iterable[LifecycleRule]) -> tuple[str, ...]:
+    return _disjoint([_prefix(rule) for rule in rules if rule.enabled and rule.abort_upload_days is not None])
 
 
-def _prefix(rule: Rule) -> str:
+def _prefix(rule: LifecycleRule) -> str:
     return rule.filter.prefix or ""
 
 
-def _apart(prefixes: Sequence[str]) -> tuple[str, ...]:
+def _disjoint(prefixes: Sequence[str]) -> tuple[str, ...]:
     """Sort the prefixes and drop those that another one covers, so that no key matches two of them."""
-    apart: list[str] = []
+    disjoint: list[str] = []
     for prefix in sorted(prefixes):
-        if not apart or not prefix.startswith(apart[-1]):
-            apart.append(prefix)
-    return tuple(apart)
+        if not disjoint or not prefix.startswith(disjoint[-1]):
+            disjoint.append(prefix)
+    return tuple(disjoint)

@@ -17,7 +17,7 @@ from uuid import UUID
 
 from prometheus_client import Histogram
 
-from dataplane.contracts.guards import FormerPut, PutToken
+from dataplane.contracts.guards import PutToken, RecordedPut
 from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
 from dataplane.contracts.values import (
     NO_CONDITIONS,
@@ -26,15 +26,15 @@ from dataplane.contracts.values import (
     BucketState,
     ChecksumAlgorithm,
     ChecksumType,
-    Committed,
+    CommitResult,
     DefaultRetention,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     NewVersion,
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
-    Rename,
+    RenameRequest,
     Retention,
     UploadRecord,
     Versioning,
@@ -44,7 +44,7 @@ from dataplane.errors import DomainError, InvalidKey, OperationAborted, Overload
 from dataplane.metadata.buckets import bucket_rows
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS, Batcher, BatchLimits
 from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.replica import Reads, ReplicaReads
+from dataplane.metadata.database.replica import DatabaseReader, ReplicaReader
 from dataplane.metadata.journal.restored_journal import RestoredJournal
 from dataplane.metadata.listings import listing, version_listing
 from dataplane.metadata.uploads import multipart, upload_listing
@@ -63,24 +63,24 @@ from dataplane.metadata.versions import (
     restore,
     tagging,
 )
-from dataplane.metadata.versions.batch_items import Refusal, identity, weight_bytes
-from dataplane.metadata.versions.lookup import Lookup
+from dataplane.metadata.versions.batch_items import BatchFallback, identity, weight_bytes
+from dataplane.metadata.versions.lookup import KeyLookup
 from dataplane.ports import Portion
 from dataplane.telemetry import metrics
 
 Result = TypeVar("Result")
 
-LOOKUPS_OF_A_MOVING_KEY = 5
+MAX_LOOKUP_ATTEMPTS = 5
 """The maximum number of lookups of a multipart version that keeps being replaced while its parts are read."""
 
-VERSIONED_BUCKETS = 4096
+VERSIONED_CACHE_SIZE = 4096
 """The size of the cache of buckets known to be versioned. A miss costs one wasted statement."""
 
-OWN_TRANSACTIONS_SHARE = 2
+TRANSACTION_POOL_DIVISOR = 2
 """The divisor of the pool size that limits single-key transactions, so that they cannot starve batches."""
 
-OWN_TRANSACTIONS_WAITING = 2048
-DELETES_AT_ONCE = 256
+MAX_WAITING_TRANSACTIONS = 2048
+DELETE_CONCURRENCY = 256
 """The maximum number of items of one delete request that are processed concurrently."""
 
 
@@ -110,33 +110,33 @@ class MetadataStore:
             statement_seconds=statement_seconds,
             on_connect=RestoredJournal().take_over,
         )
-        self._replica = ReplicaReads(self._pool, replica, size=pool_size, prepare=prepare) if replica else None
-        self.reads: Reads = self._replica or self._pool
+        self._replica = ReplicaReader(self._pool, replica, size=pool_size, prepare=prepare) if replica else None
+        self.reads: DatabaseReader = self._replica or self._pool
         """The source for listings and searches, which uses the replica if one is configured."""
-        self._puts: Batcher[NewVersion, Committed | Refusal] = Batcher(
+        self._puts: Batcher[NewVersion, CommitResult | BatchFallback] = Batcher(
             "puts",
             lambda batch: put_batch.put_batch(self._pool, batch),
             identity=identity,
             weight_bytes=weight_bytes,
             limits=limits,
         )
-        self._versions: Batcher[NewVersion, Committed | Refusal] = Batcher(
+        self._versions: Batcher[NewVersion, CommitResult | BatchFallback] = Batcher(
             "versions",
             lambda batch: put_batch_versioned.put_batch(self._pool, batch),
             identity=identity,
             weight_bytes=weight_bytes,
             limits=limits,
         )
-        self._lookups: Batcher[Lookup, ObjectVersion | None] = Batcher(
+        self._lookups: Batcher[KeyLookup, ObjectVersion | None] = Batcher(
             "lookups", lambda batch: lookup.current_batch(self._pool, batch), limits=limits
         )
-        self._deletes: Batcher[removal.PlainDelete, bool | Refusal] = Batcher(
+        self._deletes: Batcher[removal.PlainDelete, bool | BatchFallback] = Batcher(
             "deletes",
             lambda batch: removal.delete_batch(self._pool, batch),
             identity=removal.identity,
             limits=limits,
         )
-        self._own_transactions = asyncio.Semaphore(max(1, pool_size // OWN_TRANSACTIONS_SHARE))
+        self._transaction_slots = asyncio.Semaphore(max(1, pool_size // TRANSACTION_POOL_DIVISOR))
         self._waiting = 0
         self._versioned_buckets: OrderedDict[int, None] = OrderedDict()
 
@@ -164,9 +164,9 @@ class MetadataStore:
         """Return the current version or delete marker, or None. `content=False` omits the inline body and parts."""
         if "\0" in key:
             return None
-        for _ in range(LOOKUPS_OF_A_MOVING_KEY):
-            found = await self._lookups.submit(Lookup(bucket.id, key, content))
-            if found is None or not content or lookup.is_whole(found):
+        for _ in range(MAX_LOOKUP_ATTEMPTS):
+            found = await self._lookups.submit(KeyLookup(bucket.id, key, content))
+            if found is None or not content or lookup.has_all_parts(found):
                 return found
         raise OperationAborted(f"the key {key!r}")
 
@@ -176,9 +176,9 @@ class MetadataStore:
         """Return the version with the given id, or None. The id "" denotes the null version."""
         if "\0" in key or "\0" in version_id:
             return None
-        for _ in range(LOOKUPS_OF_A_MOVING_KEY):
-            found = await lookup.version(self._pool, Lookup(bucket.id, key, content), version_id)
-            if found is None or not content or lookup.is_whole(found):
+        for _ in range(MAX_LOOKUP_ATTEMPTS):
+            found = await lookup.version(self._pool, KeyLookup(bucket.id, key, content), version_id)
+            if found is None or not content or lookup.has_all_parts(found):
                 return found
         raise OperationAborted(f"the key {key!r}")
 
@@ -188,7 +188,7 @@ class MetadataStore:
         """Return a version with only the parts that overlap `wanted`. A `version_id` of None means the current one."""
         if "\0" in key or "\0" in (version_id or ""):
             return None
-        return await range_lookup.version_of_range(self._pool, Lookup(bucket.id, key), version_id, wanted)
+        return await range_lookup.version_of_range(self._pool, KeyLookup(bucket.id, key), version_id, wanted)
 
     async def list_objects(
         self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = 1000
@@ -221,16 +221,16 @@ class MetadataStore:
 
     async def put(
         self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
-    ) -> Committed:
+    ) -> CommitResult:
         """Commit `new` as the current version of its key.
 
         Raises NoSuchBucket, PreconditionFailed, NoSuchKey (If-Match found no object), OperationAborted (retryable, also
         raised if a shared blob was deleted concurrently), InvalidKey, Overloaded, MetadataUnavailable or PutBefore.
         """
         _require_storable(new.key)
-        if not conditions and put_batch_versioned.is_plain(new):
+        if not conditions and put_batch_versioned.is_batchable(new):
             outcome = await self._put_in_batch(bucket, new)
-            if isinstance(outcome, Committed):
+            if isinstance(outcome, CommitResult):
                 return outcome
         return await self._transaction(
             lambda connection: commit.commit_version(connection, bucket, new, conditions),
@@ -238,37 +238,37 @@ class MetadataStore:
             timed_as=metrics.DATABASE_PUT,
         )
 
-    async def former_put(self, bucket: BucketRecord, token: PutToken) -> FormerPut | None:
+    async def previous_put(self, bucket: BucketRecord, token: PutToken) -> RecordedPut | None:
         """Return the result of an earlier put with this token, or None. Raises TokenReused if the request differed."""
-        return await guards.former_put(self._pool, bucket, token)
+        return await guards.previous_put(self._pool, bucket, token)
 
-    async def _put_in_batch(self, bucket: BucketRecord, new: NewVersion) -> Committed | Refusal:
-        outcome: Committed | Refusal = Refusal.BUCKET
+    async def _put_in_batch(self, bucket: BucketRecord, new: NewVersion) -> CommitResult | BatchFallback:
+        outcome: CommitResult | BatchFallback = BatchFallback.BUCKET
         if bucket.id not in self._versioned_buckets:
-            if put_batch.is_plain(new):
+            if put_batch.is_batchable(new):
                 outcome = await self._puts.submit(new)
-            await self._learn(bucket, outcome)
+            await self._cache_versioning(bucket, outcome)
         if bucket.id in self._versioned_buckets:
             outcome = await self._versions.submit(new)
         return outcome
 
-    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
+    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
         """Delete each item independently and return the outcomes in order. Errors of one item are not raised."""
-        outcomes: list[Deleted | DomainError] = []
-        for start in range(0, len(items), DELETES_AT_ONCE):
-            together = items[start : start + DELETES_AT_ONCE]
-            outcomes += await asyncio.gather(*(self._delete(bucket, item) for item in together))
+        outcomes: list[DeleteResult | DomainError] = []
+        for start in range(0, len(items), DELETE_CONCURRENCY):
+            batch = items[start : start + DELETE_CONCURRENCY]
+            outcomes += await asyncio.gather(*(self._delete(bucket, item) for item in batch))
         return outcomes
 
-    async def _delete(self, bucket: BucketRecord, item: DeleteItem) -> Deleted | DomainError:
+    async def _delete(self, bucket: BucketRecord, item: DeleteItem) -> DeleteResult | DomainError:
         if "\0" in item.key or "\0" in (item.version_id or ""):
-            return Deleted(item.version_id, existed=False)
+            return DeleteResult(item.version_id, existed=False)
         try:
-            if removal.is_plain(item) and bucket.id not in self._versioned_buckets:
+            if removal.is_batchable(item) and bucket.id not in self._versioned_buckets:
                 outcome = await self._deletes.submit(removal.PlainDelete(bucket.id, item.key))
-                if not isinstance(outcome, Refusal):
-                    return Deleted(item.version_id, existed=outcome)
-                await self._learn(bucket, outcome)
+                if not isinstance(outcome, BatchFallback):
+                    return DeleteResult(item.version_id, existed=outcome)
+                await self._cache_versioning(bucket, outcome)
             return await self._transaction(
                 lambda connection: removal.delete_key(connection, bucket, item),
                 what=f"the key {item.key!r}",
@@ -277,7 +277,7 @@ class MetadataStore:
         except DomainError as error:
             return error
 
-    async def rename(self, bucket: BucketRecord, wanted: Rename) -> None:
+    async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None:
         """Rename an object, replacing any object at the new key.
 
         Raises VersioningUnwanted, PreconditionFailed, TokenReused, NoSuchBucket, NoSuchKey, or OperationAborted if the
@@ -420,7 +420,7 @@ class MetadataStore:
 
     async def complete_upload(
         self, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
-    ) -> Committed:
+    ) -> CommitResult:
         """Commit the parts listed in `new` as a version and release the upload's other parts.
 
         Repeating the call with the same ETag returns the same result, and `new.parts` may then be empty. Raises
@@ -469,9 +469,9 @@ class MetadataStore:
         """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
         return await blob_refs.released_blob(self._pool, blob_id)
 
-    async def forget_blob(self, blob_id: UUID) -> None:
+    async def delete_blob_row(self, blob_id: UUID) -> None:
         """Delete the row of an unreferenced blob. This is idempotent."""
-        await blob_refs.forget_blob(self._pool, blob_id)
+        await blob_refs.delete_blob_row(self._pool, blob_id)
 
     async def _transaction(
         self,
@@ -480,26 +480,26 @@ class MetadataStore:
         what: str,
         timed_as: Histogram = metrics.DATABASE_OTHER,
     ) -> Result:
-        if self._waiting >= OWN_TRANSACTIONS_WAITING:
+        if self._waiting >= MAX_WAITING_TRANSACTIONS:
             raise Overloaded("the queue of metadata transactions")
         self._waiting += 1
         try:
-            async with self._own_transactions:
+            async with self._transaction_slots:
                 return await self._pool.transaction(work, what=what, timed_as=timed_as)
         finally:
             self._waiting -= 1
 
-    async def _learn(self, bucket: BucketRecord, outcome: object) -> None:
+    async def _cache_versioning(self, bucket: BucketRecord, outcome: object) -> None:
         """After a batch rejected the bucket, cache whether it is versioned, so that later writes skip that batch.
 
         A bucket never becomes unversioned again.
         """
-        if outcome is not Refusal.BUCKET:
+        if outcome is not BatchFallback.BUCKET:
             return
         state = await self.bucket_state(bucket.id)
         if state is not None and state.versioning is not Versioning.UNVERSIONED:
             self._versioned_buckets[bucket.id] = None
-            while len(self._versioned_buckets) > VERSIONED_BUCKETS:
+            while len(self._versioned_buckets) > VERSIONED_CACHE_SIZE:
                 self._versioned_buckets.popitem(last=False)
 
 

@@ -15,13 +15,13 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
 from dataplane.access.decide import decide_relation
-from dataplane.access.policy.patterns import Doubt, Values
-from dataplane.access.token_scopes import confined
-from dataplane.access.tokens import cut_to_grants, verify_token
+from dataplane.access.policy.patterns import ConditionLookup, UnresolvedCondition
+from dataplane.access.token_scopes import restrict_to_scopes
+from dataplane.access.tokens import intersect_grants, verify_token
 from dataplane.contracts.values import Credential, Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
 from dataplane.native import client_metadata as client
-from dataplane.native.authorizer import Caller
+from dataplane.native.authorizer import NativeCaller
 from dataplane.native.interceptors.request_id import request_id
 from dataplane.ports import Directory
 from dataplane.runtime.clock import Clock
@@ -31,11 +31,11 @@ MAX_CREDENTIAL_CHARACTERS = 256
 _SCHEME = "bearer "
 _SESSION_TOKEN: Final = "x-amz-security-token"  # noqa: S105
 
-_OF_PROXIES: Final = ("x-forwarded-for", "x-forwarded-proto", "forwarded")
-_SAID: Final = "what callers say of themselves"
+_PROXY_HEADERS: Final = ("x-forwarded-for", "x-forwarded-proto", "forwarded")
+_CACHE_KEY: Final = "what callers say of themselves"
 
 
-class _Said(NamedTuple):
+class _CallMetadata(NamedTuple):
     """The unverified credentials and origin from a call's metadata."""
 
     bearer: str
@@ -46,17 +46,17 @@ class _Said(NamedTuple):
     headers: Mapping[bytes, bytes]
 
 
-def _unknown_values(_caller: Caller) -> Values:
-    return lambda _key: Doubt.UNKNOWN
+def _unknown_values(_caller: NativeCaller) -> ConditionLookup:
+    return lambda _key: UnresolvedCondition.UNKNOWN
 
 
-class Callers:
+class CallAuthenticator:
     def __init__(
         self,
         directory: Directory,
         jwt_secret: str,
         clock: Clock,
-        condition_values: Callable[[Caller], Values] = _unknown_values,
+        condition_values: Callable[[NativeCaller], ConditionLookup] = _unknown_values,
     ) -> None:
         """Create the authenticator.
 
@@ -67,17 +67,19 @@ class Callers:
         self._jwt_secret = jwt_secret
         self._clock = clock
 
-    async def caller(self, context: Any) -> Caller:
+    async def caller(self, context: Any) -> NativeCaller:
         """Authenticate a call and return its principal and origin. Raises the same errors as `principal`."""
-        said = _said_in(context)
-        return Caller(await self._principal(said), said.address, said.scheme, said.headers, request_id.get())
+        parsed = _call_metadata(context)
+        return NativeCaller(
+            await self._principal(parsed), parsed.address, parsed.scheme, parsed.headers, request_id.get()
+        )
 
     async def principal(self, context: Any) -> Principal:
         """Authenticate a call and return its principal.
 
         Raises `InvalidToken`, `InvalidCredential` or `ExpiredToken`.
         """
-        return await self._principal(_said_in(context))
+        return await self._principal(_call_metadata(context))
 
     async def require_relations(self, context: Any, rights: Iterable[tuple[str, str]]) -> Principal:
         """Return the caller if it has all `rights`, each an action of the family `relation:` and an object type.
@@ -94,20 +96,20 @@ class Callers:
                 raise AccessDenied(f"{principal.actor} has no grant for {action} on {object_type!r}.")
         return principal
 
-    async def _principal(self, said: _Said) -> Principal:
-        bearer = said.bearer
+    async def _principal(self, parsed: _CallMetadata) -> Principal:
+        bearer = parsed.bearer
         if not bearer:
             raise InvalidToken("there is none; send the metadata `authorization: Bearer TOKEN`")
         if ":" in bearer:
             client_id, client_secret = bearer.split(":", 1)
-            return (await self.credential(client_id, client_secret, said.session_token)).principal
+            return (await self.credential(client_id, client_secret, parsed.session_token)).principal
         token = verify_token(self._jwt_secret, bearer, now=self._clock.now())
         if not token.access_key:
             raise InvalidToken("it is of an older version; get a new one")
         credential = await self._directory.credential(token.access_key)
         if credential is None or credential.principal.app_id != token.app_id:
             raise InvalidToken("the credential that it was made with is gone or disabled")
-        return confined(credential.principal, cut_to_grants(token.scopes, credential.principal.grants))
+        return restrict_to_scopes(credential.principal, intersect_grants(token.scopes, credential.principal.grants))
 
     async def credential(self, client_id: str, client_secret: str, session_token: str = "") -> Credential:
         """Verify a client id and secret and return the credential.
@@ -130,27 +132,29 @@ class Callers:
         return credential
 
 
-def _said_in(context: Any) -> _Said:
+def _call_metadata(context: Any) -> _CallMetadata:
     """Parse a call's metadata. Anvil's own server caches the result for later calls with identical metadata."""
-    kept: dict[str, Any] = getattr(context, "kept", {})
-    if _SAID not in kept:
-        kept[_SAID] = _read(context.invocation_metadata() or ())
-    said: _Said = kept[_SAID]
-    return said
+    cache: dict[str, Any] = getattr(context, "kept", {})
+    if _CACHE_KEY not in cache:
+        cache[_CACHE_KEY] = _parse_metadata(context.invocation_metadata() or ())
+    parsed: _CallMetadata = cache[_CACHE_KEY]
+    return parsed
 
 
-def _read(metadata: Iterable[tuple[str, str | bytes]]) -> _Said:
+def _parse_metadata(metadata: Iterable[tuple[str, str | bytes]]) -> _CallMetadata:
     bearer = session_token = ""
-    said: dict[str, str] = {}
+    parsed: dict[str, str] = {}
     for name, value in metadata:
         if not isinstance(value, str):
             continue
-        said[name] = value
+        parsed[name] = value
         if name == "authorization" and not bearer and value[: len(_SCHEME)].lower() == _SCHEME:
             bearer = value[len(_SCHEME) :].strip()
         elif name == _SESSION_TOKEN and not session_token:
             session_token = value.strip()
-    headers = {name.encode(): said[name].encode() for name in _OF_PROXIES if name in said}
-    if client.AGENT in said:
-        headers[b"user-agent"] = said[client.AGENT].encode()
-    return _Said(bearer, session_token, said.get(client.ADDRESS, ""), said.get(client.SCHEME, "http"), headers)
+    headers = {name.encode(): parsed[name].encode() for name in _PROXY_HEADERS if name in parsed}
+    if client.AGENT in parsed:
+        headers[b"user-agent"] = parsed[client.AGENT].encode()
+    return _CallMetadata(
+        bearer, session_token, parsed.get(client.ADDRESS, ""), parsed.get(client.SCHEME, "http"), headers
+    )

@@ -12,13 +12,13 @@ from contextlib import AbstractAsyncContextManager
 from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
-from dataplane.access.policy.patterns import Values
+from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.contracts.values import (
     BucketRecord,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     ObjectAttributes,
     ObjectVersion,
     Principal,
@@ -27,12 +27,12 @@ from dataplane.contracts.values import (
 from dataplane.errors import DomainError
 from dataplane.personaldb.shared_group import SharedGroup
 from dataplane.ports import ObjectLister, Slice
-from dataplane.search.query import Query
-from dataplane.search.service import Page, Searches
+from dataplane.search.query import SearchQuery
+from dataplane.search.service import SearchPage, SearchService
 
 
-class Caller(NamedTuple):
-    """The identity and network origin of a call, as built by `Callers.caller`."""
+class NativeCaller(NamedTuple):
+    """The identity and network origin of a call, as built by `CallAuthenticator.caller`."""
 
     principal: Principal
     address: str = ""
@@ -43,15 +43,15 @@ class Caller(NamedTuple):
     request_id: str = ""
 
 
-class Wanted(NamedTuple):
+class AccessRequest(NamedTuple):
     """An access request, which describes a native call as the equivalent S3 request."""
 
-    caller: Caller
+    caller: NativeCaller
     operation: str
     """The S3 operation name, such as `GetObject`, `ListObjectsV2` or `ListenNotification`."""
     bucket: str = ""
     key: str = ""
-    """The object key. It is empty in batch operations, which authorize each key with `Admitted.find_object`."""
+    """The object key. It is empty in batch operations, which authorize each key with `AuthorizedCall.find_object`."""
     query: Mapping[str, str] = MappingProxyType({})
     """The S3 query parameters, such as `versionId`, `prefix`, `delimiter` and `max-keys`."""
     headers: Mapping[str, str] = MappingProxyType({})
@@ -60,7 +60,7 @@ class Wanted(NamedTuple):
     """The operation name that `check` and `watch` write to the bucket's access log. If empty, nothing is logged."""
 
 
-class Watchable(NamedTuple):
+class WatchScope(NamedTuple):
     """The part of a bucket that a caller is allowed to watch."""
 
     bucket: BucketRecord
@@ -78,7 +78,7 @@ class PlannedCopy(NamedTuple):
     attributes: ObjectAttributes
 
 
-class Admitted(Protocol):
+class AuthorizedCall(Protocol):
     """The operations available to an admitted call. Each raises `AccessDenied` if the caller lacks permission."""
 
     @property
@@ -116,11 +116,11 @@ class Admitted(Protocol):
         ...
 
     @property
-    def searches(self) -> Searches:
+    def searches(self) -> SearchService:
         """The node's search service. Raises `Unavailable` if it has none."""
         ...
 
-    async def search(self, query: Query) -> Page:
+    async def search(self, query: SearchQuery) -> SearchPage:
         """Return the matching objects that the caller may read. Raises `NoTextIndex` or `IndexNotReady`."""
         ...
 
@@ -154,7 +154,7 @@ class Admitted(Protocol):
         """The requested PersonalDB group. Raises `Unavailable` if this node does not serve PersonalDB."""
         ...
 
-    async def delete_each(self, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
+    async def delete_each(self, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
         """Delete the items that the caller may delete, and return one outcome per item, in order."""
         ...
 
@@ -162,11 +162,11 @@ class Admitted(Protocol):
         """Wait for `count` bytes of the worker's memory and reserve them until the call ends. Raises `Overloaded`."""
         ...
 
-    async def hold_for_write(self, size: int | None) -> None:
+    async def reserve_for_write(self, size: int | None) -> None:
         """Reserve memory for receiving a body of `size` bytes, or of unknown size if it is None."""
         ...
 
-    async def hold_for_read(self, version: ObjectVersion, length: int) -> None:
+    async def reserve_for_read(self, version: ObjectVersion, length: int) -> None:
         """Reserve memory for sending `length` bytes of an object."""
         ...
 
@@ -185,24 +185,24 @@ class Authorizer(Protocol):
     Its methods raise `AccessDenied`, `NoSuchBucket`, `WrongRegion` and the errors for invalid names.
     """
 
-    def admit(self, wanted: Wanted) -> AbstractAsyncContextManager[Admitted]:
+    def admit(self, wanted: AccessRequest) -> AbstractAsyncContextManager[AuthorizedCall]:
         """Return a context manager that authorizes a call and holds its tenant and worker request slots.
 
         Raises `Overloaded` if no slot is free.
         """
         ...
 
-    async def check(self, wanted: Wanted) -> BucketRecord:
+    async def check(self, wanted: AccessRequest) -> BucketRecord:
         """Check the current permission for an operation on a bucket or object without taking a slot.
 
         Return the bucket.
         """
         ...
 
-    async def watch(self, wanted: Wanted) -> Watchable:
+    async def watch(self, wanted: AccessRequest) -> WatchScope:
         """Authorize a watch, even if the caller may see only some objects. Open watches call this periodically."""
         ...
 
-    def condition_values(self, caller: Caller) -> Values:
+    def condition_values(self, caller: NativeCaller) -> ConditionLookup:
         """Return the values of policy condition keys for a call that concerns no bucket."""
         ...

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataplane.errors import DomainError
-from dataplane.native.authorizer import Admitted
+from dataplane.native.authorizer import AuthorizedCall
 
 
-async def change_of(admitted: Admitted) -> str:
+async def change_number(admitted: AuthorizedCall) -> str:
     """Return the change number of a write that has just committed, or "" if the bucket has no index."""
     try:
         fence = admitted.searches.fence

@@ -14,18 +14,18 @@ from dataplane.checksums import Md5Digest, RunningDigest, new_digest
 from dataplane.contracts.values import Checksum, ChecksumAlgorithm
 from dataplane.errors import BadDigest, EntityTooLarge, IncompleteBody, InvalidArgument
 from dataplane.native.object_messages import MAX_PIECE_BYTES
-from dataplane.native.zero_copy import parts_of
+from dataplane.native.zero_copy import data_buffers
 from dataplane.objects.settings import MAX_PART_BYTES
 from dataplane.ports import Digest
 
 SHA256_BYTES: Final = 32
 
 
-class Pace(Protocol):
+class ReceiveThrottle(Protocol):
     def received(self, count: int) -> Awaitable[None]: ...
 
 
-async def first_of(requests: AsyncIterator[Any]) -> Any:
+async def read_first_message(requests: AsyncIterator[Any]) -> Any:
     """Return the first message of a stream. Raises `InvalidArgument` if it is missing or has no header."""
     first = await anext(requests, None)
     if first is None or not first.HasField("header"):
@@ -36,11 +36,11 @@ async def first_of(requests: AsyncIterator[Any]) -> Any:
 class MessageBody:
     """An object body that is read from a gRPC stream.
 
-    `first` comes from `first_of`. Later messages contain only `data` and `last`.
+    `first` comes from `read_first_message`. Later messages contain only `data` and `last`.
     """
 
     def __init__(
-        self, first: Any, rest: AsyncIterator[Any], pace: Pace, *, kept: ChecksumAlgorithm | None = None
+        self, first: Any, rest: AsyncIterator[Any], pace: ReceiveThrottle, *, kept: ChecksumAlgorithm | None = None
     ) -> None:
         """Validate the header and set up the digests. Raises `InvalidArgument` or `EntityTooLarge`.
 
@@ -61,18 +61,18 @@ class MessageBody:
         self._size = size
         self._sha256 = sha256
         self._received = 0
-        self._whole = False
+        self._complete = False
         self._md5 = Md5Digest()
-        self._kept = kept or (ChecksumAlgorithm.SHA256 if sha256 else ChecksumAlgorithm.CRC64NVME)
-        self._running: dict[ChecksumAlgorithm, RunningDigest] = {self._kept: new_digest(self._kept)}
-        if sha256 and self._kept is not ChecksumAlgorithm.SHA256:
+        self._algorithm = kept or (ChecksumAlgorithm.SHA256 if sha256 else ChecksumAlgorithm.CRC64NVME)
+        self._running: dict[ChecksumAlgorithm, RunningDigest] = {self._algorithm: new_digest(self._algorithm)}
+        if sha256 and self._algorithm is not ChecksumAlgorithm.SHA256:
             self._running[ChecksumAlgorithm.SHA256] = new_digest(ChecksumAlgorithm.SHA256)
         self.checksum: Checksum | None = None
 
     @property
     def length(self) -> int | None:
         if self._size is None and self._first.last:
-            return sum(map(len, parts_of(self._first)))
+            return sum(map(len, data_buffers(self._first)))
         return self._size
 
     @property
@@ -82,7 +82,7 @@ class MessageBody:
     async def pieces(self) -> AsyncIterator[bytes]:
         message, ended = self._first, False
         while message is not None:
-            parts = parts_of(message)
+            parts = data_buffers(message)
             size = sum(map(len, parts))
             if size > MAX_PIECE_BYTES:
                 raise InvalidArgument("data", f"{size} bytes", f"a message has at most {MAX_PIECE_BYTES}")
@@ -99,7 +99,7 @@ class MessageBody:
             message = await anext(self._rest, None)
             if message is not None and message.HasField("header"):
                 raise InvalidArgument("header", "", "only the first message has one")
-        self._whole = self._received == self._size or (ended and self._size is None)
+        self._complete = self._received == self._size or (ended and self._size is None)
 
     def _wrong_length(self) -> EntityTooLarge | IncompleteBody:
         if self._size is None and self._received > MAX_PART_BYTES:
@@ -107,11 +107,11 @@ class MessageBody:
         return IncompleteBody(self._size, self._received)
 
     def finish(self) -> MessageBody:
-        if not self._whole:
+        if not self._complete:
             raise self._wrong_length()
         if self._sha256 and (computed := self._running[ChecksumAlgorithm.SHA256].digest()) != self._sha256:
             raise BadDigest("sha256", self._sha256.hex(), computed.hex())
-        self.checksum = Checksum(self._kept, base64.b64encode(self._running[self._kept].digest()).decode())
+        self.checksum = Checksum(self._algorithm, base64.b64encode(self._running[self._algorithm].digest()).decode())
         return self
 
     @property

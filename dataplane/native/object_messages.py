@@ -15,12 +15,12 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from dataplane.contracts.guards import Fence, FormerPut, Guards, PutToken
+from dataplane.contracts.guards import Fence, PutToken, RecordedPut, WriteGuards
 from dataplane.contracts.values import NO_CONDITIONS, NULL_VERSION, ObjectVersion, WriteConditions
 from dataplane.errors import DomainError, InvalidArgument, InvalidContinuationToken, InvalidKey, InvalidRange
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.objects.results import PutResult
-from dataplane.ports import FAR, Slice
+from dataplane.ports import MAX_OFFSET, Slice
 
 MAX_PAGE: Final = 1000
 MAX_PIECE_BYTES: Final = 1 << 20
@@ -44,12 +44,12 @@ _HEADERS: Final = (
 # --- Requests ---
 
 
-def version_of(version_id: str) -> str | None:
+def parse_version_id(version_id: str) -> str | None:
     """Convert a request's version id to its stored form, or to None if it is empty."""
     return (NULL_VERSION if version_id == _NULL else version_id) if version_id else None
 
 
-def query_of(version_id: str) -> dict[str, str]:
+def version_query_of(version_id: str) -> dict[str, str]:
     return {"versionId": version_id} if version_id else {}
 
 
@@ -58,7 +58,7 @@ def require_key(key: str) -> None:
         raise InvalidKey("", "a key has at least one character")
 
 
-def described(headers: messages.Headers, metadata: Mapping[str, str], storage_class: str) -> dict[str, str]:
+def attribute_headers(headers: messages.Headers, metadata: Mapping[str, str], storage_class: str) -> dict[str, str]:
     """Convert object attributes to S3 headers. Raises `InvalidArgument` for values that a header cannot carry."""
     found = {field.name.replace("_", "-"): value for field, value in headers.ListFields()}
     for name, value in metadata.items() if metadata else ():
@@ -76,8 +76,8 @@ def described(headers: messages.Headers, metadata: Mapping[str, str], storage_cl
 
 def headers_of_put(header: Any) -> dict[str, str]:
     """Return the S3 headers for a put's header message or a CreateUpload request, which share their field names."""
-    says_more = header.HasField("headers") or header.storage_class or header.metadata
-    found = described(header.headers, header.metadata, header.storage_class) if says_more else {}
+    has_attributes = header.HasField("headers") or header.storage_class or header.metadata
+    found = attribute_headers(header.headers, header.metadata, header.storage_class) if has_attributes else {}
     if header.tags:
         found["x-amz-tagging"] = urlencode(header.tags)
     return found
@@ -86,14 +86,14 @@ def headers_of_put(header: Any) -> dict[str, str]:
 def headers_of_copy(request: messages.CopyObjectRequest) -> dict[str, str]:
     replaces = request.HasField("replacement")
     replacement = request.replacement
-    found = described(replacement.headers, replacement.metadata, request.storage_class)
+    found = attribute_headers(replacement.headers, replacement.metadata, request.storage_class)
     found["x-amz-metadata-directive"] = "REPLACE" if replaces else "COPY"
     source = quote(f"{request.source_bucket}/{request.source_key}", safe="/")
     if request.source_version_id:
         source += f"?versionId={quote(request.source_version_id, safe='')}"
     found["x-amz-copy-source"] = source
     if request.if_source_etag:
-        found["x-amz-copy-source-if-match"] = f'"{etag_of(request.if_source_etag, "if_source_etag")}"'
+        found["x-amz-copy-source-if-match"] = f'"{validate_etag(request.if_source_etag, "if_source_etag")}"'
     return found
 
 
@@ -104,7 +104,7 @@ def headers_of_conditions(conditions: WriteConditions) -> dict[str, str]:
     return {} if conditions.if_match is None else {"if-match": f'"{conditions.if_match}"'}
 
 
-def etag_of(etag: str, name: str) -> str:
+def validate_etag(etag: str, name: str) -> str:
     """Validate and return the ETag in the field `name`. Raises `InvalidArgument` if it is malformed."""
     if not etag.isascii() or (not etag.isalnum() and not etag.replace("-", "").isalnum()):
         raise InvalidArgument(name, etag[:100], "an ETag is given as it came, without quotes")
@@ -115,15 +115,15 @@ def guards_of(conditions: messages.Conditions, token: PutToken | None = None) ->
     """Convert a request's conditions to `WriteConditions`. Raises `InvalidArgument` if they are contradictory."""
     if token is None and not conditions.ByteSize():
         return NO_CONDITIONS
-    etag = etag_of(conditions.etag, "conditions.etag") if conditions.etag else None
-    there = bool(etag or conditions.version_id or conditions.metadata)
-    if conditions.absent and there:
+    etag = validate_etag(conditions.etag, "conditions.etag") if conditions.etag else None
+    must_exist = bool(etag or conditions.version_id or conditions.metadata)
+    if conditions.absent and must_exist:
         raise InvalidArgument("conditions.absent", True, "what is absent has no ETag, version or metadata")
-    return Guards(
+    return WriteGuards(
         if_match=etag,
         if_none_match=conditions.absent,
-        exists=there,
-        version_id=version_of(conditions.version_id),
+        exists=must_exist,
+        version_id=parse_version_id(conditions.version_id),
         user_metadata=dict(conditions.metadata),
         token=token,
         fence=fence_of(conditions.fence) if conditions.HasField("fence") else None,
@@ -136,7 +136,7 @@ def fence_of(message: messages.Fence) -> Fence:
     return Fence(message.lease, message.token)
 
 
-def token_of(request: Any) -> PutToken | None:
+def put_token_of(request: Any) -> PutToken | None:
     """Return the token for a message's `idempotency_key`, or None if it has none. Raises `InvalidArgument`."""
     token = request.idempotency_key
     if not token:
@@ -150,7 +150,7 @@ def slice_of(offset: int, length: int) -> Slice | None:
     """Return a slice that covers the requested range before the size is known, or None for the whole object."""
     if offset < 0 or length <= 0:
         return (offset, None) if offset else None
-    return offset, min(offset + length, FAR)
+    return offset, min(offset + length, MAX_OFFSET)
 
 
 def span_of(offset: int, length: int, size: int) -> tuple[int, int]:
@@ -163,17 +163,17 @@ def span_of(offset: int, length: int, size: int) -> tuple[int, int]:
     return start, min(size, start + length) if length else size
 
 
-def page_size_of(asked: int) -> int:
-    if not 0 <= asked <= MAX_PAGE:
-        raise InvalidArgument("page_size", asked, f"a page has 1 to {MAX_PAGE} entries; 0 is {MAX_PAGE}")
-    return asked or MAX_PAGE
+def page_size_of(requested: int) -> int:
+    if not 0 <= requested <= MAX_PAGE:
+        raise InvalidArgument("page_size", requested, f"a page has 1 to {MAX_PAGE} entries; 0 is {MAX_PAGE}")
+    return requested or MAX_PAGE
 
 
-def write_token(after: str) -> str:
+def encode_page_token(after: str) -> str:
     return base64.urlsafe_b64encode(after.encode()).decode()
 
 
-def read_token(token: str) -> str:
+def decode_page_token(token: str) -> str:
     """Decode a page token to the name after which a listing continues. Raises `InvalidContinuationToken`."""
     if len(token) > _MAX_TOKEN_CHARACTERS:
         raise InvalidContinuationToken
@@ -215,9 +215,9 @@ def describe_object(found: messages.Object, bucket: str, version: ObjectVersion)
     _set_time(found.last_modified, version.last_modified)
 
 
-def put_message(result: PutResult | FormerPut, change: str) -> messages.PutObjectResponse:
+def put_message(result: PutResult | RecordedPut, change: str) -> messages.PutObjectResponse:
     message = messages.PutObjectResponse(
-        version_id=id_of(result.version_id), etag=result.etag, size=result.size, change=change
+        version_id=format_version_id(result.version_id), etag=result.etag, size=result.size, change=change
     )
     _set_time(message.last_modified, result.last_modified)
     return message
@@ -230,10 +230,10 @@ def _set_time(timestamp: Any, moment: datetime) -> None:
     timestamp.nanos = passed.microseconds * 1000
 
 
-def id_of(version_id: str | None) -> str:
+def format_version_id(version_id: str | None) -> str:
     """Format the version id of a write or delete for a response. None, for an unversioned bucket, becomes ""."""
     return "" if version_id is None else version_id or _NULL
 
 
-def failure(error: DomainError) -> Any:
+def failure_message(error: DomainError) -> Any:
     return messages.Failure(reason=type(error).__name__, message=str(error))

@@ -14,30 +14,30 @@ from typing import Final
 from authzed.api.v1.core_pb2 import ZedToken
 
 from dataplane.errors import InvalidArgument
-from dataplane.relations.changes import Moment
-from dataplane.relations.port import Relations
+from dataplane.relations.changes import ChangeLogPosition
+from dataplane.relations.port import RelationshipStore
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 
-LATELY_SECONDS: Final = 5.0
+TOKEN_CACHE_SECONDS: Final = 5.0
 """The maximum age of the token in a check response, as in SpiceDB. A watch from it may repeat some changes."""
-_TENANTS: Final = 10_000
+_MAX_CACHED_TENANTS: Final = 10_000
 _VERSION: Final = "1"
-_BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_UNIX_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _EPOCH_CHARACTERS: Final = 16
-_GREATEST: Final = 2**63 - 1
+_MAX_NUMBER: Final = 2**63 - 1
 
 
-def write_token(moment: Moment) -> ZedToken:
+def encode_zed_token(moment: ChangeLogPosition) -> ZedToken:
     parts = (_VERSION, moment.epoch[:_EPOCH_CHARACTERS], moment.number, int(moment.since.timestamp()))
     return ZedToken(token=urlsafe_b64encode("/".join(map(str, parts)).encode()).decode())
 
 
-def read_token(token: ZedToken) -> Moment:
+def decode_zed_token(token: ZedToken) -> ChangeLogPosition:
     """Decode a token, whose epoch is a prefix of the database's. Raises `InvalidArgument` if it is malformed."""
     try:
         version, epoch, number, seconds = urlsafe_b64decode(token.token.encode()).decode("ascii").split("/")
-        moment = Moment(epoch, int(number), _BEGINNING + timedelta(seconds=int(seconds)))
-        if version == _VERSION and 0 <= moment.number <= _GREATEST:
+        moment = ChangeLogPosition(epoch, int(number), _UNIX_EPOCH + timedelta(seconds=int(seconds)))
+        if version == _VERSION and 0 <= moment.number <= _MAX_NUMBER:
             return moment
     except (binascii.Error, ValueError, OverflowError):
         pass
@@ -45,26 +45,26 @@ def read_token(token: ZedToken) -> Moment:
     raise InvalidArgument("token", shown, "pass one that a reply of this store brought, and none of an older version")
 
 
-def is_of(moment: Moment, epoch: str) -> bool:
+def matches_epoch(moment: ChangeLogPosition, epoch: str) -> bool:
     """Return whether a decoded token belongs to the given epoch of the database."""
     return moment.epoch == epoch[:_EPOCH_CHARACTERS]
 
 
 class RelationTokens:
-    def __init__(self, relations: Relations, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(self, relations: RelationshipStore, clock: Clock = SYSTEM_CLOCK) -> None:
         self._relations = relations
         self._clock = clock
-        self._known: dict[int, tuple[float, ZedToken]] = {}
+        self._cache: dict[int, tuple[float, ZedToken]] = {}
 
     async def now(self, tenant_id: int) -> ZedToken:
         """Return a token for the tenant's latest change. Call this before the read that the token describes."""
-        token = write_token(await self._relations.latest(tenant_id))
-        if len(self._known) >= _TENANTS:
-            self._known.clear()
-        self._known[tenant_id] = (self._clock.monotonic() + LATELY_SECONDS, token)
+        token = encode_zed_token(await self._relations.latest(tenant_id))
+        if len(self._cache) >= _MAX_CACHED_TENANTS:
+            self._cache.clear()
+        self._cache[tenant_id] = (self._clock.monotonic() + TOKEN_CACHE_SECONDS, token)
         return token
 
-    async def lately(self, tenant_id: int) -> ZedToken:
+    async def recent(self, tenant_id: int) -> ZedToken:
         """Return a token like `now`, but from a cache, so that the database is queried only every few seconds."""
-        good_until, token = self._known.get(tenant_id, (0.0, None))
+        good_until, token = self._cache.get(tenant_id, (0.0, None))
         return token if token is not None and self._clock.monotonic() < good_until else await self.now(tenant_id)

@@ -8,11 +8,11 @@ from importlib.util import find_spec
 
 import grpc.aio
 
-from dataplane.native.authentication import Callers
+from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import Authorizer
 from dataplane.native.servicers.auth import AuthServicer
 from dataplane.native.servicers.buckets import BucketServicer
-from dataplane.native.servicers.leases import Leases, LeaseServicer
+from dataplane.native.servicers.leases import LeaseServicer, UserLeaseStore
 from dataplane.native.servicers.links import LinkServicer
 from dataplane.native.servicers.objects import ObjectServicer
 from dataplane.native.servicers.personaldb import PersonalDbServicer
@@ -35,9 +35,9 @@ from dataplane.native.v1 import (
 )
 from dataplane.objects.store import ObjectStore
 from dataplane.ports import Directory
-from dataplane.relations.port import Relations
+from dataplane.relations.port import RelationshipStore
 from dataplane.runtime.clock import Clock
-from dataplane.watch.watches import Watches
+from dataplane.watch.watches import WatchManager
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,12 +52,12 @@ def native_services(
     directory: Directory,
     jwt_secret: str,
     clock: Clock,
-    relations: Relations | None = None,
+    relations: RelationshipStore | None = None,
     *,
     authorizer: Authorizer | None = None,
     objects: ObjectStore | None = None,
-    watches: Watches | None = None,
-    leases: Leases | None = None,
+    watches: WatchManager | None = None,
+    leases: UserLeaseStore | None = None,
 ) -> list[NativeService]:
     """Return the services that the given components can support.
 
@@ -65,9 +65,9 @@ def native_services(
     leases need `leases`. The SpiceDB services need `relations`.
     """
     if authorizer is None:
-        callers = Callers(directory, jwt_secret, clock)
+        callers = CallAuthenticator(directory, jwt_secret, clock)
     else:
-        callers = Callers(directory, jwt_secret, clock, authorizer.condition_values)
+        callers = CallAuthenticator(directory, jwt_secret, clock, authorizer.condition_values)
     auth = AuthServicer(callers, jwt_secret, clock)
     services = [
         NativeService(
@@ -93,11 +93,11 @@ def native_services(
                 )
             )
         if leases is not None:
-            of_leases = LeaseServicer(callers, authorizer, leases)
+            lease_servicer = LeaseServicer(callers, authorizer, leases)
             services.append(
                 NativeService(
                     "anvil.v1.LeaseService",
-                    lambda server: leases_pb2_grpc.add_LeaseServiceServicer_to_server(of_leases, server),  # type: ignore[no-untyped-call]
+                    lambda server: leases_pb2_grpc.add_LeaseServiceServicer_to_server(lease_servicer, server),  # type: ignore[no-untyped-call]
                 )
             )
     if relations is not None and find_spec("authzed") is not None:  # This needs the `relations` extra.
@@ -105,9 +105,9 @@ def native_services(
     return services
 
 
-def _object_services(callers: Callers, authorizer: Authorizer, objects: ObjectStore) -> list[NativeService]:
-    of_buckets = BucketServicer(callers, authorizer, objects)
-    of_objects = ObjectServicer(callers, authorizer, objects)
+def _object_services(callers: CallAuthenticator, authorizer: Authorizer, objects: ObjectStore) -> list[NativeService]:
+    bucket_servicer = BucketServicer(callers, authorizer, objects)
+    object_servicer = ObjectServicer(callers, authorizer, objects)
     links = LinkServicer(callers, authorizer, objects)
     search = SearchServicer(callers, authorizer)
     streams = StreamServicer(callers, authorizer, objects)
@@ -115,11 +115,11 @@ def _object_services(callers: Callers, authorizer: Authorizer, objects: ObjectSt
     return [
         NativeService(
             "anvil.v1.BucketService",
-            lambda server: buckets_pb2_grpc.add_BucketServiceServicer_to_server(of_buckets, server),  # type: ignore[no-untyped-call]
+            lambda server: buckets_pb2_grpc.add_BucketServiceServicer_to_server(bucket_servicer, server),  # type: ignore[no-untyped-call]
         ),
         NativeService(
             "anvil.v1.ObjectService",
-            lambda server: objects_pb2_grpc.add_ObjectServiceServicer_to_server(of_objects, server),  # type: ignore[no-untyped-call]
+            lambda server: objects_pb2_grpc.add_ObjectServiceServicer_to_server(object_servicer, server),  # type: ignore[no-untyped-call]
         ),
         NativeService(
             "anvil.v1.LinkService",
@@ -140,7 +140,7 @@ def _object_services(callers: Callers, authorizer: Authorizer, objects: ObjectSt
     ]
 
 
-def _relation_services(relations: Relations, callers: Callers) -> list[NativeService]:
+def _relation_services(relations: RelationshipStore, callers: CallAuthenticator) -> list[NativeService]:
     from authzed.api.v1 import (  # noqa: PLC0415
         permission_service_pb2_grpc,
         schema_service_pb2_grpc,

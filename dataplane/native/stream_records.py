@@ -20,45 +20,45 @@ MAX_STREAM_BYTES: Final = 1 << 30
 MAX_RECORDS: Final = 100_000
 FOLDER: Final = ".records/"
 _NAME: Final = re.compile(r"([0-9]{10})-([0-9]{6})")
-_LISTED: Final = 100
+_PAGE_SIZE: Final = 100
 """The page size of the listings that search for the last record."""
-_REMEMBERED: Final = 4096
+_CACHE_SIZE: Final = 4096
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Place:
+class RecordPosition:
     """The position of a record in its stream, as a byte offset and a record number."""
 
     offset: int = 0
     number: int = 0
 
-    def following(self, size: int) -> Place:
-        return Place(self.offset + size, self.number + 1)
+    def following(self, size: int) -> RecordPosition:
+        return RecordPosition(self.offset + size, self.number + 1)
 
 
-START: Final = Place()
+START: Final = RecordPosition()
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class StoredRecord:
     """A record as it appears in a listing. A size of 0 denotes the end marker."""
 
-    place: Place
+    place: RecordPosition
     key: str
     size: int
 
 
-def record_key(stream: str, place: Place) -> str:
+def record_key(stream: str, place: RecordPosition) -> str:
     return f"{stream}{FOLDER}{place.offset:010d}-{place.number:06d}"
 
 
-def place_of(key: str) -> Place | None:
+def parse_position(key: str) -> RecordPosition | None:
     """Return the position encoded in a record's key, or None if it is not a record's key."""
     found = _NAME.fullmatch(key.rpartition("/")[2])
-    return Place(int(found[1]), int(found[2])) if found else None
+    return RecordPosition(int(found[1]), int(found[2])) if found else None
 
 
-def require_space(stream: str, place: Place, size: int) -> None:
+def require_space(stream: str, place: RecordPosition, size: int) -> None:
     """Raise `QuotaExceeded` if a record of `size` bytes at `place` would exceed the limits of a stream."""
     if place.offset + size > MAX_STREAM_BYTES:
         raise QuotaExceeded(f"The size in bytes of the stream {stream!r}, which can be sealed,", MAX_STREAM_BYTES)
@@ -66,56 +66,56 @@ def require_space(stream: str, place: Place, size: int) -> None:
         raise QuotaExceeded(f"The number of records of the stream {stream!r}, which can be sealed,", MAX_RECORDS)
 
 
-class Records:
+class RecordLister:
     """Lists the records of streams. It caches the last known end of each stream and verifies it on use."""
 
     def __init__(self, objects: ObjectLister) -> None:
         self._objects = objects
-        self._ends: OrderedDict[tuple[int, str], Place] = OrderedDict()
+        self._ends: OrderedDict[tuple[int, str], RecordPosition] = OrderedDict()
 
-    async def page(self, bucket: BucketRecord, stream: str, offset: int, limit: int) -> list[Stored]:
+    async def page(self, bucket: BucketRecord, stream: str, offset: int, limit: int) -> list[StoredRecord]:
         """Return up to `limit` records from `offset` onward. Raises `InvalidKey` if another object is among them."""
         prefix = stream + FOLDER
         page = await self._objects.list_objects(bucket, prefix=prefix, after=f"{prefix}{offset:010d}-", limit=limit)
         return [_stored(stream, listed) for listed in page.objects]
 
-    async def last(self, bucket: BucketRecord, stream: str) -> Stored | None:
+    async def last(self, bucket: BucketRecord, stream: str) -> StoredRecord | None:
         name = bucket.id, stream
         known = self._ends.pop(name, START)
-        found = await self.page(bucket, stream, known.offset, _LISTED)
+        found = await self.page(bucket, stream, known.offset, _PAGE_SIZE)
         if not found or found[0].place != known:
-            found = await self.page(bucket, stream, 0, _LISTED)
-        if len(found) == _LISTED:
+            found = await self.page(bucket, stream, 0, _PAGE_SIZE)
+        if len(found) == _PAGE_SIZE:
             found = await self._search(bucket, stream, found)
         if not found:
             return None
         self._ends[name] = found[-1].place
-        while len(self._ends) > _REMEMBERED:
+        while len(self._ends) > _CACHE_SIZE:
             self._ends.popitem(last=False)
         return found[-1]
 
-    async def _search(self, bucket: BucketRecord, stream: str, found: list[Stored]) -> list[Stored]:
+    async def _search(self, bucket: BucketRecord, stream: str, found: list[StoredRecord]) -> list[StoredRecord]:
         """Find the last page of records by binary search on the offset, starting from the known records `found`."""
-        behind = MAX_STREAM_BYTES + 1
+        upper_bound = MAX_STREAM_BYTES + 1
         while True:
             start = found[-1].place.offset
-            middle = max(start, (start + behind) // 2)  # Concurrent appends can pass the upper bound.
-            page = await self.page(bucket, stream, middle, _LISTED)
-            if 0 < len(page) < _LISTED:
+            middle = max(start, (start + upper_bound) // 2)  # Concurrent appends can pass the upper bound.
+            page = await self.page(bucket, stream, middle, _PAGE_SIZE)
+            if 0 < len(page) < _PAGE_SIZE:
                 return page
             if page:
                 if page[-1].place.offset == start:
                     raise InvalidKey(page[-1].key, f"another record of the stream {stream!r} has the same offset")
                 found = page
             elif middle > start:
-                behind = middle
+                upper_bound = middle
             else:  # The known records were deleted, so the search starts again.
-                found, behind = await self.page(bucket, stream, 0, _LISTED), MAX_STREAM_BYTES + 1
-                if len(found) < _LISTED:
+                found, upper_bound = await self.page(bucket, stream, 0, _PAGE_SIZE), MAX_STREAM_BYTES + 1
+                if len(found) < _PAGE_SIZE:
                     return found
 
 
-def _stored(stream: str, listed: ListedObject) -> Stored:
-    if (place := place_of(listed.key)) is None:
+def _stored(stream: str, listed: ListedObject) -> StoredRecord:
+    if (position := parse_position(listed.key)) is None:
         raise InvalidKey(listed.key, f"only the records of the stream {stream!r} belong there; move it elsewhere")
-    return Stored(place, listed.key, listed.size)
+    return StoredRecord(position, listed.key, listed.size)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 _BYTES = 2
 """The protobuf wire type of length-delimited fields."""
-LONG_BYTES = 16 * 1024
+ZERO_COPY_MIN_BYTES = 16 * 1024
 """The minimum data size for zero-copy handling. Copying less is cheaper than sending it separately."""
 _HEADER_KEY = 1 << 3 | _BYTES
 _DATA_KEY = 2 << 3 | _BYTES
@@ -20,21 +20,21 @@ _FIELDS = {"header": 1, "data": 2, "last": 3}
 _ENDS = (b"", b"\x18\x01")
 """The byte sequences that may follow the data field: nothing, or `last` set to true."""
 _END_BYTES = 2
-Message = bytes | memoryview | tuple[memoryview, ...]
+RawMessage = bytes | memoryview | tuple[memoryview, ...]
 """A serialized message as it was received, possibly in several buffers."""
 _TAKES_PIECES = "takes_pieces"
 
 
-class LongMessage(NamedTuple):
+class ZeroCopyMessage(NamedTuple):
     """A serialized message, split into its head and its data. `data` must not be modified afterwards."""
 
     head: bytes
     data: bytes | memoryview
 
 
-def long_message(rest: bytes, field: int, data: bytes | memoryview) -> LongMessage:
+def zero_copy_message(rest: bytes, field: int, data: bytes | memoryview) -> ZeroCopyMessage:
     """Build a message from the serialized fields `rest` and `data` in field number `field`, which must be below 16."""
-    return LongMessage(rest + _key_and_length(field, len(data)), data)
+    return ZeroCopyMessage(rest + _key_and_length(field, len(data)), data)
 
 
 @lru_cache(64)
@@ -48,7 +48,7 @@ def _key_and_length(field: int, count: int) -> bytes:
     return bytes(octets)
 
 
-class LongPiece(NamedTuple):
+class ZeroCopyChunk(NamedTuple):
     """A body message with a large `data` field and optional `header` and `last` fields, decoded without copying."""
 
     parts: tuple[memoryview, ...]
@@ -64,32 +64,34 @@ class LongPiece(NamedTuple):
         return self.header is not None
 
 
-def parts_of(message: Any) -> Sequence[Any]:
-    """Return the data buffers of a message, which may be a `LongPiece` or a protobuf message."""
-    return message.parts if isinstance(message, LongPiece) else (message.data,)
+def data_buffers(message: Any) -> Sequence[Any]:
+    """Return the data buffers of a message, which may be a `ZeroCopyChunk` or a protobuf message."""
+    return message.parts if isinstance(message, ZeroCopyChunk) else (message.data,)
 
 
-def takes_pieces(decode: Callable[..., Any] | None) -> bool:
+def accepts_buffers(decode: Callable[..., Any] | None) -> bool:
     """Return whether the decoder accepts a message as a tuple of the buffers in which it arrived."""
     return bool(getattr(decode, _TAKES_PIECES, False))
 
 
-def deserializer_of(decode: Callable[[Message], Any] | None) -> Callable[[Message], Any] | None:
-    """Wrap a decoder of body messages to return a `LongPiece` for large ones. Other decoders are unchanged."""
+def wrap_deserializer(decode: Callable[[RawMessage], Any] | None) -> Callable[[RawMessage], Any] | None:
+    """Wrap a decoder of body messages to return a `ZeroCopyChunk` for large ones. Other decoders are unchanged."""
     fields = getattr(getattr(getattr(decode, "__self__", None), "DESCRIPTOR", None), "fields", ())
     if decode is None or {field.name: field.number for field in fields} != _FIELDS:
         return decode
 
-    def decode_any(message: Message) -> Any:
+    def decode_any(message: RawMessage) -> Any:
         if isinstance(message, tuple):
             return _read_piece(message, decode) or decode(b"".join(message))
-        return (_read_piece((memoryview(message),), decode) if len(message) >= LONG_BYTES else None) or decode(message)
+        return (_read_piece((memoryview(message),), decode) if len(message) >= ZERO_COPY_MIN_BYTES else None) or decode(
+            message
+        )
 
     setattr(decode_any, _TAKES_PIECES, True)
     return decode_any
 
 
-def _read_piece(pieces: tuple[memoryview, ...], decode: Callable[[Message], Any]) -> LongPiece | None:
+def _read_piece(pieces: tuple[memoryview, ...], decode: Callable[[RawMessage], Any]) -> ZeroCopyChunk | None:
     """Decode a body message without copying. Return None if its layout requires the protobuf decoder."""
     view, begin, header = pieces[0], 0, None
     if len(view) <= _VARINT_BYTES:
@@ -102,33 +104,33 @@ def _read_piece(pieces: tuple[memoryview, ...], decode: Callable[[Message], Any]
     if view[begin] != _DATA_KEY:
         return None
     start, end = _length_delimited(view, begin)
-    behind = sum(map(len, pieces)) - end
-    if start > len(view) or not 0 <= behind <= min(_END_BYTES, len(pieces[-1])):
+    trailing = sum(map(len, pieces)) - end
+    if start > len(view) or not 0 <= trailing <= min(_END_BYTES, len(pieces[-1])):
         return None
-    if bytes(pieces[-1][len(pieces[-1]) - behind :]) not in _ENDS:
+    if bytes(pieces[-1][len(pieces[-1]) - trailing :]) not in _ENDS:
         return None
     parts = [view[start:], *pieces[1:]]
-    parts[-1] = parts[-1][: len(parts[-1]) - behind]
-    return LongPiece(tuple(parts), behind > 0, header)
+    parts[-1] = parts[-1][: len(parts[-1]) - trailing]
+    return ZeroCopyChunk(tuple(parts), trailing > 0, header)
 
 
-def _length_delimited(view: memoryview, place: int) -> tuple[int, int]:
-    """Return the start and end offsets of the value of the field at `place`. The end may be beyond the buffer."""
-    size, shift, place = 0, 0, place + 1
-    last = min(place + _VARINT_BYTES, len(view)) - 1
-    while view[place] >= 0x80 and place < last:
-        size |= (view[place] & 0x7F) << shift
-        shift, place = shift + 7, place + 1
-    size |= view[place] << shift
-    return place + 1, place + 1 + size
+def _length_delimited(view: memoryview, offset: int) -> tuple[int, int]:
+    """Return the start and end offsets of the value of the field at `offset`. The end may be beyond the buffer."""
+    size, shift, offset = 0, 0, offset + 1
+    last = min(offset + _VARINT_BYTES, len(view)) - 1
+    while view[offset] >= 0x80 and offset < last:
+        size |= (view[offset] & 0x7F) << shift
+        shift, offset = shift + 7, offset + 1
+    size |= view[offset] << shift
+    return offset + 1, offset + 1 + size
 
 
-def serializer_of(serialize: Callable[[Any], bytes] | None) -> Callable[[Any], bytes] | None:
-    """Wrap a serializer to also accept a `LongMessage`, for servers that need a message in a single buffer."""
+def wrap_serializer(serialize: Callable[[Any], bytes] | None) -> Callable[[Any], bytes] | None:
+    """Wrap a serializer to also accept a `ZeroCopyMessage`, for servers that need a message in a single buffer."""
     if serialize is None:
         return None
 
     def serialize_any(message: Any) -> bytes:
-        return b"".join(message) if isinstance(message, LongMessage) else serialize(message)
+        return b"".join(message) if isinstance(message, ZeroCopyMessage) else serialize(message)
 
     return serialize_any

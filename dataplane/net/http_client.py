@@ -12,11 +12,11 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 
-class Unreached(Exception):
+class ServerUnreachableError(Exception):
     """The server could not be reached. The message names the host but not the URL, which may contain a secret."""
 
 
-class Answer(NamedTuple):
+class HttpResponse(NamedTuple):
     status: int
     body: bytes
 
@@ -33,7 +33,7 @@ class CallPool:
 
 
 class HttpCall:
-    """A single-use HTTP request that reads at most `most_bytes` of the response body."""
+    """A single-use HTTP request that reads at most `max_bytes` of the response body."""
 
     def __init__(
         self,
@@ -42,7 +42,7 @@ class HttpCall:
         headers: Mapping[str, str],
         *,
         timeout_seconds: float,
-        most_bytes: int = 0,
+        max_bytes: int = 0,
         method: str = "POST",
     ) -> None:
         parts = urlsplit(url)
@@ -54,27 +54,27 @@ class HttpCall:
             "Accept-Encoding": "identity",
             **headers,
         }
-        self._timeout_seconds, self._most_bytes = timeout_seconds, most_bytes
+        self._timeout_seconds, self._max_bytes = timeout_seconds, max_bytes
         self._url = parts
 
-    async def send(self, pool: CallPool) -> Answer:
-        """Send the request and return the response. Raises `Unreached` on a network error or timeout."""
+    async def send(self, pool: CallPool) -> HttpResponse:
+        """Send the request and return the response. Raises `ServerUnreachableError` on a network error or timeout."""
         # Commands import this module through the control plane, and must not pay for loading aiohttp.
         from dataplane.net.external_request import RequestFailed, send_request  # noqa: PLC0415
 
         try:
             async with asyncio.timeout(self._timeout_seconds), pool.slots:
-                return Answer(
+                return HttpResponse(
                     *await send_request(
                         self._method,
                         self._url,
                         self._body,
                         self._headers,
-                        max_bytes=self._most_bytes,
+                        max_bytes=self._max_bytes,
                         dns_threads=pool.dns_threads,
                     )
                 )
         except TimeoutError:
-            raise Unreached(f"{self._host} did not answer within {self._timeout_seconds:g} s") from None
+            raise ServerUnreachableError(f"{self._host} did not answer within {self._timeout_seconds:g} s") from None
         except RequestFailed as error:
-            raise Unreached(f"{self._host} is unreachable: {error}") from None
+            raise ServerUnreachableError(f"{self._host} is unreachable: {error}") from None

@@ -12,9 +12,9 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 
 from aiohttp.abc import AbstractResolver, ResolveResult
 
-USUAL_SECONDS = 1.0
+FALLBACK_SECONDS = 1.0
 """The time after which a cached result is used. The lookup continues and updates the cache."""
-MOST_SECONDS = 16.0
+MAX_SECONDS = 16.0
 """The timeout if there is no cached result. Two dead name servers take 10 s."""
 MAX_NAMES = 4096
 
@@ -36,7 +36,7 @@ class SystemResolver(AbstractResolver):
     ) -> list[ResolveResult]:
         """Resolve a host name. Raises OSError, or UnicodeError if the name is malformed."""
 
-        def ask() -> list[tuple[int, int, str]]:
+        def look_up() -> list[tuple[int, int, str]]:
             found = socket.getaddrinfo(host, port, family, socket.SOCK_STREAM, 0, self._flags)
             return [
                 (kind, protocol, socket.getnameinfo(address, socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0])
@@ -46,14 +46,14 @@ class SystemResolver(AbstractResolver):
         flags = socket.AI_NUMERICHOST | socket.AI_NUMERICSERV
         return [
             ResolveResult(hostname=host, host=address, port=port, family=kind, proto=protocol, flags=flags)
-            for kind, protocol, address in await asyncio.get_running_loop().run_in_executor(self._threads, ask)
+            for kind, protocol, address in await asyncio.get_running_loop().run_in_executor(self._threads, look_up)
         ]
 
     async def close(self) -> None:
         self._threads.shutdown(wait=False, cancel_futures=True)
 
 
-class LastingResolver(AbstractResolver):
+class CachingResolver(AbstractResolver):
     """A resolver that falls back to cached results. Create one per aiohttp connector, on its event loop."""
 
     def __init__(self, resolver: AbstractResolver | None = None) -> None:
@@ -71,11 +71,11 @@ class LastingResolver(AbstractResolver):
         key = (host, port, family)
         if (running := self._running.get(key)) is None:
             running = self._running[key] = asyncio.create_task(self._look_up(key))
-            running.add_done_callback(lambda task: self._ended(key, task))
-        before = self._found.get(key)
-        done, _ = await asyncio.wait([running], timeout=MOST_SECONDS if before is None else USUAL_SECONDS)
-        if before is not None and (not done or running.cancelled() or running.exception() is not None):
-            return before
+            running.add_done_callback(lambda task: self._on_lookup_done(key, task))
+        cached = self._found.get(key)
+        done, _ = await asyncio.wait([running], timeout=MAX_SECONDS if cached is None else FALLBACK_SECONDS)
+        if cached is not None and (not done or running.cancelled() or running.exception() is not None):
+            return cached
         if not done:
             raise OSError(f"no DNS server answers for {host}")
         return running.result()
@@ -92,7 +92,7 @@ class LastingResolver(AbstractResolver):
         except UnicodeError as error:
             raise OSError(f"{host!r} is not a host name: {error}") from error
 
-    def _ended(self, key: _Key, task: asyncio.Task[list[ResolveResult]]) -> None:
+    def _on_lookup_done(self, key: _Key, task: asyncio.Task[list[ResolveResult]]) -> None:
         del self._running[key]
         if task.cancelled() or task.exception() is not None:
             return

@@ -11,11 +11,11 @@ from typing import Protocol
 from urllib.parse import urlsplit
 
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
-from dataplane.net.http_client import CallPool, HttpCall, Unreached
+from dataplane.net.http_client import CallPool, HttpCall, ServerUnreachableError
 from dataplane.notifications.messages import SIGNATURE_HEADER, message_body, signature
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.tasks.registry import FailedWithPriority, Payload, TaskKind
+from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload
 from dataplane.tasks.rules import RetryPolicy
 from dataplane.telemetry import metrics
 
@@ -24,7 +24,7 @@ TIMEOUT_SECONDS = 10.0
 RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, max_seconds=3600.0), max_attempts=36)
 """The retry policy. The delay grows to one hour, and all attempts together take a little over a day."""
 
-REST_FACTOR = 10.0
+COOLDOWN_FACTOR = 10.0
 """The pause after a failed delivery, as a multiple of the time the failure took.
 
 It prevents a hanging webhook from starving the others.
@@ -32,7 +32,7 @@ It prevents a hanging webhook from starving the others.
 
 
 @dataclass(frozen=True, slots=True)
-class Webhook:
+class WebhookEndpoint:
     url: str = field(repr=False)
     secret: str = field(repr=False)
 
@@ -42,23 +42,23 @@ class Webhook:
         return urlsplit(self.url).netloc
 
 
-class Webhooks(Protocol):
-    async def webhook(self, webhook_id: int) -> Webhook | None:
-        """Return the webhook, or None if it is deleted or disabled. Raise `Postponed` if it is paused."""
+class WebhookSource(Protocol):
+    async def webhook(self, webhook_id: int) -> WebhookEndpoint | None:
+        """Return the webhook, or None if it is deleted or disabled. Raise `TaskPostponed` if it is paused."""
         ...
 
 
-class NotDeliveredError(FailedWithPriority):
+class DeliveryError(FailedWithPriority):
     """A delivery failed. Its retries have lower priority than messages that have not been attempted."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason, priority=1)
 
 
-class NotifyWebhook:
+class WebhookSender:
     def __init__(
         self,
-        webhooks: Webhooks,
+        webhooks: WebhookSource,
         *,
         timeout_seconds: float = TIMEOUT_SECONDS,
         clock: Clock = SYSTEM_CLOCK,
@@ -68,41 +68,41 @@ class NotifyWebhook:
         self._clock = clock
         # Keep spare threads, because a DNS lookup can outlast the timeout and must not block other deliveries.
         self._calls = CallPool(4 * CONCURRENCY, "webhook")
-        self._resting: dict[int, float] = {}
+        self._cooldowns: dict[int, float] = {}
 
     def close(self) -> None:
         self._calls.close()
 
-    def task_kind(self) -> TaskKind:
-        return TaskKind(Kind.NOTIFY_WEBHOOK, self.run, retry=RETRY, concurrency=CONCURRENCY)
+    def task_kind(self) -> TaskDefinition:
+        return TaskDefinition(Kind.NOTIFY_WEBHOOK, self.run, retry=RETRY, concurrency=CONCURRENCY)
 
-    async def run(self, payload: Payload) -> None:
-        """Deliver the payload {"webhook": <id>, "message": {...}}. Raises `NotDeliveredError` on failure."""
+    async def run(self, payload: TaskPayload) -> None:
+        """Deliver the payload {"webhook": <id>, "message": {...}}. Raises `DeliveryError` on failure."""
         webhook_id, message = int(payload["webhook"]), payload["message"]
         events = len(message.get("Records", ("a test event",)))
         webhook = await self._webhooks.webhook(webhook_id)
         if webhook is None:
             return
         began = self._clock.monotonic()
-        if began < self._resting.get(webhook_id, began):
-            raise NotDeliveredError("not attempted: the webhook timed out a moment ago")
+        if began < self._cooldowns.get(webhook_id, began):
+            raise DeliveryError("not attempted: the webhook timed out a moment ago")
         try:
             await self._send(webhook, message_body(message))
-        except NotDeliveredError:
+        except DeliveryError:
             ended = self._clock.monotonic()
-            self._resting = {key: until for key, until in self._resting.items() if until > ended}
-            self._resting[webhook_id] = ended + REST_FACTOR * (ended - began)
+            self._cooldowns = {key: until for key, until in self._cooldowns.items() if until > ended}
+            self._cooldowns[webhook_id] = ended + COOLDOWN_FACTOR * (ended - began)
             metrics.NOTIFICATIONS.labels("failed").inc(events)
             raise
-        self._resting.pop(webhook_id, None)
+        self._cooldowns.pop(webhook_id, None)
         metrics.NOTIFICATIONS.labels("delivered").inc(events)
 
-    async def _send(self, webhook: Webhook, body: bytes) -> None:
+    async def _send(self, webhook: WebhookEndpoint, body: bytes) -> None:
         signed = signature(webhook.secret, body, int(self._clock.now().timestamp()))
         request = HttpCall(webhook.url, body, {SIGNATURE_HEADER: signed}, timeout_seconds=self._timeout_seconds)
         try:
             status = (await request.send(self._calls)).status
-        except Unreached as error:
-            raise NotDeliveredError(str(error)) from error
+        except ServerUnreachableError as error:
+            raise DeliveryError(str(error)) from error
         if not 200 <= status < 300:
-            raise NotDeliveredError(f"{webhook.host} answered {status}; only 2xx acknowledges a message")
+            raise DeliveryError(f"{webhook.host} answered {status}; only 2xx acknowledges a message")

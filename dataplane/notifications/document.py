@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterable
 from datetime import datetime
 
-from dataplane.notifications.subscriptions import Destination, Subscription
+from dataplane.notifications.subscriptions import NotificationDestination, Subscription
 
 
 def write_subscriptions(subscriptions: Iterable[Subscription]) -> str:
@@ -31,7 +31,7 @@ def read_subscriptions(text: str) -> tuple[Subscription, ...]:
     return tuple(
         Subscription(
             id=each["id"],
-            destination=Destination(each["arn"]),
+            destination=NotificationDestination(each["arn"]),
             events=tuple(each["events"]),
             since=datetime.fromisoformat(each["since"]),
             prefix=each["prefix"],

@@ -15,19 +15,19 @@ from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.notifications.document import read_subscriptions
-from dataplane.notifications.messages import EVENT_OF, event_record
+from dataplane.notifications.messages import EVENT_NAMES, event_record
 from dataplane.notifications.rows import NotificationRows
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.tasks.journal_tasks import JournalTasks
+from dataplane.tasks.journal_tasks import JournalTaskProducer
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
 NAME = "notifications"
-RECORDS_OF_A_MESSAGE = 100
+RECORDS_PER_MESSAGE = 100
 UNSENT_LIMIT = 100_000
 """The maximum number of queued or failed messages per webhook, which is over a day's worth at one per second.
 
@@ -43,7 +43,7 @@ class SubscribedBucket:
     """The IDs of the tenant's enabled webhooks, by name."""
 
 
-class Subscriptions(Protocol):
+class SubscriptionSource(Protocol):
     """An uncached source of the notification configurations of the region's buckets."""
 
     async def bucket_ids(self) -> Sequence[int]:
@@ -53,13 +53,15 @@ class Subscriptions(Protocol):
     async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]: ...
 
 
-class Notifications:
-    def __init__(self, rows: NotificationRows, subscriptions: Subscriptions, *, clock: Clock = SYSTEM_CLOCK) -> None:
+class NotificationJob:
+    def __init__(
+        self, rows: NotificationRows, subscriptions: SubscriptionSource, *, clock: Clock = SYSTEM_CLOCK
+    ) -> None:
         self._rows = rows
         self._subscriptions = subscriptions
-        self._reader = JournalTasks(NAME, rows, subscriptions.bucket_ids, self._tasks, clock=clock)
+        self._reader = JournalTaskProducer(NAME, rows, subscriptions.bucket_ids, self._tasks, clock=clock)
 
-    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
+    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
         return self._reader.periodic_job(keeper)
 
     async def run(self, lease: HeldLease) -> None:
@@ -71,17 +73,17 @@ class Notifications:
         records = records_by_webhook(events, subscribed)
         unsent = await self._rows.unsent() if records else {}
         tasks = []
-        for webhook_id, wanted in records.items():
-            made = messages(webhook_id, wanted)
-            room = max(0, UNSENT_LIMIT - unsent.get(webhook_id, 0))
-            if len(made) > room:
-                lost = len(wanted) - room * RECORDS_OF_A_MESSAGE
+        for webhook_id, webhook_records in records.items():
+            new_tasks = message_tasks(webhook_id, webhook_records)
+            capacity = max(0, UNSENT_LIMIT - unsent.get(webhook_id, 0))
+            if len(new_tasks) > capacity:
+                lost = len(webhook_records) - capacity * RECORDS_PER_MESSAGE
                 metrics.NOTIFICATIONS.labels("dropped").inc(lost)
                 logger.error(
                     "Webhook queue is full; events are dropped",
                     extra={"webhook": webhook_id, "events": lost},
                 )
-            tasks += made[:room]
+            tasks += new_tasks[:capacity]
         return tasks
 
 
@@ -92,26 +94,26 @@ def records_by_webhook(
     rules = {each.bucket.id: (each, read_subscriptions(each.document)) for each in subscribed}
     found: dict[int, list[dict[str, Any]]] = {}
     for event in events:
-        name = EVENT_OF.get(event.kind)
+        name = EVENT_NAMES.get(event.kind)
         if name is None or event.bucket_id not in rules:
             continue
         subscribed_bucket, subscriptions = rules[event.bucket_id]
-        told = set()
+        notified = set()
         for subscription in subscriptions:
             webhook_id = subscription.destination.among(subscribed_bucket.webhooks, subscribed_bucket.bucket)
-            if webhook_id in told or webhook_id is None or not subscription.wants(name, event.key, event.created):
+            if webhook_id in notified or webhook_id is None or not subscription.wants(name, event.key, event.created):
                 continue
-            told.add(webhook_id)
+            notified.add(webhook_id)
             record = event_record(event, subscribed_bucket.bucket, subscription.id)
             found.setdefault(webhook_id, []).append(record)
     return found
 
 
-def messages(webhook_id: int, records: Sequence[dict[str, Any]]) -> list[NewTask]:
+def message_tasks(webhook_id: int, records: Sequence[dict[str, Any]]) -> list[NewTask]:
     return [
         message_task(webhook_id, batch[0]["s3"]["object"]["sequencer"], {"Records": batch})
         for batch in (
-            records[start : start + RECORDS_OF_A_MESSAGE] for start in range(0, len(records), RECORDS_OF_A_MESSAGE)
+            records[start : start + RECORDS_PER_MESSAGE] for start in range(0, len(records), RECORDS_PER_MESSAGE)
         )
     ]
 

@@ -21,7 +21,7 @@ from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
 
 SIGNATURE_HEADER: Final = "X-Anvil-Signature"
 
-EVENT_OF: Final[Mapping[int, str]] = {
+EVENT_NAMES: Final[Mapping[int, str]] = {
     JournalKind.PUT: "s3:ObjectCreated:Put",
     JournalKind.COPY: "s3:ObjectCreated:Copy",
     JournalKind.FORM: "s3:ObjectCreated:Post",
@@ -39,7 +39,7 @@ EVENT_OF: Final[Mapping[int, str]] = {
 }
 """The S3 event name for each kind of journal event. Other kinds cause no notification."""
 
-GONE: Final = ("s3:ObjectRemoved:", "s3:LifecycleExpiration:")
+REMOVAL_PREFIXES: Final = ("s3:ObjectRemoved:", "s3:LifecycleExpiration:")
 """The name prefixes of events that remove an object."""
 _VERSION: Final = "2.5"
 """The `eventVersion` of all records. 2.5 added `awsGeneratedTags`, which only buckets tagged by AWS have."""
@@ -49,13 +49,13 @@ _SERVICE: Final = "s3.amazonaws.com"
 
 def event_record(event: JournalEvent, bucket: BucketRecord, subscription_id: str) -> dict[str, Any]:
     """Return the `Records` entry for a journal event. For one key, a greater `sequencer` means a later event."""
-    name = EVENT_OF[event.kind]
-    described: dict[str, Any] = {"key": quote_plus(event.key, safe="/")}
-    if not name.startswith(GONE):
-        described |= {"size": event.size, "eTag": event.etag}
+    name = EVENT_NAMES[event.kind]
+    object_fields: dict[str, Any] = {"key": quote_plus(event.key, safe="/")}
+    if not name.startswith(REMOVAL_PREFIXES):
+        object_fields |= {"size": event.size, "eTag": event.etag}
     if event.version_id:
-        described["versionId"] = event.version_id
-    return _record(name, bucket, event.created, subscription_id, described | {"sequencer": sequencer(event)})
+        object_fields["versionId"] = event.version_id
+    return _record(name, bucket, event.created, subscription_id, object_fields | {"sequencer": sequencer(event)})
 
 
 def bucket_event_record(name: str, bucket: BucketRecord, moment: datetime) -> dict[str, Any]:
@@ -64,7 +64,7 @@ def bucket_event_record(name: str, bucket: BucketRecord, moment: datetime) -> di
 
 
 def _record(
-    name: str, bucket: BucketRecord, moment: datetime, subscription_id: str, described: dict[str, Any]
+    name: str, bucket: BucketRecord, moment: datetime, subscription_id: str, object_fields: dict[str, Any]
 ) -> dict[str, Any]:
     by_rule = name.startswith("s3:Lifecycle")
     return {
@@ -84,7 +84,7 @@ def _record(
                 "ownerIdentity": {"principalId": bucket.tenant_name},
                 "arn": f"arn:aws:s3:::{bucket.name}",
             },
-            "object": described,
+            "object": object_fields,
         },
     }
 
@@ -94,7 +94,7 @@ def sequencer(event: JournalEvent) -> str:
     return f"{event.id:016X}"
 
 
-def greeting(bucket: BucketRecord, moment: datetime, request_id: str, host_id: str) -> dict[str, Any]:
+def build_test_event(bucket: BucketRecord, moment: datetime, request_id: str, host_id: str) -> dict[str, Any]:
     """Return the `s3:TestEvent` that a destination receives when a configuration that names it is stored."""
     return {
         "Service": "Amazon S3",

@@ -21,7 +21,7 @@ UNSENT = statement(
     """
 )
 
-NEXT = statement("SELECT pg_snapshot_xmax(pg_current_snapshot())::text")
+NEXT_XID = statement("SELECT pg_snapshot_xmax(pg_current_snapshot())::text")
 
 
 class NotificationRows(EventRows):
@@ -30,7 +30,7 @@ class NotificationRows(EventRows):
 
     async def next_transaction(self) -> str:
         """Return a transaction id that is greater than all committed ones."""
-        [(xid,)] = await self._pool.read(NEXT, {})
+        [(xid,)] = await self._pool.read(NEXT_XID, {})
         return str(xid)
 
     async def has_passed(self, xid: str) -> bool:

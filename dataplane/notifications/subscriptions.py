@@ -52,7 +52,7 @@ SUPPORTED_EVENTS: Final = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Destination:
+class NotificationDestination:
     """A webhook, identified by the ARN of a topic, queue or function, such as `arn:aws:sns:<region>:<tenant>:<name>`.
 
     MinIO's form, which omits the tenant, is also accepted: `arn:minio:sqs:<region>:<name>:webhook`.
@@ -83,7 +83,7 @@ class Subscription:
     """
 
     id: str
-    destination: Destination
+    destination: NotificationDestination
     events: tuple[str, ...]
     since: datetime
     """The start time of the subscription, on the journal's clock. Earlier events are not sent."""
@@ -94,50 +94,52 @@ class Subscription:
         """Return whether the subscription matches an event. `event` is in `SUPPORTED_EVENTS` and is not a wildcard."""
         return (
             moment >= self.since
-            and any(covers(wanted, event) for wanted in self.events)
-            and key.startswith(_readings(self.prefix))
-            and key.endswith(_readings(self.suffix))
+            and any(event_matches(wanted, event) for wanted in self.events)
+            and key.startswith(_interpretations(self.prefix))
+            and key.endswith(_interpretations(self.suffix))
         )
 
 
-def overlapping(subscriptions: Sequence[Subscription]) -> tuple[Subscription, Subscription] | None:
+def find_overlap(subscriptions: Sequence[Subscription]) -> tuple[Subscription, Subscription] | None:
     """Return two subscriptions that could match the same event and key, which S3 forbids, or None."""
     single = [event for event in SUPPORTED_EVENTS if not event.endswith(":*")]
-    wanted = [{event for event in single if any(covers(each, event) for each in one.events)} for one in subscriptions]
+    wanted = [
+        {event for event in single if any(event_matches(each, event) for each in one.events)} for one in subscriptions
+    ]
     for (one, events), (other, others) in combinations(zip(subscriptions, wanted, strict=True), 2):
         if not events.isdisjoint(others) and _share_key(one, other):
             return one, other
     return None
 
 
-def replacing(former: Iterable[Subscription], fresh: Iterable[Subscription]) -> tuple[Subscription, ...]:
+def carry_over_start_times(former: Iterable[Subscription], fresh: Iterable[Subscription]) -> tuple[Subscription, ...]:
     """Return `fresh`, with the earlier start time for each destination that `former` already had.
 
     Otherwise, an event that matches both configurations would be lost if it was still unprocessed at the time of the
     change.
     """
-    since: dict[Destination, datetime] = {}
+    since: dict[NotificationDestination, datetime] = {}
     for each in former:
         since[each.destination] = min(each.since, since.get(each.destination, each.since))
     return tuple(replace(each, since=since.get(each.destination, each.since)) for each in fresh)
 
 
-def covers(wanted: str, event: str) -> bool:
+def event_matches(wanted: str, event: str) -> bool:
     """Return whether the name or wildcard `wanted` matches the concrete event name `event`."""
     return wanted == event or (wanted.endswith(":*") and event.startswith(wanted[:-1]))
 
 
 def _share_key(one: Subscription, other: Subscription) -> bool:
     """Return whether some key could match the prefix and suffix filters of both subscriptions."""
-    prefixes = product(_readings(one.prefix), _readings(other.prefix))
-    suffixes = product(_readings(one.suffix), _readings(other.suffix))
+    prefixes = product(_interpretations(one.prefix), _interpretations(other.prefix))
+    suffixes = product(_interpretations(one.suffix), _interpretations(other.suffix))
     return any(a.startswith(b) or b.startswith(a) for a, b in prefixes) and any(
         a.endswith(b) or b.endswith(a) for a, b in suffixes
     )
 
 
 @lru_cache(maxsize=1024)
-def _readings(value: str | None) -> tuple[str, ...]:
+def _interpretations(value: str | None) -> tuple[str, ...]:
     """Return what a filter value can mean: AWS expects it URL-encoded, and other stores take it literally."""
     literal = value or ""
     try:

@@ -12,7 +12,7 @@ from dataplane.ports import Digest
 _PIECE_BYTES: Final = 1 << 20
 
 
-class WholeBody:
+class BytesBody:
     checksum: Checksum | None = None
 
     def __init__(self, data: bytes) -> None:
@@ -31,7 +31,7 @@ class WholeBody:
         for start in range(0, len(self._data), _PIECE_BYTES):
             yield self._data[start : start + _PIECE_BYTES]
 
-    def finish(self) -> WholeBody:
+    def finish(self) -> BytesBody:
         return self
 
     @property

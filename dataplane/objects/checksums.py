@@ -24,7 +24,7 @@ _CRC_COMBINERS: dict[ChecksumAlgorithm, Callable[[int, int, int], int]] = {
 }
 
 
-def result_of(algorithm: ChecksumAlgorithm, running: RunningDigest) -> Checksum:
+def finish_checksum(algorithm: ChecksumAlgorithm, running: RunningDigest) -> Checksum:
     return Checksum(algorithm, base64.b64encode(running.digest()).decode())
 
 
@@ -33,7 +33,7 @@ def default_type(algorithm: ChecksumAlgorithm) -> ChecksumType:
     return ChecksumType.FULL_OBJECT if algorithm is ChecksumAlgorithm.CRC64NVME else ChecksumType.COMPOSITE
 
 
-def can_be(algorithm: ChecksumAlgorithm, kind: ChecksumType) -> bool:
+def supports_type(algorithm: ChecksumAlgorithm, kind: ChecksumType) -> bool:
     """Return whether a multipart upload may use this algorithm and type.
 
     Only CRCs can be FULL_OBJECT, and CRC64NVME cannot be COMPOSITE.
@@ -43,7 +43,9 @@ def can_be(algorithm: ChecksumAlgorithm, kind: ChecksumType) -> bool:
     return algorithm is not ChecksumAlgorithm.CRC64NVME
 
 
-def of_parts(algorithm: ChecksumAlgorithm, kind: ChecksumType, parts: Sequence[PartRecord]) -> Checksum | None:
+def multipart_checksum(
+    algorithm: ChecksumAlgorithm, kind: ChecksumType, parts: Sequence[PartRecord]
+) -> Checksum | None:
     """Return an object's checksum from those of its parts, or None if a part has none with this algorithm.
 
     If the parts' checksums are encrypted, the value is the placeholder `SEALED_VALUE`.

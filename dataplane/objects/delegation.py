@@ -83,7 +83,7 @@ class Delegate(Protocol):
         ...
 
 
-class Delegates(Protocol):
+class DelegateFactory(Protocol):
     async def acting_for(self, mandate: Mandate) -> Delegate:
         """Look up the mandate's identity. Raise `AccessDenied` if it or its tenant was deleted or disabled."""
         ...

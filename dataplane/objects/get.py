@@ -9,11 +9,11 @@ from dataclasses import dataclass
 
 from dataplane.contracts.values import BlobRecord, BucketRecord, ObjectVersion, Versioning
 from dataplane.crypto.envelope import Envelope
-from dataplane.crypto.keys import BrokenSeal
+from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, ObjectDamaged
-from dataplane.objects.long_reads import LongReads
-from dataplane.objects.metadata_port import Metadata
-from dataplane.objects.sse import key_of
+from dataplane.objects.long_reads import LongReadTracker
+from dataplane.objects.metadata_port import MetadataPort
+from dataplane.objects.sse import require_object_key
 from dataplane.ports import Portion
 from dataplane.shards.reader import ShardReader
 from dataplane.telemetry import metrics
@@ -22,7 +22,7 @@ logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Extent:
+class BlobExtent:
     """The bytes [start, stop) of a blob."""
 
     blob: BlobRecord
@@ -30,11 +30,11 @@ class Extent:
     stop: int
 
 
-class Reading:
+class GetService:
     """Finds and reads object versions. Each process has one instance."""
 
-    def __init__(self, metadata: Metadata, shards: ShardReader, envelope: Envelope) -> None:
-        self.under_way = LongReads(metadata.postpone_removal)
+    def __init__(self, metadata: MetadataPort, shards: ShardReader, envelope: Envelope) -> None:
+        self.under_way = LongReadTracker(metadata.postpone_removal)
         self._metadata = metadata
         self._shards = shards
         self._envelope = envelope
@@ -77,12 +77,12 @@ class Reading:
             raise ValueError(f"the version of {version.key!r} is not kept inline")
         try:
             data = self._envelope.open_inline(version.inline)
-        except BrokenSeal as error:
+        except DecryptionError as error:
             metrics.BLOB_READS_DAMAGED.inc()
             extra = {"bucket": version.bucket_id, "key": version.key, "reason": str(error)}
             logger.error("Decryption failed for an inline object", extra=extra)
             raise ObjectDamaged(f"in the row of {version.key!r}", 0, 1) from error
-        return data if version.seal is None else key_of(version.seal, version.key).transform(None)(data)
+        return data if version.seal is None else require_object_key(version.seal, version.key).transform(None)(data)
 
     async def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment.
@@ -96,7 +96,7 @@ class Reading:
             if start < stop:
                 yield memoryview(self.inline_bytes(version))[start:stop]
             return
-        key = None if version.seal is None else key_of(version.seal, version.key)
+        key = None if version.seal is None else require_object_key(version.seal, version.key)
         read = self.under_way.begin(version)
         try:
             for extent in extents(version, start, stop):
@@ -109,15 +109,15 @@ class Reading:
             self.under_way.end(read)
 
 
-def extents(version: ObjectVersion, start: int, stop: int) -> list[Extent]:
+def extents(version: ObjectVersion, start: int, stop: int) -> list[BlobExtent]:
     """Return the blob extents that hold the bytes [start, stop) of a version, in order. An inline body has none."""
     if version.blob is not None:
-        return [Extent(version.blob, start, stop)] if start < stop else []
+        return [BlobExtent(version.blob, start, stop)] if start < stop else []
     found = []
     offset = version.parts_start
     for part in version.parts:
         first, last = max(start, offset), min(stop, offset + part.size)
         if first < last:
-            found.append(Extent(part.blob, first - offset, last - offset))
+            found.append(BlobExtent(part.blob, first - offset, last - offset))
         offset += part.size
     return found

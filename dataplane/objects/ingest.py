@@ -11,9 +11,9 @@ from collections.abc import Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
 
-from dataplane.contracts.values import BlobRecord, Checksum, InlineBody, Profile
+from dataplane.contracts.values import BlobRecord, Checksum, ErasureProfile, InlineBody
 from dataplane.crypto.envelope import Envelope
-from dataplane.crypto.object_keys import ObjectKey
+from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.objects.settings import ObjectSettings
 from dataplane.ports import Body, BodyDigests, Digest
@@ -57,7 +57,7 @@ class Ingest:
         self._segment_bytes = shards.settings.segment_bytes
 
     async def take(
-        self, body: Body, *, inline: bool, key: ObjectKey | None = None, profile: Profile | None = None
+        self, body: Body, *, inline: bool, key: ObjectCipher | None = None, profile: ErasureProfile | None = None
     ) -> StoredBody:
         """Receive, verify and store all of `body`.
 
@@ -69,16 +69,16 @@ class Ingest:
         """
         limit = min(self._settings.inline_bytes, self._segment_bytes) if inline else -1
         pieces: list[Piece] = []
-        held = 0
+        buffered = 0
         source = body.pieces()
         async for piece in source:
-            _keep(pieces, piece)
-            held += len(piece)
-            if held > limit:
+            _append_piece(pieces, piece)
+            buffered += len(piece)
+            if buffered > limit:
                 break
-        if held <= limit:
-            return self._take_inline(body, b"".join(pieces), key)
-        intake = _BlobIntake(
+        if buffered <= limit:
+            return self._store_inline(body, b"".join(pieces), key)
+        intake = _SegmentWriter(
             body, self._shards.begin(body.length, key, profile), self._digest_pool, self._settings, key
         )
         try:
@@ -90,21 +90,21 @@ class Ingest:
             await intake.discard()
             raise
 
-    def _take_inline(self, body: Body, data: bytes, key: ObjectKey | None) -> StoredBody:
+    def _store_inline(self, body: Body, data: bytes, key: ObjectCipher | None) -> StoredBody:
         for digest in body.digests:
             digest.update(data)
-        known = body.finish()
+        verified = body.finish()
         if key is not None:
             data = key.transform(None)(data)
         sealed = self._envelope.seal_inline(data) if self._settings.encrypt_at_rest else InlineBody(data)
-        return StoredBody(len(data), _etag(known, key), known.checksum, inline=sealed)
+        return StoredBody(len(data), _etag(verified, key), verified.checksum, inline=sealed)
 
 
-def _etag(known: BodyDigests, key: ObjectKey | None) -> str:
-    return known.md5_hex if key is None else key.etag(known.md5_hex)
+def _etag(verified: BodyDigests, key: ObjectCipher | None) -> str:
+    return verified.md5_hex if key is None else key.etag(verified.md5_hex)
 
 
-def _keep(pieces: list[Piece], piece: Piece) -> None:
+def _append_piece(pieces: list[Piece], piece: Piece) -> None:
     if len(piece) >= SMALL_PIECE_BYTES or not pieces:
         pieces.append(piece)
     elif isinstance(pieces[-1], bytearray):
@@ -113,7 +113,7 @@ def _keep(pieces: list[Piece], piece: Piece) -> None:
         pieces.append(bytearray(piece))
 
 
-class _BlobIntake:
+class _SegmentWriter:
     """Splits one body into segments and writes them as a blob. It must be used by a single task."""
 
     def __init__(
@@ -122,7 +122,7 @@ class _BlobIntake:
         writer: BlobWriter,
         digest_pool: Executor,
         settings: ObjectSettings,
-        key: ObjectKey | None,
+        key: ObjectCipher | None,
     ) -> None:
         self._body = body
         self._key = key
@@ -135,30 +135,32 @@ class _BlobIntake:
         self._writer = writer
         self._segment_bytes = writer.segment_bytes
         self._pieces: list[Piece] = []
-        self._held = 0
+        self._buffered = 0
         self._size = 0
-        self._announced = body.length or 0
+        self._declared_length = body.length or 0
 
     async def add(self, pieces: Sequence[Piece]) -> None:
         """Buffer the pieces and write each full segment once more data has arrived or is announced to follow it."""
         for piece in pieces:
-            _keep(self._pieces, piece)
-            self._held += len(piece)
+            _append_piece(self._pieces, piece)
+            self._buffered += len(piece)
             self._size += len(piece)
-        while self._held > self._segment_bytes or (self._held == self._segment_bytes and self._size < self._announced):
-            await self._write(self._cut(), last=False)
+        while self._buffered > self._segment_bytes or (
+            self._buffered == self._segment_bytes and self._size < self._declared_length
+        ):
+            await self._write(self._pop_segment(), last=False)
 
     async def finish(self) -> StoredBody:
-        if self._held:
+        if self._buffered:
             await self._write(b"".join(self._pieces), last=True)
-            self._pieces, self._held = [], 0
+            self._pieces, self._buffered = [], 0
         await self._feed.drain()
-        known = self._body.finish()
+        verified = self._body.finish()
         written = await self._writer.finish(self._content_hash.digest() if self._content_hash else b"")
         return StoredBody(
             self._size,
-            _etag(known, self._key),
-            known.checksum,
+            _etag(verified, self._key),
+            verified.checksum,
             blob=written.blob,
             owed_shards=written.owed,
             writer=self._writer,
@@ -171,7 +173,7 @@ class _BlobIntake:
         await self._feed.feed(segment)
         await self._writer.write(segment, last=last)
 
-    def _cut(self) -> bytes:
+    def _pop_segment(self) -> bytes:
         """Remove the first segment from the buffer and return it. A piece that spans its end is not copied twice."""
         taken: list[Piece] = []
         missing = self._segment_bytes
@@ -185,5 +187,5 @@ class _BlobIntake:
             missing -= len(piece)
         else:
             self._pieces = []
-        self._held -= self._segment_bytes
+        self._buffered -= self._segment_bytes
         return b"".join(taken)

@@ -11,11 +11,11 @@ from uuid import UUID
 
 from dataplane.contracts.values import ObjectVersion
 
-LOOKS_IN_A_GRACE = 4
+CHECKS_PER_GRACE_PERIOD = 4
 """The number of checks per grace period. A read is protected from its second check, within half the period."""
 
 
-class LongReads:
+class LongReadTracker:
     """Tracks the reads in progress in one process."""
 
     def __init__(self, postpone_removal: Callable[[Collection[UUID]], Awaitable[None]]) -> None:
@@ -33,7 +33,10 @@ class LongReads:
         del self._reads[read]
 
     async def keep(self) -> None:
-        """Postpone deleting the shards of long-running reads. Call this `LOOKS_IN_A_GRACE` times per grace period."""
+        """Postpone deleting the shards of long-running reads.
+
+        Call this `CHECKS_PER_GRACE_PERIOD` times per grace period.
+        """
         long = [version for read, version in self._reads.items() if read in self._seen]
         self._seen = set(self._reads)
         blobs = [part.blob for version in long for part in version.parts]

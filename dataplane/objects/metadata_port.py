@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.guards import FormerPut, PutToken
+from dataplane.contracts.guards import PutToken, RecordedPut
 from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
 from dataplane.contracts.values import (
     NO_CONDITIONS,
@@ -20,15 +20,15 @@ from dataplane.contracts.values import (
     BucketState,
     ChecksumAlgorithm,
     ChecksumType,
-    Committed,
+    CommitResult,
     DefaultRetention,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     NewVersion,
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
-    Rename,
+    RenameRequest,
     Retention,
     UploadRecord,
     Versioning,
@@ -38,7 +38,7 @@ from dataplane.errors import DomainError
 from dataplane.ports import Portion
 
 
-class Metadata(Protocol):
+class MetadataPort(Protocol):
     async def lookup(self, bucket: BucketRecord, key: str, *, content: bool = True) -> ObjectVersion | None: ...
 
     async def lookup_version(
@@ -51,13 +51,13 @@ class Metadata(Protocol):
 
     async def put(
         self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
-    ) -> Committed: ...
+    ) -> CommitResult: ...
 
-    async def former_put(self, bucket: BucketRecord, token: PutToken) -> FormerPut | None: ...
+    async def previous_put(self, bucket: BucketRecord, token: PutToken) -> RecordedPut | None: ...
 
-    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]: ...
+    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]: ...
 
-    async def rename(self, bucket: BucketRecord, wanted: Rename) -> None: ...
+    async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None: ...
 
     async def was_renamed(self, bucket: BucketRecord, token: str, request: bytes) -> bool: ...
 
@@ -114,7 +114,7 @@ class Metadata(Protocol):
 
     async def complete_upload(
         self, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
-    ) -> Committed:
+    ) -> CommitResult:
         """Commit an upload. A repeated call with the same ETag returns the same result and needs no `new.parts`."""
         ...
 
@@ -158,6 +158,6 @@ class ReleasedBlobs(Protocol):
         """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
         ...
 
-    async def forget_blob(self, blob_id: UUID) -> None:
+    async def delete_blob_row(self, blob_id: UUID) -> None:
         """Delete the row of an unreferenced blob. This is idempotent."""
         ...

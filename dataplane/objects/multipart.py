@@ -7,7 +7,7 @@ import itertools
 from collections.abc import Sequence
 from dataclasses import replace
 
-from dataplane.contracts.guards import import_of, original_of
+from dataplane.contracts.guards import import_of, original_version_id
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.contracts.values import (
     NULL_VERSION,
@@ -33,26 +33,31 @@ from dataplane.errors import (
     InvalidPartOrder,
     NoSuchUpload,
 )
-from dataplane.objects.checksums import can_be, default_type, of_parts
+from dataplane.objects.checksums import default_type, multipart_checksum, supports_type
 from dataplane.objects.commit import Committer
 from dataplane.objects.get import extents
 from dataplane.objects.ingest import Ingest
-from dataplane.objects.metadata_port import Metadata
-from dataplane.objects.reread import Reread
+from dataplane.objects.metadata_port import MetadataPort
+from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
-from dataplane.objects.sse import is_stored_plainly, key_of, shown
+from dataplane.objects.sse import decrypt_part_checksums, is_unencrypted, require_object_key
 from dataplane.ports import Body
 
 _LIST_PAGE = 1000
-_NOTHING = ObjectAttributes()
+_NO_ATTRIBUTES = ObjectAttributes()
 
 
-class Uploading:
+class MultipartService:
     """Performs the steps of multipart uploads. Each process has one instance."""
 
     def __init__(
-        self, metadata: Metadata, ingest: Ingest, committer: Committer, reread: Reread, settings: ObjectSettings
+        self,
+        metadata: MetadataPort,
+        ingest: Ingest,
+        committer: Committer,
+        reread: StoredDataReader,
+        settings: ObjectSettings,
     ) -> None:
         self._metadata = metadata
         self._ingest = ingest
@@ -71,7 +76,7 @@ class Uploading:
         """Start an upload. Raises `InvalidArgument` if the checksum type does not suit the algorithm."""
         if algorithm is not None:
             kind = kind or default_type(algorithm)
-            if not can_be(algorithm, kind):
+            if not supports_type(algorithm, kind):
                 raise InvalidArgument("x-amz-checksum-type", kind.value, f"{algorithm.value} cannot be of this type.")
         elif kind is not None:
             raise InvalidArgument("x-amz-checksum-type", kind.value, "it needs a checksum algorithm beside it.")
@@ -118,7 +123,7 @@ class Uploading:
         self._check_number(number)
         upload = await self._metadata.upload(bucket, key, upload_id)
         sealed = source.seal is not None or upload.attributes.seal is not None
-        becomes_encrypted = self._settings.encrypt_at_rest and is_stored_plainly(source)
+        becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
         whole = None if sealed or becomes_encrypted else _whole_blob(source, start, stop)
         if whole is None:
             body = self._reread.body(source, start, stop, upload.checksum_algorithm)
@@ -161,10 +166,14 @@ class Uploading:
         except NoSuchUpload:
             return await self._repeat(bucket, key, upload_id, named, conditions)
         if seal is not None:
-            stored = {part.number: part for part in shown(stored.values(), seal)}
+            stored = {part.number: part for part in decrypt_part_checksums(stored.values(), seal)}
         parts = [_matching(stored, part) for part in named]
         self._check_sizes(parts, object_size, is_import=import_of(conditions) is not None)
-        if original_of(conditions) and checksum is not None and checksum.algorithm is not upload.checksum_algorithm:
+        if (
+            original_version_id(conditions)
+            and checksum is not None
+            and checksum.algorithm is not upload.checksum_algorithm
+        ):
             whole: Checksum | None = await self._verified(upload, parts, checksum, seal)
         else:
             whole = self._object_checksum(upload, parts, checksum)
@@ -177,8 +186,8 @@ class Uploading:
             checksum=whole,
             parts=tuple(parts),
         )
-        kept = new if seal is None else replace(new, checksum=key_of(seal, key).hide(whole))
-        committed = await self._metadata.complete_upload(bucket, upload_id, kept, conditions)
+        to_store = new if seal is None else replace(new, checksum=require_object_key(seal, key).hide(whole))
+        committed = await self._metadata.complete_upload(bucket, upload_id, to_store, conditions)
         return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
 
     async def _repeat(
@@ -186,7 +195,7 @@ class Uploading:
         bucket: BucketRecord,
         key: str,
         upload_id: str,
-        named: Sequence[CompletedPart],
+        requested: Sequence[CompletedPart],
         conditions: WriteConditions,
     ) -> PutResult:
         """Return the original result for a repeated completion.
@@ -194,10 +203,10 @@ class Uploading:
         Raises `NoSuchUpload` unless the completed object still exists and has the ETag of the listed parts.
         """
         try:
-            etag = multipart_etag([part.etag for part in named])
+            etag = multipart_etag([part.etag for part in requested])
         except ValueError:
             raise NoSuchUpload(upload_id) from None
-        new = NewVersion(bucket_id=bucket.id, key=key, size=0, etag=etag, attributes=_NOTHING)
+        new = NewVersion(bucket_id=bucket.id, key=key, size=0, etag=etag, attributes=_NO_ATTRIBUTES)
         committed = await self._metadata.complete_upload(bucket, upload_id, new, conditions)
         version_id = NULL_VERSION if committed.version_id is None else committed.version_id
         version = await self._metadata.lookup_version(bucket, key, version_id, content=False)
@@ -209,14 +218,14 @@ class Uploading:
         self, bucket: BucketRecord, upload: UploadRecord, number: int, body: Body, seal: ObjectSeal | None
     ) -> PartRecord:
         sealed = upload.attributes.seal
-        key = None if sealed is None else key_of(seal or sealed, upload.key)
+        key = None if sealed is None else require_object_key(seal or sealed, upload.key)
         profile = self._settings.profile_for(bucket, upload.attributes.storage_class)
         stored = await self._ingest.take(body, inline=False, key=key, profile=profile)
         assert stored.blob is not None
         part = PartRecord(number, stored.size, stored.etag, stored.blob, stored.checksum)
-        kept = part if key is None else replace(part, checksum=key.hide(part.checksum))
+        to_store = part if key is None else replace(part, checksum=key.hide(part.checksum))
         put = await self._committer.commit(
-            stored, lambda: self._metadata.put_part(bucket, upload.upload_id, kept, owed_shards=stored.owed_shards)
+            stored, lambda: self._metadata.put_part(bucket, upload.upload_id, to_store, owed_shards=stored.owed_shards)
         )
         return put if key is None else replace(put, checksum=part.checksum)
 
@@ -246,42 +255,42 @@ class Uploading:
             raise InvalidArgument("x-amz-mp-object-size", object_size, f"The provided 'x-amz-mp-object-size' {reason}")
 
     async def _verified(
-        self, upload: UploadRecord, parts: Sequence[PartRecord], announced: Checksum, seal: ObjectSeal | None
+        self, upload: UploadRecord, parts: Sequence[PartRecord], declared: Checksum, seal: ObjectSeal | None
     ) -> Checksum:
         """Read the parts of a replica to verify a checksum of all bytes, such as the one that a copy was given."""
         size = sum(part.size for part in parts)
         version = ObjectVersion(
             upload.bucket_id, upload.key, "", size, "", upload.initiated_at, parts=tuple(parts), seal=seal
         )
-        computed = await self._reread.checksum(version, 0, size, announced.algorithm)
-        if computed != announced:
-            raise ChecksumMismatch(announced.algorithm.value, announced.value, computed.value)
+        computed = await self._reread.checksum(version, 0, size, declared.algorithm)
+        if computed != declared:
+            raise ChecksumMismatch(declared.algorithm.value, declared.value, computed.value)
         return computed
 
     def _object_checksum(
-        self, upload: UploadRecord, parts: Sequence[PartRecord], announced: Checksum | None
+        self, upload: UploadRecord, parts: Sequence[PartRecord], declared: Checksum | None
     ) -> Checksum | None:
         computed = None
         if upload.checksum_algorithm is not None:
             kind = upload.checksum_type or default_type(upload.checksum_algorithm)
-            computed = of_parts(upload.checksum_algorithm, kind, parts)
-        if announced is None:
+            computed = multipart_checksum(upload.checksum_algorithm, kind, parts)
+        if declared is None:
             return computed
         if computed is not None and computed.sealed:
             raise InvalidArgument(
-                f"x-amz-checksum-{announced.algorithm.value}",
-                announced.value,
+                f"x-amz-checksum-{declared.algorithm.value}",
+                declared.value,
                 "it can only be verified with the customer key of the parts: send that key too.",
             )
-        if computed is None or computed.algorithm is not announced.algorithm:
+        if computed is None or computed.algorithm is not declared.algorithm:
             raise InvalidArgument(
-                f"x-amz-checksum-{announced.algorithm.value}",
-                announced.value,
+                f"x-amz-checksum-{declared.algorithm.value}",
+                declared.value,
                 "the upload was not created with this checksum algorithm, or a part lacks it.",
             )
         # Clients may send a composite checksum with or without the part count.
-        if announced.value not in {computed.value, computed.value.partition("-")[0]}:
-            raise ChecksumMismatch(announced.algorithm.value, announced.value, computed.value)
+        if declared.value not in {computed.value, computed.value.partition("-")[0]}:
+            raise ChecksumMismatch(declared.algorithm.value, declared.value, computed.value)
         return computed
 
 
@@ -291,19 +300,25 @@ def multipart_etag(etags: Sequence[str]) -> str:
     return f"{hashlib.md5(joined, usedforsecurity=False).hexdigest()}-{len(etags)}"
 
 
-def _matching(stored: dict[int, PartRecord], named: CompletedPart) -> PartRecord:
-    part = stored.get(named.number)
+def _matching(stored: dict[int, PartRecord], requested: CompletedPart) -> PartRecord:
+    part = stored.get(requested.number)
     if part is None:
-        raise InvalidPart(named.number, "it was not uploaded, or was replaced meanwhile.")
-    if part.etag != named.etag:
-        raise InvalidPart(named.number, f"its ETag is {part.etag}, not {named.etag}.")
+        raise InvalidPart(requested.number, "it was not uploaded, or was replaced meanwhile.")
+    if part.etag != requested.etag:
+        raise InvalidPart(requested.number, f"its ETag is {part.etag}, not {requested.etag}.")
     if part.checksum is not None and part.checksum.sealed:
         return part
-    if named.checksum is not None and part.checksum is not None and named.checksum.algorithm is part.checksum.algorithm:
-        if named.checksum.value != part.checksum.value:
-            raise InvalidPart(named.number, f"its checksum is {part.checksum.value}, not {named.checksum.value}.")
-    elif named.checksum is not None:
-        raise InvalidPart(named.number, f"no {named.checksum.algorithm.value} checksum was kept of it.")
+    if (
+        requested.checksum is not None
+        and part.checksum is not None
+        and requested.checksum.algorithm is part.checksum.algorithm
+    ):
+        if requested.checksum.value != part.checksum.value:
+            raise InvalidPart(
+                requested.number, f"its checksum is {part.checksum.value}, not {requested.checksum.value}."
+            )
+    elif requested.checksum is not None:
+        raise InvalidPart(requested.number, f"no {requested.checksum.algorithm.value} checksum was kept of it.")
     return part
 
 

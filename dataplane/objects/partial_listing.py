@@ -11,27 +11,27 @@ from dataplane.ports import ObjectLister
 
 
 @dataclass(frozen=True, slots=True)
-class Visible:
+class VisibleKeys:
     """The prefixes and keys that a caller may see, in key order and without any that another one covers."""
 
     places: tuple[tuple[str, bool], ...]
     """The entries, each either (prefix, True) or (key, False)."""
 
     @classmethod
-    def of(cls, prefixes: Collection[str], keys: Collection[str]) -> Visible:
+    def of(cls, prefixes: Collection[str], keys: Collection[str]) -> VisibleKeys:
         places: list[tuple[str, bool]] = []
-        for text, whole in sorted(
+        for text, is_prefix in sorted(
             [*((prefix, True) for prefix in prefixes), *((key, False) for key in keys)], key=_order
         ):
             if not places or not places[-1][1] or not text.startswith(places[-1][0]):
-                places.append((text, whole))
+                places.append((text, is_prefix))
         return cls(tuple(places))
 
 
 async def list_visible(
     objects: ObjectLister,
     bucket: BucketRecord,
-    visible: Visible,
+    visible: VisibleKeys,
     *,
     prefix: str = "",
     delimiter: str = "",
@@ -57,7 +57,7 @@ async def list_visible(
 async def _entries(
     objects: ObjectLister,
     bucket: BucketRecord,
-    visible: Visible,
+    visible: VisibleKeys,
     *,
     prefix: str,
     delimiter: str,
@@ -66,29 +66,29 @@ async def _entries(
 ) -> AsyncIterator[ListedObject | str]:
     """Yield the visible objects and common prefixes in order, at least `limit` of them if that many exist."""
     rolled = ""
-    for text, whole in visible.places:
-        if not text.startswith(prefix) or (not whole and text <= after):
+    for text, is_prefix in visible.places:
+        if not text.startswith(prefix) or (not is_prefix and text <= after):
             continue
         end = text.find(delimiter, len(prefix)) if delimiter else -1
         if end >= 0:
             common = text[: end + 1]
             if common == rolled or common <= after or after.startswith(common):
                 continue
-            if (await _page(objects, bucket, text, whole=whole, delimiter="", after="", limit=1)).objects:
+            if (await _page(objects, bucket, text, is_prefix=is_prefix, delimiter="", after="", limit=1)).objects:
                 rolled = common
                 yield common
             continue
-        page = await _page(objects, bucket, text, whole=whole, delimiter=delimiter, after=after, limit=limit)
+        page = await _page(objects, bucket, text, is_prefix=is_prefix, delimiter=delimiter, after=after, limit=limit)
         entries: list[ListedObject | str] = [*page.objects, *page.prefixes]
         for entry in sorted(entries, key=_name):
             yield entry
 
 
 async def _page(
-    objects: ObjectLister, bucket: BucketRecord, text: str, *, whole: bool, delimiter: str, after: str, limit: int
+    objects: ObjectLister, bucket: BucketRecord, text: str, *, is_prefix: bool, delimiter: str, after: str, limit: int
 ) -> ObjectPage:
-    """List the objects with the prefix `text` if `whole` is set, and otherwise only the object with that key."""
-    if whole:
+    """List the objects with the prefix `text` if `is_prefix` is set, and otherwise only the object with that key."""
+    if is_prefix:
         return await objects.list_objects(bucket, prefix=text, delimiter=delimiter, after=after, limit=limit)
     page = await objects.list_objects(bucket, prefix=text, limit=1)
     return ObjectPage(tuple(each for each in page.objects if each.key == text), (), None)

@@ -17,19 +17,24 @@ from dataplane.contracts.values import (
 )
 from dataplane.objects.commit import Committer
 from dataplane.objects.ingest import Ingest
-from dataplane.objects.metadata_port import Metadata
-from dataplane.objects.reread import Reread
+from dataplane.objects.metadata_port import MetadataPort
+from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
-from dataplane.objects.sse import hidden, is_stored_plainly, key_of, shares_bytes
+from dataplane.objects.sse import encrypt_checksums, is_unencrypted, require_object_key, shares_bytes
 from dataplane.ports import Body
 
 
-class Putting:
+class PutService:
     """Performs puts and copies. Each process has one instance."""
 
     def __init__(
-        self, metadata: Metadata, ingest: Ingest, committer: Committer, reread: Reread, settings: ObjectSettings
+        self,
+        metadata: MetadataPort,
+        ingest: Ingest,
+        committer: Committer,
+        reread: StoredDataReader,
+        settings: ObjectSettings,
     ) -> None:
         self._metadata = metadata
         self._ingest = ingest
@@ -52,7 +57,7 @@ class Putting:
         Raises the body's errors, `PreconditionFailed`, `NoSuchBucket` or `Unavailable`.
         """
         seal = attributes.seal
-        object_key = None if seal is None else key_of(seal, key)
+        object_key = None if seal is None else require_object_key(seal, key)
         profile = self._settings.profile_for(bucket, attributes.storage_class)
         stored = await self._ingest.take(body, inline=True, key=object_key, profile=profile)
         new = NewVersion(
@@ -67,8 +72,8 @@ class Putting:
             owed_shards=stored.owed_shards,
             kind=kind,
         )
-        kept = new if seal is None else hidden(new)
-        committed = await self._committer.commit(stored, lambda: self._metadata.put(bucket, kept, conditions))
+        to_store = new if seal is None else encrypt_checksums(new)
+        committed = await self._committer.commit(stored, lambda: self._metadata.put(bucket, to_store, conditions))
         return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
 
     async def copy(
@@ -89,14 +94,14 @@ class Putting:
 
         Raises `OperationAborted` if the source was deleted concurrently.
         """
-        source = _in_one_piece(source)
+        source = _flatten_single_part(source)
         checksum = source.checksum
-        becomes_encrypted = self._settings.encrypt_at_rest and is_stored_plainly(source)
+        becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
         if becomes_encrypted or not shares_bytes(source, attributes.seal):
             algorithm = checksum_algorithm or (checksum.algorithm if checksum is not None else None)
             body = self._reread.body(source, 0, source.size, algorithm)
             return await self.put(bucket, key, body, attributes, conditions=conditions, kind=WriteKind.COPY)
-        if checksum_algorithm is not None and not _has(checksum, checksum_algorithm):
+        if checksum_algorithm is not None and not _has_full_checksum(checksum, checksum_algorithm):
             checksum = await self._reread.checksum(source, 0, source.size, checksum_algorithm)
         new = NewVersion(
             bucket_id=bucket.id,
@@ -111,11 +116,11 @@ class Putting:
             shared=source.inline is None,
             kind=WriteKind.COPY,
         )
-        committed = await self._metadata.put(bucket, hidden(new), conditions)
+        committed = await self._metadata.put(bucket, encrypt_checksums(new), conditions)
         return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
 
 
-def _in_one_piece(source: ObjectVersion) -> ObjectVersion:
+def _flatten_single_part(source: ObjectVersion) -> ObjectVersion:
     """Convert a single-part object to an ordinary one, since the part's ETag and checksum cover all its data."""
     if len(source.parts) != 1:
         return source
@@ -123,5 +128,5 @@ def _in_one_piece(source: ObjectVersion) -> ObjectVersion:
     return replace(source, etag=part.etag, checksum=part.checksum, blob=part.blob, parts=(), part_count=0)
 
 
-def _has(checksum: Checksum | None, algorithm: ChecksumAlgorithm) -> bool:
+def _has_full_checksum(checksum: Checksum | None, algorithm: ChecksumAlgorithm) -> bool:
     return checksum is not None and checksum.algorithm is algorithm and checksum.type is ChecksumType.FULL_OBJECT

@@ -7,13 +7,13 @@ from collections.abc import AsyncGenerator
 from dataplane.contracts.pages import ObjectPage, VersionPage
 from dataplane.contracts.values import BucketRecord, BucketState, ObjectVersion
 from dataplane.errors import NoSuchBucket
-from dataplane.objects.get import Reading
-from dataplane.objects.metadata_port import Metadata
+from dataplane.objects.get import GetService
+from dataplane.objects.metadata_port import MetadataPort
 from dataplane.ports import Portion
 
 
 class ObjectReader:
-    def __init__(self, metadata: Metadata, reading: Reading) -> None:
+    def __init__(self, metadata: MetadataPort, reading: GetService) -> None:
         self._metadata = metadata
         self._reading = reading
 
@@ -42,7 +42,7 @@ class ObjectReader:
         """
         return self._reading.read(version, start, stop)
 
-    async def keep_what_is_read(self) -> None:
+    async def protect_active_reads(self) -> None:
         """Postpone the deletion of shards that are still being read. See `dataplane.objects.long_reads`."""
         await self._reading.under_way.keep()
 

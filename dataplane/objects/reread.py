@@ -8,41 +8,47 @@ from contextlib import aclosing
 
 from dataplane.checksums import Md5Digest, new_digest
 from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ObjectVersion
-from dataplane.objects.checksums import result_of
+from dataplane.objects.checksums import finish_checksum
 from dataplane.objects.digests import DigestFeed
-from dataplane.objects.get import Reading
+from dataplane.objects.get import GetService
 from dataplane.ports import Digest
 
 
-class Reread:
+class StoredDataReader:
     """Reads versions for the engine's internal use. Each process has one instance."""
 
-    def __init__(self, reading: Reading, digest_pool: Executor) -> None:
-        self._reading = reading
+    def __init__(self, get_service: GetService, digest_pool: Executor) -> None:
+        self._get_service = get_service
         self._digest_pool = digest_pool
 
     async def checksum(self, version: ObjectVersion, start: int, stop: int, algorithm: ChecksumAlgorithm) -> Checksum:
         """Read the bytes [start, stop) of a version and return their checksum."""
         running = new_digest(algorithm)
         feed = DigestFeed([running], self._digest_pool)
-        async with aclosing(self._reading.read(version, start, stop)) as pieces:
+        async with aclosing(self._get_service.read(version, start, stop)) as pieces:
             async for piece in pieces:
                 await feed.feed(bytes(piece))
         await feed.drain()
-        return result_of(algorithm, running)
+        return finish_checksum(algorithm, running)
 
     def body(self, version: ObjectVersion, start: int, stop: int, algorithm: ChecksumAlgorithm | None) -> RereadBody:
         """Return the bytes [start, stop) of a version as a body. `algorithm` selects a checksum in addition to MD5."""
-        return RereadBody(self._reading, version, start, stop, algorithm=algorithm)
+        return RereadBody(self._get_service, version, start, stop, algorithm=algorithm)
 
 
 class RereadBody:
     """A `dataplane.ports.Body` over data that is already stored. The data is verified as it is read."""
 
     def __init__(
-        self, reading: Reading, version: ObjectVersion, start: int, stop: int, *, algorithm: ChecksumAlgorithm | None
+        self,
+        get_service: GetService,
+        version: ObjectVersion,
+        start: int,
+        stop: int,
+        *,
+        algorithm: ChecksumAlgorithm | None,
     ) -> None:
-        self._reading = reading
+        self._get_service = get_service
         self._version = version
         self._start = start
         self._stop = stop
@@ -59,7 +65,7 @@ class RereadBody:
         return [self._md5] if self._checksum is None else [self._md5, self._checksum]
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        async with aclosing(self._reading.read(self._version, self._start, self._stop)) as pieces:
+        async with aclosing(self._get_service.read(self._version, self._start, self._stop)) as pieces:
             async for piece in pieces:
                 yield bytes(piece)
 
@@ -74,4 +80,4 @@ class RereadBody:
     def checksum(self) -> Checksum | None:
         if self._algorithm is None or self._checksum is None:
             return None
-        return result_of(self._algorithm, self._checksum)
+        return finish_checksum(self._algorithm, self._checksum)

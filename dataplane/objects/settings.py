@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from dataplane.contracts.values import BucketRecord, Profile
+from dataplane.contracts.values import BucketRecord, ErasureProfile
 
 MAX_PARTS: Final = 10_000
 MAX_PART_BYTES: Final = 5 << 30
@@ -27,9 +27,9 @@ class ObjectSettings:
     """The minimum size of each part of an upload except the last, as in S3."""
     max_parts: int = MAX_PARTS
     max_object_bytes: int = MAX_OBJECT_BYTES
-    class_profiles: Mapping[str, Profile] = field(default_factory=dict)
+    class_profiles: Mapping[str, ErasureProfile] = field(default_factory=dict)
     """The erasure coding profiles of the storage classes that have their own (STORAGE_CLASS_PROFILES)."""
 
-    def profile_for(self, bucket: BucketRecord, storage_class: str) -> Profile | None:
+    def profile_for(self, bucket: BucketRecord, storage_class: str) -> ErasureProfile | None:
         """Return the erasure coding profile for a new object, or None to use the default from the profile ladder."""
         return self.class_profiles.get(storage_class, bucket.profile)

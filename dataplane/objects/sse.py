@@ -10,20 +10,20 @@ from dataclasses import replace
 
 from dataplane.contracts.seals import CustomerKey, NamedKey, ObjectSeal, SealKind
 from dataplane.contracts.values import SEALED_VALUE, BucketRecord, NewVersion, ObjectVersion, PartRecord
-from dataplane.crypto.keys import BrokenSeal, KeyRing
-from dataplane.crypto.object_keys import ObjectKey, ObjectKeyRing, WrongHolderKey, customer_ring
+from dataplane.crypto.keys import DecryptionError, KeyRing
+from dataplane.crypto.object_keys import ObjectCipher, ObjectKeyRing, WrongWrappingKey, customer_ring
 from dataplane.errors import CustomerKeyNeeded, NamedKeyMissing, ObjectDamaged, WrongCustomerKey
-from dataplane.objects.checksums import of_parts
+from dataplane.objects.checksums import multipart_checksum
 
-Holder = CustomerKey | NamedKey
+WrappingKey = CustomerKey | NamedKey
 """The key that wraps an object's encryption key: a customer key (SSE-C) or a named key (SSE-KMS)."""
 
 
-def key_of(seal: ObjectSeal, key: str) -> ObjectKey:
+def require_object_key(seal: ObjectSeal, key: str) -> ObjectCipher:
     """Return the encryption key of the object `key`. Raises `CustomerKeyNeeded` if its seal has not been opened."""
     if not seal.object_key:
         raise CustomerKeyNeeded(key)
-    return ObjectKey(seal.object_key)
+    return ObjectCipher(seal.object_key)
 
 
 def shares_bytes(source: ObjectVersion, seal: ObjectSeal | None) -> bool:
@@ -33,7 +33,7 @@ def shares_bytes(source: ObjectVersion, seal: ObjectSeal | None) -> bool:
     return source.seal.object_key == seal.object_key
 
 
-def is_stored_plainly(source: ObjectVersion) -> bool:
+def is_unencrypted(source: ObjectVersion) -> bool:
     """Return whether any of the version's data was written without encryption at rest."""
     if source.inline is not None:
         return source.inline.encryption is None
@@ -41,31 +41,31 @@ def is_stored_plainly(source: ObjectVersion) -> bool:
     return any(blob.encryption is None for blob in blobs)
 
 
-def hidden(new: NewVersion) -> NewVersion:
+def encrypt_checksums(new: NewVersion) -> NewVersion:
     """Return a sealed version with its checksums encrypted for storage, so that they reveal nothing of its data."""
     if new.attributes.seal is None:
         return new
-    key = key_of(new.attributes.seal, new.key)
+    key = require_object_key(new.attributes.seal, new.key)
     parts = tuple(replace(part, checksum=key.hide(part.checksum)) for part in new.parts)
     return replace(new, checksum=key.hide(new.checksum), parts=parts)
 
 
-def shown(parts: Iterable[PartRecord], seal: ObjectSeal | None) -> tuple[PartRecord, ...]:
+def decrypt_part_checksums(parts: Iterable[PartRecord], seal: ObjectSeal | None) -> tuple[PartRecord, ...]:
     """Return the parts with their checksums decrypted by the opened `seal`, or unchanged if it is None."""
     if seal is None:
         return tuple(parts)
-    key = ObjectKey(seal.object_key)
+    key = ObjectCipher(seal.object_key)
     return tuple(replace(part, checksum=key.show(part.checksum)) for part in parts)
 
 
-class Seals:
+class SealService:
     """Creates and opens the seals that hold wrapped object keys. Each process has one instance."""
 
     def __init__(self, keys: ObjectKeyRing) -> None:
         self._keys = keys
 
     def make(
-        self, holder: Holder, bucket: BucketRecord, key: str, *, context: str = "", like: ObjectSeal | None = None
+        self, holder: WrappingKey, bucket: BucketRecord, key: str, *, context: str = "", like: ObjectSeal | None = None
     ) -> ObjectSeal:
         """Create the seal of a new object. `like` is the opened seal of an object whose data it will share.
 
@@ -73,36 +73,36 @@ class Seals:
         """
         object_key = b"" if like is None else like.object_key
         kind = SealKind.CUSTOMER if isinstance(holder, CustomerKey) else SealKind.KMS
-        seal = self._keys.seal(kind, _ring(holder), _place(bucket.id, key), context=context, key=object_key)
+        seal = self._keys.seal(kind, _ring(holder), _object_path(bucket.id, key), context=context, key=object_key)
         return replace(seal, customer_key_md5=_md5(holder))
 
-    def open(self, seal: ObjectSeal, holder: Holder, bucket_id: int, key: str) -> ObjectSeal:
+    def open(self, seal: ObjectSeal, holder: WrappingKey, bucket_id: int, key: str) -> ObjectSeal:
         """Return the seal with its object key unwrapped.
 
         Raises `WrongCustomerKey`, `ObjectDamaged` or `EncryptionKeyMissing`.
         """
         try:
-            opened = self._keys.open(seal, _ring(holder, seal.holder_key_version), _place(bucket_id, key))
-        except (WrongHolderKey, BrokenSeal) as error:
-            if isinstance(error, WrongHolderKey) and isinstance(holder, CustomerKey):
+            opened = self._keys.open(seal, _ring(holder, seal.holder_key_version), _object_path(bucket_id, key))
+        except (WrongWrappingKey, DecryptionError) as error:
+            if isinstance(error, WrongWrappingKey) and isinstance(holder, CustomerKey):
                 raise WrongCustomerKey(key) from error
             raise ObjectDamaged(f"in the row of {key!r}", 0, 1) from error
         return replace(opened, customer_key_md5=_md5(holder))
 
-    def unlock(self, version: ObjectVersion, holder: Holder) -> ObjectVersion:
+    def unlock(self, version: ObjectVersion, holder: WrappingKey) -> ObjectVersion:
         """Return the version with its seal opened and its checksums decrypted. Raises the same errors as `open`."""
         if version.seal is None:
             raise ValueError(f"the version of {version.key!r} is not sealed")
         seal = self.open(version.seal, holder, version.bucket_id, version.key)
-        checksum, parts = version.checksum, shown(version.parts, seal)
+        checksum, parts = version.checksum, decrypt_part_checksums(version.parts, seal)
         if checksum is not None and checksum.value == SEALED_VALUE:
-            checksum = of_parts(checksum.algorithm, checksum.type, parts) if parts else None
+            checksum = multipart_checksum(checksum.algorithm, checksum.type, parts) if parts else None
         else:
-            checksum = ObjectKey(seal.object_key).show(checksum)
+            checksum = ObjectCipher(seal.object_key).show(checksum)
         return replace(version, seal=seal, checksum=checksum, parts=parts)
 
 
-def _ring(holder: Holder, version: str = "") -> KeyRing:
+def _ring(holder: WrappingKey, version: str = "") -> KeyRing:
     """Return a key ring with only the required key version, since years of rotation can produce many."""
     if isinstance(holder, CustomerKey):
         return customer_ring(holder.key)
@@ -112,9 +112,9 @@ def _ring(holder: Holder, version: str = "") -> KeyRing:
     return KeyRing(version, {version: holder.versions[version]})
 
 
-def _md5(holder: Holder) -> str:
+def _md5(holder: WrappingKey) -> str:
     return holder.md5 if isinstance(holder, CustomerKey) else ""
 
 
-def _place(bucket_id: int, key: str) -> str:
+def _object_path(bucket_id: int, key: str) -> str:
     return f"{bucket_id}/{key}"

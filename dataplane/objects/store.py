@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
-from dataplane.contracts.guards import FormerPut, PutToken
+from dataplane.contracts.guards import PutToken, RecordedPut
 from dataplane.contracts.pages import PartPage, UploadPage
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.contracts.values import (
@@ -21,12 +21,12 @@ from dataplane.contracts.values import (
     ChecksumType,
     CompletedPart,
     DefaultRetention,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
-    Rename,
+    RenameRequest,
     Retention,
     UploadRecord,
     Versioning,
@@ -36,20 +36,20 @@ from dataplane.contracts.values import (
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import DomainError
 from dataplane.objects.commit import Committer
-from dataplane.objects.get import Reading
+from dataplane.objects.get import GetService
 from dataplane.objects.ingest import Ingest
-from dataplane.objects.metadata_port import Metadata
-from dataplane.objects.multipart import Uploading
-from dataplane.objects.put import Putting
+from dataplane.objects.metadata_port import MetadataPort
+from dataplane.objects.multipart import MultipartService
+from dataplane.objects.put import PutService
 from dataplane.objects.reader import ObjectReader
-from dataplane.objects.reread import Reread
+from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
-from dataplane.objects.sse import Seals, shown
+from dataplane.objects.sse import SealService, decrypt_part_checksums
 from dataplane.ports import Body
 from dataplane.shards.reader import ShardReader
 from dataplane.shards.writer import ShardWriter
-from dataplane.usage.quotas import FREE, QuotaKeeper, Room
+from dataplane.usage.quotas import NO_RESERVATION, QuotaEnforcer, QuotaReservation
 
 
 class ObjectStore(ObjectReader):
@@ -57,28 +57,28 @@ class ObjectStore(ObjectReader):
 
     def __init__(
         self,
-        metadata: Metadata,
+        metadata: MetadataPort,
         writer: ShardWriter,
         reader: ShardReader,
         envelope: Envelope,
         settings: ObjectSettings | None = None,
         *,
         require_room: Callable[[], Awaitable[None]] | None = None,
-        quotas: QuotaKeeper | None = None,
+        quotas: QuotaEnforcer | None = None,
     ) -> None:
         """Create the engine. `require_room` raises `StorageFull` if the database is full. Deletes do not call it."""
         settings = settings or ObjectSettings()
-        super().__init__(metadata, Reading(metadata, reader, envelope))
-        self._require_room = require_room or _always_room
+        super().__init__(metadata, GetService(metadata, reader, envelope))
+        self._require_space = require_room or _skip_space_check
         self._quotas = quotas
         self._writer = writer
         self._digest_pool = ThreadPoolExecutor(settings.digest_threads, thread_name_prefix="digest")
         self._committer = Committer()
-        self.seals = Seals(envelope.object_keys)
-        reread = Reread(self._reading, self._digest_pool)
+        self.seals = SealService(envelope.object_keys)
+        reread = StoredDataReader(self._reading, self._digest_pool)
         ingest = Ingest(writer, envelope, self._digest_pool, settings)
-        self._putting = Putting(metadata, ingest, self._committer, reread, settings)
-        self._uploading = Uploading(metadata, ingest, self._committer, reread, settings)
+        self._put_service = PutService(metadata, ingest, self._committer, reread, settings)
+        self._multipart = MultipartService(metadata, ingest, self._committer, reread, settings)
 
     async def close(self) -> None:
         """Wait for commits and shard writes in progress. No new calls may be made from now on."""
@@ -104,17 +104,17 @@ class ObjectStore(ObjectReader):
         or a cancellation. Raises the body's errors, `PreconditionFailed`, `NoSuchBucket`, `StorageFull`,
         `QuorumNotReached` or `StorageQuotaExceeded`.
         """
-        await self._require_room()
-        async with self.room(bucket, objects=1, size=body.length or 0) as room:
-            body = room.bounded(body)
-            return await self._putting.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
+        await self._require_space()
+        async with self.room(bucket, objects=1, size=body.length or 0) as reservation:
+            body = reservation.bounded(body)
+            return await self._put_service.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
 
-    async def former_put(self, bucket: BucketRecord, token: PutToken) -> FormerPut | None:
+    async def previous_put(self, bucket: BucketRecord, token: PutToken) -> RecordedPut | None:
         """Return the result of an earlier put with this token, or None.
 
         Tokens are stored for at least a day. Raises `TokenReused` if the request differed.
         """
-        return await self._metadata.former_put(bucket, token)
+        return await self._metadata.previous_put(bucket, token)
 
     async def copy(  # noqa: PLR0917
         self,
@@ -134,17 +134,17 @@ class ObjectStore(ObjectReader):
         """
         if source.bucket_id != source_bucket.id:
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
-        await self._require_room()
+        await self._require_space()
         async with self.room(bucket, objects=1, size=source.size):
-            return await self._putting.copy(
+            return await self._put_service.copy(
                 source, bucket, key, attributes, conditions=conditions, checksum_algorithm=checksum_algorithm
             )
 
-    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
+    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
         """Delete the items and return one outcome for each, in order. A task removes the shards later."""
         return await self._metadata.delete(bucket, items)
 
-    async def rename(self, bucket: BucketRecord, wanted: Rename) -> None:
+    async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None:
         """Atomically change an object's key without copying its data. The bucket must be unversioned.
 
         Raises `VersioningUnwanted`, `PreconditionFailed`, `NoSuchKey`, `TokenReused`, or `OperationAborted` if the
@@ -209,10 +209,10 @@ class ObjectStore(ObjectReader):
         Raises `StorageQuotaExceeded` if the quota is already used up, so that the client does not have to send a part
         to find out.
         """
-        await self._require_room()
-        async with self.room(bucket, objects=1, size=1) as room:
-            upload = await self._uploading.create(bucket, key, attributes, checksum_algorithm, checksum_type)
-            room.give_back()
+        await self._require_space()
+        async with self.room(bucket, objects=1, size=1) as reservation:
+            upload = await self._multipart.create(bucket, key, attributes, checksum_algorithm, checksum_type)
+            reservation.release()
             return upload
 
     async def upload(self, bucket: BucketRecord, key: str, upload_id: str) -> UploadRecord:
@@ -229,9 +229,9 @@ class ObjectStore(ObjectReader):
         seal: ObjectSeal | None = None,
     ) -> PartRecord:
         """Store a part of an upload. In all upload methods, `seal` is the upload's seal, if any, opened by `seals`."""
-        await self._require_room()
-        async with self.room(bucket, size=body.length or 0) as room:
-            return await self._uploading.put_part(bucket, key, upload_id, number, room.bounded(body), seal=seal)
+        await self._require_space()
+        async with self.room(bucket, size=body.length or 0) as reservation:
+            return await self._multipart.put_part(bucket, key, upload_id, number, reservation.bounded(body), seal=seal)
 
     async def upload_part_copy(  # noqa: PLR0917
         self,
@@ -245,9 +245,9 @@ class ObjectStore(ObjectReader):
         seal: ObjectSeal | None = None,
     ) -> PartRecord:
         """Store the bytes [start, stop) of the opened version `source` as a part, sharing a whole blob if possible."""
-        await self._require_room()
+        await self._require_space()
         async with self.room(bucket, size=stop - start):
-            return await self._uploading.copy_part(
+            return await self._multipart.copy_part(
                 bucket, key, upload_id, number, source=source, start=start, stop=stop, seal=seal
             )
 
@@ -267,9 +267,9 @@ class ObjectStore(ObjectReader):
 
         The parts' bytes were counted against the quota when they were uploaded.
         """
-        is_new = bucket.quotas is not None and await self._uploading.is_open(bucket, key, upload_id)
+        is_new = bucket.quotas is not None and await self._multipart.is_open(bucket, key, upload_id)
         async with self.room(bucket, objects=int(is_new)):
-            return await self._uploading.complete(
+            return await self._multipart.complete(
                 bucket,
                 key,
                 upload_id,
@@ -307,7 +307,7 @@ class ObjectStore(ObjectReader):
         self, bucket: BucketRecord, upload_id: str, *, after: int = 0, limit: int = 1000, seal: ObjectSeal | None = None
     ) -> PartPage:
         page = await self._metadata.list_parts(bucket, upload_id, after=after, limit=limit)
-        return PartPage(shown(page.parts, seal), page.next_number)
+        return PartPage(decrypt_part_checksums(page.parts, seal), page.next_number)
 
     # Buckets
 
@@ -318,10 +318,10 @@ class ObjectStore(ObjectReader):
         """Enable Object Lock permanently and replace the default retention. Versioning must be enabled."""
         await self._metadata.set_object_lock(bucket.id, default)
 
-    def room(self, bucket: BucketRecord, *, objects: int = 0, size: int = 0) -> Room:
+    def room(self, bucket: BucketRecord, *, objects: int = 0, size: int = 0) -> QuotaReservation:
         """Return a context manager that reserves quota in the bucket for the duration of a write."""
         if bucket.quotas is None or self._quotas is None:
-            return FREE
+            return NO_RESERVATION
         return self._quotas.room(bucket, objects=objects, size=size)
 
 
@@ -331,5 +331,5 @@ def writable(objects: ObjectReader) -> ObjectStore:
     return objects
 
 
-async def _always_room() -> None:
+async def _skip_space_check() -> None:
     return

@@ -13,18 +13,18 @@ from typing import Any
 
 import apsw
 
-from anvil.personaldb.format.entries import PROJECTION, ROWS, TRIAL, Kind, object_name, sha256
+from anvil.personaldb.format.entries import PROJECTION, ROWS, TRIAL, EntryKind, object_name, sha256
 from anvil.personaldb.format.full_text import virtual_tables
-from anvil.personaldb.format.history import derive, replay
+from anvil.personaldb.format.history import build_projection, replay
 from anvil.personaldb.format.migration import read_migration
-from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS, Shared, row_name
+from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS, SharedRows, row_name
 from anvil.personaldb.format.schema import (
     NotShareable,
     tables_of,
 )
 from anvil.personaldb.format.values import RawText, row_with_key, rows_of
-from dataplane.personaldb.validation import check_migration, check_snapshot, check_snapshot_file, created
-from dataplane.runtime.sandbox.fork_loop import fork_for_each
+from dataplane.personaldb.validation import check_migration, check_snapshot, check_snapshot_file, create_database
+from dataplane.runtime.sandbox.fork_loop import run_fork_server
 from dataplane.runtime.sandbox.task_protocol import serve
 
 Parts = list[tuple[str, int, str]]
@@ -35,22 +35,22 @@ class _DamagedHistoryError(NotShareable):
     """The object of an accepted entry does not have the agreed content."""
 
 
-def _answer(task: dict[str, Any], data: bytes) -> bytes:
+def _run_task(task: dict[str, Any], data: bytes) -> bytes:
     """Run a task. Return `Y` and the result, `N` and a reason, or `D` and a reason if an earlier entry is damaged."""
     try:
         if task["kind"] == PROJECTION:
             return b"Y" + _derive(data, task["parts"], task["wanted"], task["readers"])
         if task["kind"] == TRIAL:
-            _try(data, task["parts"], Kind(task["proposed"]))
+            _check_against_history(data, task["parts"], EntryKind(task["proposed"]))
             return b"Y"
         if task["kind"] == ROWS:
-            return b"Y" + json.dumps(_rows(data, task["tables"]), ensure_ascii=False).encode()
-        if task["kind"] == Kind.SCHEMA:
-            found = _tables(data, is_first=task["tables"] is None)
-        elif task["kind"] == Kind.SNAPSHOT:
-            found = _snapshot(data, task["tables"])
+            return b"Y" + json.dumps(_changed_rows(data, task["tables"]), ensure_ascii=False).encode()
+        if task["kind"] == EntryKind.SCHEMA:
+            found = _validate_schema(data, is_first=task["tables"] is None)
+        elif task["kind"] == EntryKind.SNAPSHOT:
+            found = _validate_snapshot(data, task["tables"])
         else:
-            found = _changes(data, task["tables"])
+            found = _validate_changeset(data, task["tables"])
         return b"Y" + json.dumps(found).encode()
     except NotShareable as reason:
         return (b"D" if isinstance(reason, _DamagedHistoryError) else b"N") + str(reason).encode(errors="replace")
@@ -58,40 +58,40 @@ def _answer(task: dict[str, Any], data: bytes) -> bytes:
 
 def _derive(data: bytes, parts: Parts, wanted: dict[str, Any], readers: dict[str, Any]) -> bytes:
     """Replay the entries in `data`, and return the projection file that `wanted` defines."""
-    shared = {name: Shared(frozenset(folders), frozenset(rows)) for name, (folders, rows) in readers.items()}
-    return derive(_entries(data, parts), wanted, shared)
+    shared = {name: SharedRows(frozenset(folders), frozenset(rows)) for name, (folders, rows) in readers.items()}
+    return build_projection(_entries(data, parts), wanted, shared)
 
 
-def _entries(data: bytes, parts: Parts) -> Iterator[tuple[Kind, bytes]]:
+def _entries(data: bytes, parts: Parts) -> Iterator[tuple[EntryKind, bytes]]:
     start = 0
     for kind, size, payload_hash in parts:
         payload, start = data[start : start + size], start + size
         if sha256(payload) != payload_hash:
-            raise _DamagedHistoryError(f"the object {object_name(Kind(kind), payload_hash)} is damaged")
-        yield Kind(kind), payload
+            raise _DamagedHistoryError(f"the object {object_name(EntryKind(kind), payload_hash)} is damaged")
+        yield EntryKind(kind), payload
 
 
-def _try(data: bytes, parts: Parts, kind: Kind) -> None:
+def _check_against_history(data: bytes, parts: Parts, kind: EntryKind) -> None:
     """Replay the entries in `parts`, and check the payload that follows them against the resulting rows."""
     database, schema = replay(_entries(data, parts))
     payload = data[sum(size for _, size, _ in parts) :]
-    if kind is Kind.SNAPSHOT:
+    if kind is EntryKind.SNAPSHOT:
         check_snapshot(database, schema, payload)
     else:
         check_migration(database, schema, read_migration(payload))
 
 
-def _tables(data: bytes, *, is_first: bool) -> dict[str, Any]:
+def _validate_schema(data: bytes, *, is_first: bool) -> dict[str, Any]:
     migration = read_migration(data)
     if is_first and migration.lineage is not None:
         raise NotShareable("the first schema of a group cannot be a migration")
-    tables = _described(created(migration.schema))
+    tables = _table_shapes(create_database(migration.schema))
     if migration.changes:
-        _changes(migration.changes, tables)
+        _validate_changeset(migration.changes, tables)
     return tables
 
 
-def _snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
+def _validate_snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
     database = apsw.Connection(":memory:")
     try:
         database.deserialize("main", data)
@@ -99,7 +99,7 @@ def _snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
             raise NotShareable("the snapshot has a virtual table, and may only have ordinary ones")
         if list(database.execute("PRAGMA quick_check(1)")) != [("ok",)]:
             raise NotShareable("the snapshot is damaged")
-        found = _described(database)
+        found = _table_shapes(database)
     except apsw.Error as error:
         raise NotShareable(f"the snapshot is damaged: {error}") from error
     if found != tables:
@@ -108,11 +108,11 @@ def _snapshot(data: bytes, tables: dict[str, Any]) -> dict[str, Any]:
     return found
 
 
-def _described(database: apsw.Connection) -> dict[str, Any]:
+def _table_shapes(database: apsw.Connection) -> dict[str, Any]:
     return {name: [len(table.columns), sorted(table.key)] for name, table in tables_of(database).items()}
 
 
-def _changes(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
+def _validate_changeset(data: bytes, tables: dict[str, Any]) -> dict[str, dict[str, int]]:
     """Validate a changeset, and return its numbers of inserts, updates and deletes by table."""
     counts: dict[str, Counter[str]] = {}
     try:
@@ -152,7 +152,7 @@ def _sets_key(change: Any) -> bool:
     return any(new[place] is not apsw.no_change and new[place] != old[place] for place in change.pk_columns)
 
 
-def _rows(data: bytes, tables: list[str]) -> dict[str, str]:
+def _changed_rows(data: bytes, tables: list[str]) -> dict[str, str]:
     """Map the name of each changed row in these tables to its table. Stop after `MAX_ROWS` + 1 rows."""
     found: dict[str, str] = {}
     try:
@@ -176,4 +176,4 @@ def _rows(data: bytes, tables: list[str]) -> dict[str, str]:
 
 
 if __name__ == "__main__":
-    fork_for_each(partial(serve, answer=_answer))
+    run_fork_server(partial(serve, answer=_run_task))

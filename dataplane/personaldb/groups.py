@@ -13,32 +13,32 @@ from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from typing import Any, Final, Protocol
 
-from anvil.personaldb.format.entries import GENESIS, ROWS, TRIAL, Kind, Statement, read_statement, sha256
+from anvil.personaldb.format.entries import GENESIS, ROWS, TRIAL, EntryKind, EntryStatement, read_statement, sha256
 from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, PreconditionFailed
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.personaldb.heads import Heads
-from dataplane.personaldb.postgres.group_rows import Group, GroupRows, PayloadObject, StoredEntry
+from dataplane.personaldb.heads import HeadPoller
+from dataplane.personaldb.postgres.group_rows import GroupRows, PayloadObject, PersonalDbGroup, StoredEntry
 from dataplane.personaldb.postgres.head_rows import HeadRows
-from dataplane.personaldb.postgres.key_rows import KeyRows
+from dataplane.personaldb.postgres.key_rows import SigningKeyRows
 from dataplane.personaldb.signing import SigningKeys
-from dataplane.personaldb.stored_history import Read, load_history
-from dataplane.runtime.sandbox.fork_server import Nursery
-from dataplane.runtime.sandbox.task_protocol import Limits, ask
+from dataplane.personaldb.stored_history import ReadPayload, load_history
+from dataplane.runtime.sandbox.fork_server import ForkServer
+from dataplane.runtime.sandbox.task_protocol import TaskLimits, run_task
 
 _NODE: Final = "node"
 """The author name of renewal entries."""
-_MOST_ANSWERED: Final = 2 * MAX_ROWS * MAX_NAME_BYTES
-_LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
+_MAX_RESPONSE_BYTES: Final = 2 * MAX_ROWS * MAX_NAME_BYTES
+_LIMITS: Final = TaskLimits(memory_bytes=1 << 30, cpu_seconds=30)
 _MAX_TRIAL_BYTES: Final = 256 << 20
 """The maximum size of the newest snapshot and later entries that are replayed to check a schema or snapshot."""
-_TRIAL_LIMITS: Final = Limits(memory_bytes=2 << 30, cpu_seconds=120)
+_TRIAL_LIMITS: Final = TaskLimits(memory_bytes=2 << 30, cpu_seconds=120)
 
 Pieces = Callable[[], AsyncIterator[bytes | memoryview]]
 
 
-class Rights(Protocol):
+class AuthorPermissions(Protocol):
     """The write permissions of an entry's author."""
 
     async def has_all(self) -> bool:
@@ -62,12 +62,12 @@ class UnreadablePayloadError(Exception):
     """The object of an earlier entry is missing, archived, or encrypted with a customer's key."""
 
 
-class NotAllowed(Exception):
+class ChangeDeniedError(Exception):
     """The author may not make a change. The message names the change and the permission that it needs."""
 
 
 @dataclass(frozen=True, slots=True)
-class Payload:
+class EntryPayload:
     """The content of an entry: a changeset, a schema or a snapshot."""
 
     hash: str
@@ -78,90 +78,94 @@ class Payload:
     stored: PayloadObject | None = None
 
 
-def payload_of(data: bytes) -> Payload:
+def payload_of(data: bytes) -> EntryPayload:
     async def pieces() -> AsyncIterator[bytes]:
         yield data
 
-    return Payload(sha256(data), len(data), pieces, data)
+    return EntryPayload(sha256(data), len(data), pieces, data)
 
 
 @dataclass(frozen=True, slots=True)
-class Proposal:
+class ProposedEntry:
     """An entry that has been submitted but not yet appended."""
 
     index: int
     previous: str
     """The hash of the preceding entry."""
-    kind: Kind
-    payload: Payload
+    kind: EntryKind
+    payload: EntryPayload
     author: str
 
 
-class PersonalDbs:
+class PersonalDbStore:
     """Creates PersonalDB groups and appends their entries. Each worker has one instance."""
 
     def __init__(self, pool: MetadataPool, ring: KeyRing) -> None:
         self.rows = GroupRows(pool)
-        self.keys = SigningKeys(KeyRows(pool), ring)
-        self.heads = Heads(HeadRows(pool))
-        self._nursery = Nursery("dataplane.personaldb.decoding")
+        self.keys = SigningKeys(SigningKeyRows(pool), ring)
+        self.heads = HeadPoller(HeadRows(pool))
+        self._fork_server = ForkServer("dataplane.personaldb.decoding")
 
     async def close(self) -> None:
         self.heads.close()
-        await self._nursery.close()
+        await self._fork_server.close()
 
-    async def create(self, bucket_id: int, name: str, schema: bytes, author: str) -> tuple[Group, bool]:
+    async def create(self, bucket_id: int, name: str, schema: bytes, author: str) -> tuple[PersonalDbGroup, bool]:
         """Create a group, and return it and whether it is new.
 
         A retry with the same schema and author returns the existing group until that has a second entry. Raises
         `AlreadyExists` otherwise, or `InvalidArgument` for an invalid schema.
         """
-        wanted = Proposal(1, GENESIS, Kind.SCHEMA, payload_of(schema), author)
-        tables = await self._decoded(wanted)
+        proposal = ProposedEntry(1, GENESIS, EntryKind.SCHEMA, payload_of(schema), author)
+        tables = await self._validate(proposal)
         group = str(uuid.uuid4())
-        entry = await self._certified(group, wanted)
+        entry = await self._sign(group, proposal)
         if not await self.rows.create(bucket_id, name, group, tables, entry):
             found = await self.rows.find(bucket_id, name)
-            if found.head_index != 1 or not _is_same(await self.rows.page(found, 0, 1), wanted):
+            if found.head_index != 1 or not _is_retry(await self.rows.page(found, 0, 1), proposal):
                 raise AlreadyExists("PersonalDB group", name)
             return found, False
         return await self.rows.find(bucket_id, name), True
 
-    async def submit(self, group: Group, wanted: Proposal, rights: Rights, read: Read) -> StoredEntry:
+    async def submit(
+        self, group: PersonalDbGroup, wanted: ProposedEntry, rights: AuthorPermissions, read: ReadPayload
+    ) -> StoredEntry:
         """Validate, sign and append an entry. A retry of the same proposal returns the same entry.
 
         `read` gives access to the payloads that are objects. Raises `PreconditionFailed` if the head has moved,
-        `InvalidArgument` or `NotAllowed`.
+        `InvalidArgument` or `ChangeDeniedError`.
         """
         if (group.head_index + 1, group.head_hash) != (wanted.index, wanted.previous):
-            return await self._former(group, wanted)
-        found = await self._decoded(wanted, group.tables)
+            return await self._existing_entry(group, wanted)
+        found = await self._validate(wanted, group.tables)
         if not await rights.has_all():
-            await self._judge(wanted, sorted(found), rights)
-        affected = found if wanted.kind is Kind.CHANGESET else {**group.tables, **found}
+            await self._authorize(wanted, sorted(found), rights)
+        affected = found if wanted.kind is EntryKind.CHANGESET else {**group.tables, **found}
         if guarded := rights.guarded(sorted(affected)):
             await self._check_denials(wanted, guarded, rights)
-        if wanted.kind is not Kind.CHANGESET:
-            await self._try_on_rows(group, wanted, read)
-        entry = await self._certified(group.uid, wanted)
-        if not await self._append(group, wanted, entry, found if wanted.kind is Kind.SCHEMA else None):
-            return await self._former(group, wanted)
+        if wanted.kind is not EntryKind.CHANGESET:
+            await self._check_against_rows(group, wanted, read)
+        entry = await self._sign(group.uid, wanted)
+        if not await self._append(group, wanted, entry, found if wanted.kind is EntryKind.SCHEMA else None):
+            return await self._existing_entry(group, wanted)
         return entry
 
-    async def renewed(self, group: Group) -> Group:
+    async def renewed(self, group: PersonalDbGroup) -> PersonalDbGroup:
         """Append a renewal entry if the last entry's key has been revoked, and return the updated group."""
         revoked = {key.name for key in await self.keys.all() if key.revoked is not None}
         if not revoked:
             return group
         for last in await self.rows.page(group, group.head_index - 1, 1):
             if read_statement(last.statement).key in revoked:
-                wanted = Proposal(group.head_index + 1, group.head_hash, Kind.RENEWAL, payload_of(b""), _NODE)
-                entry = await self._certified(group.uid, wanted)
-                if await self._append(group, wanted, entry):
-                    return replace(group, head_index=wanted.index, head_hash=entry.hash)
+                proposal = ProposedEntry(
+                    group.head_index + 1, group.head_hash, EntryKind.RENEWAL, payload_of(b""), _NODE
+                )
+                entry = await self._sign(group.uid, proposal)
+                if await self._append(group, proposal, entry):
+                    return replace(group, head_index=proposal.index, head_hash=entry.hash)
         return group
 
-    async def _try_on_rows(self, group: Group, wanted: Proposal, read: Read) -> None:
+    async def _check_against_rows(self, group: PersonalDbGroup, proposal: ProposedEntry, read: ReadPayload) -> None:
         """Rebuild the group's rows, and raise `InvalidArgument` unless the schema or snapshot fits them.
 
         A group that is too large is not tried: its devices skip a schema that does not fit. A snapshot is also accepted
@@ -174,112 +178,121 @@ class PersonalDbs:
         async def pieces() -> AsyncIterator[bytes | memoryview]:
             async for piece in history.pieces(read):
                 yield piece
-            async for piece in wanted.payload.pieces():
+            async for piece in proposal.payload.pieces():
                 yield piece
 
-        task = {"kind": TRIAL, "proposed": wanted.kind, "parts": history.parts}
-        size = history.size + wanted.payload.size
+        task = {"kind": TRIAL, "proposed": proposal.kind, "parts": history.parts}
+        size = history.size + proposal.payload.size
         try:
-            answer = await ask(self._nursery, task, size, pieces(), limits=_TRIAL_LIMITS, most=_MOST_ANSWERED)
+            response = await run_task(
+                self._fork_server, task, size, pieces(), limits=_TRIAL_LIMITS, most=_MAX_RESPONSE_BYTES
+            )
         except UnreadablePayloadError as error:
-            answer = b"D" + str(error).encode()
-        if answer[:1] == b"Y" or (answer[:1] == b"D" and wanted.kind is Kind.SNAPSHOT):
+            response = b"D" + str(error).encode()
+        if response[:1] == b"Y" or (response[:1] == b"D" and proposal.kind is EntryKind.SNAPSHOT):
             return
-        reason = answer[1:].decode(errors="replace") or f"to apply it takes more than {_TRIAL_LIMITS}"
-        if answer[:1] == b"D":
+        reason = response[1:].decode(errors="replace") or f"to apply it takes more than {_TRIAL_LIMITS}"
+        if response[:1] == b"D":
             reason += ". Run `anvil personaldb repair` first"
-        raise InvalidArgument("body", f"{wanted.payload.size} bytes", reason)
+        raise InvalidArgument("body", f"{proposal.payload.size} bytes", reason)
 
-    async def _judge(self, wanted: Proposal, tables: Sequence[str], rights: Rights) -> None:
-        """Raise `NotAllowed` unless the author may change each affected table, or else each of its affected rows."""
-        if wanted.kind is not Kind.CHANGESET:
-            raise NotAllowed("you may not change the schema")
+    async def _authorize(self, proposal: ProposedEntry, tables: Sequence[str], rights: AuthorPermissions) -> None:
+        """Raise `ChangeDeniedError` unless the author may change each affected table, or else each of its affected
+        rows.
+        """
+        if proposal.kind is not EntryKind.CHANGESET:
+            raise ChangeDeniedError("you may not change the schema")
         if not (tables := await rights.refused(tables)):
             return
-        rows = await self._asked({"kind": ROWS, "tables": tables}, wanted.payload)
+        rows = await self._run_task({"kind": ROWS, "tables": tables}, proposal.payload)
         if len(rows) > MAX_ROWS:
-            raise NotAllowed(
+            raise ChangeDeniedError(
                 f"you may not change the table {tables[0]!r}, and more than {MAX_ROWS:,} single rows take that"
             )
         if refused := await rights.refused(list(rows)):
             others = f" and {len(refused) - 1:,} more" if refused[1:] else ""
-            raise NotAllowed(
+            raise ChangeDeniedError(
                 f"you may not change the table {rows[refused[0]]!r}, nor its row {refused[0]!r}{others}. Nothing was "
                 "accepted: undo that in your file, or get the right to write it"
             )
 
-    async def _check_denials(self, wanted: Proposal, tables: Sequence[str], rights: Rights) -> None:
-        """Raise `NotAllowed` if a Deny applies to a changed table or row, whatever the author may do to the group.
+    async def _check_denials(self, proposal: ProposedEntry, tables: Sequence[str], rights: AuthorPermissions) -> None:
+        """Raise `ChangeDeniedError` if a Deny applies to a changed table or row, whatever the author may do to the
+        group.
 
         A schema or a snapshot can change any row, so a Deny that may apply to one is enough to refuse it.
         """
         cause = f"a Deny statement may apply to rows of the table {tables[0]!r}"
-        if wanted.kind is not Kind.CHANGESET:
-            raise NotAllowed(f"you may not change the schema, because {cause}")
+        if proposal.kind is not EntryKind.CHANGESET:
+            raise ChangeDeniedError(f"you may not change the schema, because {cause}")
         if (denied := await rights.first_denied(tables)) is None:
-            rows = await self._asked({"kind": ROWS, "tables": tables}, wanted.payload)
+            rows = await self._run_task({"kind": ROWS, "tables": tables}, proposal.payload)
             if len(rows) > MAX_ROWS:
-                raise NotAllowed(f"you may change at most {MAX_ROWS:,} rows at once, because {cause}")
+                raise ChangeDeniedError(f"you may change at most {MAX_ROWS:,} rows at once, because {cause}")
             denied = await rights.first_denied(list(rows))
         if denied is not None:
-            raise NotAllowed(f"a policy denies changes to {denied!r}. Nothing was accepted: undo them in your file")
+            raise ChangeDeniedError(
+                f"a policy denies changes to {denied!r}. Nothing was accepted: undo them in your file"
+            )
 
     async def _append(
-        self, group: Group, wanted: Proposal, entry: StoredEntry, tables: dict[str, Any] | None = None
+        self, group: PersonalDbGroup, proposal: ProposedEntry, entry: StoredEntry, tables: dict[str, Any] | None = None
     ) -> bool:
         return await self.rows.add(
             group,
-            wanted.index,
-            wanted.previous,
+            proposal.index,
+            proposal.previous,
             entry,
             tables=tables,
-            is_snapshot=wanted.kind is Kind.SNAPSHOT,
-            payload_object=wanted.payload.stored,
+            is_snapshot=proposal.kind is EntryKind.SNAPSHOT,
+            payload_object=proposal.payload.stored,
         )
 
-    async def _former(self, group: Group, wanted: Proposal) -> StoredEntry:
+    async def _existing_entry(self, group: PersonalDbGroup, proposal: ProposedEntry) -> StoredEntry:
         """Return the stored entry if the proposal is a retry of it. Otherwise raise `PreconditionFailed`."""
-        found = await self.rows.page(group, wanted.index - 1, 1)
-        if not _is_same(found, wanted):
+        found = await self.rows.page(group, proposal.index - 1, 1)
+        if not _is_retry(found, proposal):
             raise PreconditionFailed("previous")
         return found[0]
 
-    async def _certified(self, group: str, wanted: Proposal) -> StoredEntry:
+    async def _sign(self, group: str, proposal: ProposedEntry) -> StoredEntry:
         name, key = await self.keys.current()
-        payload, moment = wanted.payload, time.time_ns() // 1_000
-        text = Statement(
+        payload, moment = proposal.payload, time.time_ns() // 1_000
+        text = EntryStatement(
             group,
-            wanted.index,
-            wanted.previous,
-            wanted.kind,
+            proposal.index,
+            proposal.previous,
+            proposal.kind,
             payload.hash,
             payload.size,
-            wanted.author,
+            proposal.author,
             moment,
             name,
         ).text()
         return StoredEntry(text, key.sign(text.encode()), payload.inline)
 
-    async def _decoded(self, wanted: Proposal, tables: dict[str, Any] | None = None) -> dict[str, Any]:
+    async def _validate(self, proposal: ProposedEntry, tables: dict[str, Any] | None = None) -> dict[str, Any]:
         """Validate a payload, and return a schema's tables or a changeset's counts. Raises `InvalidArgument`."""
-        return await self._asked({"kind": wanted.kind, "tables": tables}, wanted.payload)
+        return await self._run_task({"kind": proposal.kind, "tables": tables}, proposal.payload)
 
-    async def _asked(self, task: dict[str, Any], payload: Payload) -> dict[str, Any]:
-        answer = await ask(self._nursery, task, payload.size, payload.pieces(), limits=_LIMITS, most=_MOST_ANSWERED)
-        if answer[:1] != b"Y":
-            reason = answer[1:].decode(errors="replace") or f"to read it takes more than {_LIMITS}"
+    async def _run_task(self, task: dict[str, Any], payload: EntryPayload) -> dict[str, Any]:
+        response = await run_task(
+            self._fork_server, task, payload.size, payload.pieces(), limits=_LIMITS, most=_MAX_RESPONSE_BYTES
+        )
+        if response[:1] != b"Y":
+            reason = response[1:].decode(errors="replace") or f"to read it takes more than {_LIMITS}"
             raise InvalidArgument("body", f"{payload.size} bytes", reason)
-        return dict(json.loads(answer[1:]))
+        return dict(json.loads(response[1:]))
 
 
-def _is_same(found: list[StoredEntry], wanted: Proposal) -> bool:
+def _is_retry(found: list[StoredEntry], proposal: ProposedEntry) -> bool:
     if not found:
         return False
     former = read_statement(found[0].statement)
     return (former.previous, former.payload_hash, former.author) == (
-        wanted.previous,
-        wanted.payload.hash,
-        wanted.author,
+        proposal.previous,
+        proposal.payload.hash,
+        proposal.author,
     )
 
 

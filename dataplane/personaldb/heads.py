@@ -8,40 +8,40 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from dataplane.errors import MetadataUnavailable, NoSuchKey
-from dataplane.personaldb.postgres.head_rows import Place
+from dataplane.personaldb.postgres.head_rows import HeadPosition
 
-LOOK_SECONDS: Final = 1.0
+POLL_SECONDS: Final = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class _Wanted:
+class _Waiter:
     group_id: int
     name: str
     index: int
 
 
-class Places(Protocol):
-    async def places(self, group_ids: Collection[int]) -> Mapping[int, Place]: ...
+class HeadSource(Protocol):
+    async def places(self, group_ids: Collection[int]) -> Mapping[int, HeadPosition]: ...
 
 
-class Heads:
+class HeadPoller:
     """Polls the heads of all watched groups together, once a second while any caller waits. There is one per worker."""
 
-    def __init__(self, places: Places, look_seconds: float = LOOK_SECONDS) -> None:
-        self._places = places
-        self._look_seconds = look_seconds
-        self._waiting: dict[asyncio.Future[Place], _Wanted] = {}
-        self._looking: asyncio.Task[None] | None = None
+    def __init__(self, places: HeadSource, poll_seconds: float = POLL_SECONDS) -> None:
+        self._source = places
+        self._poll_seconds = poll_seconds
+        self._waiting: dict[asyncio.Future[HeadPosition], _Waiter] = {}
+        self._poll_task: asyncio.Task[None] | None = None
 
-    async def beyond(self, group_id: int, name: str, index: int, seconds: float) -> Place | None:
+    async def beyond(self, group_id: int, name: str, index: int, seconds: float) -> HeadPosition | None:
         """Wait for an entry after `index` and return the head, or None on timeout.
 
         Raises `NoSuchKey` if the group has been deleted.
         """
-        moved: asyncio.Future[Place] = asyncio.get_running_loop().create_future()
-        self._waiting[moved] = _Wanted(group_id, name, index)
-        if self._looking is None:
-            self._looking = asyncio.create_task(self._look())
+        moved: asyncio.Future[HeadPosition] = asyncio.get_running_loop().create_future()
+        self._waiting[moved] = _Waiter(group_id, name, index)
+        if self._poll_task is None:
+            self._poll_task = asyncio.create_task(self._poll())
         try:
             async with asyncio.timeout(seconds):
                 return await moved
@@ -51,25 +51,25 @@ class Heads:
             del self._waiting[moved]
 
     def close(self) -> None:
-        if self._looking is not None:
-            self._looking.cancel()
+        if self._poll_task is not None:
+            self._poll_task.cancel()
 
-    async def _look(self) -> None:
+    async def _poll(self) -> None:
         try:
             while self._waiting:
-                await asyncio.sleep(self._look_seconds)
+                await asyncio.sleep(self._poll_seconds)
                 waiting = dict(self._waiting)  # The result says nothing about callers that arrive during the query.
                 try:
-                    found = await self._places.places({wanted.group_id for wanted in waiting.values()})
+                    found = await self._source.places({waiter.group_id for waiter in waiting.values()})
                 except MetadataUnavailable:
                     continue
-                for moved, wanted in waiting.items():
-                    place = found.get(wanted.group_id)
+                for moved, waiter in waiting.items():
+                    position = found.get(waiter.group_id)
                     if moved.done():
                         continue
-                    if place is None:
-                        moved.set_exception(NoSuchKey(wanted.name))
-                    elif place.index > wanted.index:
-                        moved.set_result(place)
+                    if position is None:
+                        moved.set_exception(NoSuchKey(waiter.name))
+                    elif position.index > waiter.index:
+                        moved.set_result(position)
         finally:
-            self._looking = None
+            self._poll_task = None

@@ -15,45 +15,45 @@ from anvil.personaldb.format.entries import read_statement
 from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import BadInput, DomainError, InvalidArgument, Unavailable
-from dataplane.objects.delegation import Delegate, Delegates
-from dataplane.personaldb.postgres.group_rows import Group, GroupRows
-from dataplane.personaldb.postgres.projection_rows import Projected
-from dataplane.personaldb.projection_readers import Readers, find_readers
-from dataplane.personaldb.projections import CONTENT_TYPE, Definition, Projections
-from dataplane.relations.port import HeldPermissions
+from dataplane.objects.delegation import Delegate, DelegateFactory
+from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
+from dataplane.personaldb.postgres.projection_rows import ProjectionState
+from dataplane.personaldb.projection_readers import ReaderAccess, find_readers
+from dataplane.personaldb.projections import CONTENT_TYPE, ProjectionBuilder, ProjectionDefinition
+from dataplane.relations.port import PermissionSource
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
-EVERY_SECONDS: Final = 2.0
-_READERS_AT_ONCE: Final = 20
+INTERVAL_SECONDS: Final = 2.0
+_READER_BATCH_SIZE: Final = 20
 """The number of groups whose readers are checked per run."""
 RETRY_SECONDS: Final = 30.0
 """The delay before a rejected write of the files is retried, for example after a policy or quota error."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Files:
+class _GroupFiles:
     """The objects of a group's bucket, as the author of the projections may read and write them."""
 
     delegate: Delegate
     bucket: BucketRecord
     group: str
 
-    async def writable(self, definition: Definition) -> tuple[Definition, str | None]:
+    async def writable(self, definition: ProjectionDefinition) -> tuple[ProjectionDefinition, str | None]:
         """Return the files that have a valid key, and what is wrong with the others.
 
         Raise `AccessDenied` before any file is made unless the author may read the group and write all of them.
         """
         await self.delegate.require_read(self.bucket, self.group)
         valid, fault = {}, None
-        for key, wanted in definition.items():
+        for key, spec in definition.items():
             try:
                 await self.delegate.require_write(self.bucket, key)
-                valid[key] = wanted
+                valid[key] = spec
             except BadInput as error:  # Earlier releases accepted any key.
                 fault = str(error)
         return valid, fault
@@ -67,9 +67,9 @@ class _Files:
         await self.delegate.put(self.bucket, key, data, content_type=CONTENT_TYPE)
 
 
-class ProjectPersonalDbs:
+class ProjectionJob:
     def __init__(
-        self, rows: GroupRows, projections: Projections, delegates: Delegates, permissions: HeldPermissions
+        self, rows: GroupRows, projections: ProjectionBuilder, delegates: DelegateFactory, permissions: PermissionSource
     ) -> None:
         self._rows = rows
         self._projections = projections
@@ -78,26 +78,30 @@ class ProjectPersonalDbs:
         self._after = 0
         """The last group whose readers were looked up."""
 
-    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
+    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
         return keeper.periodic(
-            "personaldb-projections", self.run, EVERY_SECONDS, is_due=self._is_due, rest_seconds=UNCHANGED_REST_SECONDS
+            "personaldb-projections",
+            self.run,
+            INTERVAL_SECONDS,
+            is_due=self._is_due,
+            rest_seconds=LONG_IDLE_INTERVAL_SECONDS,
         )
 
     async def _is_due(self) -> bool:
-        await self._look_at_readers()
+        await self._check_readers()
         return bool(await self._rows.projections.due())
 
-    async def _look_at_readers(self) -> None:
+    async def _check_readers(self) -> None:
         """Mark projections as due if the relationships that determine their readers' access have changed."""
-        groups = await self._rows.projections.with_readers(self._after, _READERS_AT_ONCE)
-        self._after = groups[-1][0] if len(groups) == _READERS_AT_ONCE else 0
+        groups = await self._rows.projections.with_readers(self._after, _READER_BATCH_SIZE)
+        self._after = groups[-1][0] if len(groups) == _READER_BATCH_SIZE else 0
         for group_id, bucket_id, name in groups:
-            former = await self._rows.projections.get(group_id)
+            previous = await self._rows.projections.get(group_id)
             if (bucket := await self._delegates.bucket(bucket_id)) is not None:
-                readers = await find_readers(self._permissions, bucket, name, former.definition)
-                if readers.fingerprint != former.readers:
+                readers = await find_readers(self._permissions, bucket, name, previous.definition)
+                if readers.fingerprint != previous.readers:
                     await self._rows.projections.reach(
-                        group_id, Projected(former.definition, 0, mandate=former.mandate)
+                        group_id, ProjectionState(previous.definition, 0, mandate=previous.mandate)
                     )
 
     async def run(self, _lease: HeldLease) -> None:
@@ -109,29 +113,29 @@ class ProjectPersonalDbs:
             except DomainError as error:  # A database or store failed; the next run retries.
                 logger.warning("PersonalDB projection failed", extra={"group": name, "reason": str(error)})
 
-    async def _write(self, bucket: BucketRecord, name: str, group: Group) -> None:
-        former = await self._rows.projections.get(group.id)
-        missing = await self._rows.projections.first_missing(group.id, former.index)
-        readers = await find_readers(self._permissions, bucket, name, former.definition)
+    async def _write(self, bucket: BucketRecord, name: str, group: PersonalDbGroup) -> None:
+        previous = await self._rows.projections.get(group.id)
+        missing = await self._rows.projections.first_missing(group.id, previous.index)
+        readers = await find_readers(self._permissions, bucket, name, previous.definition)
         try:
-            fault = await self._write_files(bucket, name, group, former, readers)
+            fault = await self._write_files(bucket, name, group, previous, readers)
         except Unavailable:
             raise
         except DomainError as refusal:
-            await self._rows.projections.postpone(group.id, former, str(refusal), RETRY_SECONDS)
+            await self._rows.projections.postpone(group.id, previous, str(refusal), RETRY_SECONDS)
             return
-        reached = replace(former, index=group.head_index, fault=fault, readers=readers.fingerprint)
+        reached = replace(previous, index=group.head_index, fault=fault, readers=readers.fingerprint)
         await self._rows.projections.reach(group.id, reached)
-        if missing is not None and former.index:
+        if missing is not None and previous.index:
             metrics.PERSONALDB_LAG_SECONDS.set(time.time() - read_statement(missing).time / 1e6)
 
     async def _write_files(
-        self, bucket: BucketRecord, name: str, group: Group, former: Projected, readers: Readers
+        self, bucket: BucketRecord, name: str, group: PersonalDbGroup, previous: ProjectionState, readers: ReaderAccess
     ) -> str | None:
         """Write the projection files. Return any fault that will last until the group or the definition changes."""
-        mandate = owner_mandate(bucket) if former.mandate is None else read_mandate(former.mandate)
-        files = _Files(await self._delegates.acting_for(mandate), bucket, name)
-        definition, fault = await files.writable(former.definition)
+        mandate = owner_mandate(bucket) if previous.mandate is None else read_mandate(previous.mandate)
+        files = _GroupFiles(await self._delegates.acting_for(mandate), bucket, name)
+        definition, fault = await files.writable(previous.definition)
         try:
             await self._projections.write(group, definition, readers.shared, files.read, files.write)
         except InvalidArgument as error:

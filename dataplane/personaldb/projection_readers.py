@@ -10,17 +10,17 @@ from anvil.personaldb.format.entries import READER, sha256
 from anvil.personaldb.format.row_names import MAX_ROWS
 from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import OverLimit
-from dataplane.relations.bucket_schema import FOLDER, OBJECT, folders_and_keys, object_id, things_above
-from dataplane.relations.port import HeldPermissions
+from dataplane.relations.bucket_schema import FOLDER, OBJECT, ancestor_refs, folders_and_keys, object_id
+from dataplane.relations.port import PermissionSource
 from dataplane.relations.relationship import Subject
 
 _READ: Final = "read"
 
 
 @dataclass(frozen=True, slots=True)
-class Readers:
+class ReaderAccess:
     shared: dict[str, tuple[list[str], list[str]]]
-    """The folders and rows shared with each reader, in the format of `Shared`.
+    """The folders and rows shared with each reader, in the format of `SharedRows`.
 
     A reader affected by a fault has none.
     """
@@ -33,9 +33,9 @@ class Readers:
 
 
 async def find_readers(
-    permissions: HeldPermissions, bucket: BucketRecord, group: str, definition: dict[str, Any]
-) -> Readers:
-    wheres = (wanted.get("where", {}) for tables in definition.values() for wanted in tables.values())
+    permissions: PermissionSource, bucket: BucketRecord, group: str, definition: dict[str, Any]
+) -> ReaderAccess:
+    wheres = (spec.get("where", {}) for tables in definition.values() for spec in tables.values())
     shared: dict[str, tuple[list[str], list[str]]] = {}
     fault = None
     for name in sorted({str(where[READER]) for where in wheres if READER in where}):
@@ -49,17 +49,17 @@ async def find_readers(
             shared[name] = await _shared(permissions, bucket, group, Subject("user", object_id(name)))
         except OverLimit:
             fault = f"{name!r} may read more than {MAX_ROWS:,} single rows and folders, and gets none: share folders"
-    return Readers(shared, fault)
+    return ReaderAccess(shared, fault)
 
 
 async def _shared(
-    permissions: HeldPermissions, bucket: BucketRecord, group: str, reader: Subject
+    permissions: PermissionSource, bucket: BucketRecord, group: str, reader: Subject
 ) -> tuple[list[str], list[str]]:
-    if any(await permissions.held(bucket.tenant_id, reader, things_above(bucket.name, f"{group}/"), (_READ,))):
+    if any(await permissions.held(bucket.tenant_id, reader, ancestor_refs(bucket.name, f"{group}/"), (_READ,))):
         return [""], []
     start = object_id(f"{bucket.name}/{group}/")
-    things = await permissions.things_with(
+    refs = await permissions.permitted_objects(
         bucket.tenant_id, reader, _READ, types=(FOLDER, OBJECT), id_prefix=start, limit=MAX_ROWS
     )
-    folders, keys = folders_and_keys(things, start)
+    folders, keys = folders_and_keys(refs, start)
     return sorted(folders), sorted(keys)

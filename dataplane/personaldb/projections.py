@@ -13,32 +13,34 @@ from typing import Any, Final
 
 from anvil.personaldb.format.entries import PROJECTION
 from dataplane.errors import InvalidArgument
-from dataplane.personaldb.postgres.group_rows import Group, GroupRows
-from dataplane.personaldb.stored_history import Read, load_history
-from dataplane.runtime.sandbox.fork_server import Nursery
-from dataplane.runtime.sandbox.task_protocol import Limits, ask
+from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
+from dataplane.personaldb.stored_history import ReadPayload, load_history
+from dataplane.runtime.sandbox.fork_server import ForkServer
+from dataplane.runtime.sandbox.task_protocol import TaskLimits, run_task
 
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20
 CONTENT_TYPE: Final = "application/vnd.sqlite3"
-_LIMITS: Final = Limits(memory_bytes=1 << 30, cpu_seconds=30)
+_LIMITS: Final = TaskLimits(memory_bytes=1 << 30, cpu_seconds=30)
 
-Definition = dict[str, Any]
-Readers = dict[str, tuple[list[str], list[str]]]
-"""The folders and rows that each reader may read, as in `row_names.Shared`."""
-Write = Callable[[str, bytes], Awaitable[None]]
+ProjectionDefinition = dict[str, Any]
+ProjectionReaders = dict[str, tuple[list[str], list[str]]]
+"""The folders and rows that each reader may read, as in `row_names.SharedRows`."""
+WriteProjection = Callable[[str, bytes], Awaitable[None]]
 
 
-def read_definition(text: bytes) -> Definition:
+def read_definition(text: bytes) -> ProjectionDefinition:
     """Parse a projection definition from JSON. Raises `InvalidArgument` if it is invalid."""
     try:
         found = json.loads(text)
         for tables in found.values():
-            for wanted in tables.values():
-                if wanted.keys() - {"columns", "where"} or not tables:
+            for selection in tables.values():
+                if selection.keys() - {"columns", "where"} or not tables:
                     raise ValueError
-                [*map(str.encode, wanted.get("columns", []))]
-                if not all(isinstance(value, str | int | float | None) for value in wanted.get("where", {}).values()):
+                [*map(str.encode, selection.get("columns", []))]
+                if not all(
+                    isinstance(value, str | int | float | None) for value in selection.get("where", {}).values()
+                ):
                     raise ValueError
     except (ValueError, TypeError, AttributeError, RecursionError) as error:
         raise InvalidArgument(
@@ -52,28 +54,35 @@ def read_definition(text: bytes) -> Definition:
     return dict(found)
 
 
-class Projections:
+class ProjectionBuilder:
     def __init__(self, rows: GroupRows) -> None:
         self._rows = rows
-        self._nursery = Nursery("dataplane.personaldb.decoding")
+        self._fork_server = ForkServer("dataplane.personaldb.decoding")
 
     async def close(self) -> None:
-        await self._nursery.close()
+        await self._fork_server.close()
 
-    async def write(self, group: Group, definition: Definition, readers: Readers, read: Read, write: Write) -> None:
+    async def write(
+        self,
+        group: PersonalDbGroup,
+        definition: ProjectionDefinition,
+        readers: ProjectionReaders,
+        read: ReadPayload,
+        write: WriteProjection,
+    ) -> None:
         """Write all projection files for the group's current state.
 
         Raises `InvalidArgument` if one cannot be generated. Errors from `read` and `write` propagate.
         """
         history = await load_history(self._rows, group)
-        for key, wanted in definition.items():
-            task = {"kind": PROJECTION, "parts": history.parts, "wanted": wanted, "readers": readers}
-            answer = await ask(
-                self._nursery, task, history.size, history.pieces(read), limits=_LIMITS, most=MAX_FILE_BYTES
+        for key, selection in definition.items():
+            task = {"kind": PROJECTION, "parts": history.parts, "wanted": selection, "readers": readers}
+            response = await run_task(
+                self._fork_server, task, history.size, history.pieces(read), limits=_LIMITS, most=MAX_FILE_BYTES
             )
-            if answer[:1] != b"Y":
-                reason = answer[1:].decode(errors="replace") or (
+            if response[:1] != b"Y":
+                reason = response[1:].decode(errors="replace") or (
                     f"to make it takes more than {_LIMITS}, or it has more than {MAX_FILE_BYTES >> 20} MiB"
                 )
                 raise InvalidArgument("projection", key, reason)
-            await write(key, answer[1:])
+            await write(key, response[1:])

@@ -9,16 +9,16 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from anvil.personaldb.format.entries import key_name
 from dataplane.crypto.keys import KeyRing
-from dataplane.personaldb.postgres.key_rows import KeyRows, StoredKey
+from dataplane.personaldb.postgres.key_rows import SigningKeyRows, StoredSigningKey
 
-_REMEMBERED_SECONDS: Final = 5.0
+_CACHE_SECONDS: Final = 5.0
 """The time for which the current key is cached, and thus for which a revoked key may still sign."""
 
 
 class SigningKeys:
     """A worker's cache of the signing key. The first key of a region is created on demand."""
 
-    def __init__(self, rows: KeyRows, ring: KeyRing) -> None:
+    def __init__(self, rows: SigningKeyRows, ring: KeyRing) -> None:
         self._rows = rows
         self._ring = ring
         self._current: tuple[str, Ed25519PrivateKey] | None = None
@@ -32,23 +32,23 @@ class SigningKeys:
             if self._current is None or self._current[0] != stored.name:
                 plain = self._ring.open(stored.server_key_id, stored.sealed_key, _context(stored.name))
                 self._current = (stored.name, Ed25519PrivateKey.from_private_bytes(plain))
-            self._until = time.monotonic() + _REMEMBERED_SECONDS
+            self._until = time.monotonic() + _CACHE_SECONDS
         return self._current
 
-    async def all(self) -> list[StoredKey]:
+    async def all(self) -> list[StoredSigningKey]:
         return await self._rows.all()
 
-    async def _make(self) -> StoredKey:
+    async def _make(self) -> StoredSigningKey:
         new = new_key(self._ring)
         await self._rows.add(new)
         return new
 
 
-def new_key(ring: KeyRing) -> StoredKey:
+def new_key(ring: KeyRing) -> StoredSigningKey:
     private = Ed25519PrivateKey.generate()
     public = private.public_key().public_bytes_raw()
     name = key_name(public)
-    return StoredKey(name, public, *ring.seal(private.private_bytes_raw(), _context(name)))
+    return StoredSigningKey(name, public, *ring.seal(private.private_bytes_raw(), _context(name)))
 
 
 def _context(name: str) -> str:

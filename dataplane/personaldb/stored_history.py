@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 
-from anvil.personaldb.format.entries import Kind, Statement, object_name, read_statement
-from dataplane.personaldb.postgres.group_rows import Group, GroupRows
+from anvil.personaldb.format.entries import EntryKind, EntryStatement, object_name, read_statement
+from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
 
-Read = Callable[[str], AsyncIterator[bytes | memoryview]]
+ReadPayload = Callable[[str], AsyncIterator[bytes | memoryview]]
 """Yields the content of an object, given its name below the group's."""
 
 
 @dataclass(frozen=True, slots=True)
 class StoredHistory:
-    entries: list[tuple[Statement, bytes | None]]
+    entries: list[tuple[EntryStatement, bytes | None]]
     """The statement and payload of each entry. The payload is None if it is stored as an object."""
 
     @property
@@ -26,7 +26,7 @@ class StoredHistory:
     def size(self) -> int:
         return sum(statement.size for statement, _ in self.entries)
 
-    async def pieces(self, read: Read) -> AsyncIterator[bytes | memoryview]:
+    async def pieces(self, read: ReadPayload) -> AsyncIterator[bytes | memoryview]:
         """Yield all payloads in a row. A damaged object is cut or padded to its size, and fails the hash check."""
         for statement, payload in self.entries:
             if payload is not None:
@@ -39,16 +39,16 @@ class StoredHistory:
             yield bytes(missing)
 
 
-async def load_history(rows: GroupRows, group: Group, max_bytes: float = float("inf")) -> StoredHistory:
+async def load_history(rows: GroupRows, group: PersonalDbGroup, max_bytes: float = float("inf")) -> StoredHistory:
     """Return the entries from the newest snapshot to the group's head. Stop early once they exceed `max_bytes`."""
-    entries: list[tuple[Statement, bytes | None]] = []
+    entries: list[tuple[EntryStatement, bytes | None]] = []
     after, size = (group.snapshot_index or 1) - 1, 0
     while after < group.head_index and size <= max_bytes:
         if not (page := (await rows.page(group, after))[: group.head_index - after]):
             break  # The group is being deleted.
         for entry in page:
             statement = read_statement(entry.statement)
-            if statement.kind is not Kind.SNAPSHOT or not entries:
+            if statement.kind is not EntryKind.SNAPSHOT or not entries:
                 entries.append((statement, entry.payload))
                 size += statement.size
         after += len(page)

@@ -7,36 +7,36 @@ from typing import Final
 
 import apsw
 
-from anvil.personaldb.format.changesets import attach_scratch, difference
+from anvil.personaldb.format.changesets import attach_scratch, compute_changeset
 from anvil.personaldb.format.conversion import apply_migration, lineage_of, make_derived
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.layout import layout_of
 from anvil.personaldb.format.lineage import added_volatile_columns, with_same_keys
 from anvil.personaldb.format.migration import Migration
 from anvil.personaldb.format.schema import (
-    OWN_PREFIX,
+    INTERNAL_PREFIX,
     SNAPSHOT_TABLE,
-    Schema,
+    SqliteSchema,
     make_schema,
     read_schema,
     read_snapshot_schema,
     tables_of,
 )
 from anvil.personaldb.format.sql_text import tokenize, unquoted
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.values import quote_identifier
 
 _WRITE_VERSION: Final = 18
 """The position of the write version in the header of a SQLite file."""
 _NEWEST_WRITE_VERSION: Final = 2
 
 
-def created(schema: Schema) -> apsw.Connection:
+def create_database(schema: SqliteSchema) -> apsw.Connection:
     """Return an empty database with a schema. Raise `NotShareable` unless each statement creates what it names."""
     for kind, name, sql in schema.statements:
         if kind in ("table", "index", "view", "trigger") and not _is_one_definition(kind, sql):
             raise NotShareable(f"the {kind} {name!r} is not made by a single CREATE statement without a query's rows")
-        if name.lower().startswith(OWN_PREFIX):
-            raise NotShareable(f"the {kind} {name!r} has the reserved prefix {OWN_PREFIX}: rename it")
+        if name.lower().startswith(INTERNAL_PREFIX):
+            raise NotShareable(f"the {kind} {name!r} has the reserved prefix {INTERNAL_PREFIX}: rename it")
         if kind in ("table", "index") and not _has_name(sql, name):
             raise NotShareable(f"the {kind} {name!r} is not both listed and made by the schema")
     database = apsw.Connection(":memory:")
@@ -49,7 +49,7 @@ def created(schema: Schema) -> apsw.Connection:
     return database
 
 
-def check_migration(database: apsw.Connection, schema: Schema, migration: Migration) -> None:
+def check_migration(database: apsw.Connection, schema: SqliteSchema, migration: Migration) -> None:
     """Apply a migration to the group's rows as a device would. Raise `NotShareable` if that fails."""
     try:
         _check_deterministic(database, schema, migration)
@@ -61,12 +61,12 @@ def check_migration(database: apsw.Connection, schema: Schema, migration: Migrat
         ) from error
 
 
-def _check_deterministic(database: apsw.Connection, schema: Schema, migration: Migration) -> None:
+def _check_deterministic(database: apsw.Connection, schema: SqliteSchema, migration: Migration) -> None:
     """Raise `NotShareable` if devices could convert the same rows differently."""
     old, new, lineage = layout_of(schema), layout_of(migration.schema), lineage_of(schema, migration)
     if migration.lineage is None:
         for table, column in added_volatile_columns(old, new):
-            if database.execute(f"SELECT 1 FROM {name_of(table)} LIMIT 1").get:
+            if database.execute(f"SELECT 1 FROM {quote_identifier(table)} LIMIT 1").get:
                 raise NotShareable(f"the default of {table}.{column} would have another value on each device")
     elif rekeyed := lineage.keys() - with_same_keys(lineage, old, new).keys():
         raise NotShareable(f"the migration keeps the rows of {min(rekeyed)!r}, but not their primary key")
@@ -77,7 +77,7 @@ def check_snapshot_file(database: apsw.Connection, snapshot: bytes) -> None:
     if snapshot[_WRITE_VERSION] > _NEWEST_WRITE_VERSION or database.pragma("encoding") != "UTF-8":
         raise NotShareable("the snapshot is not a writable SQLite file in UTF-8")
     expected, schema = apsw.Connection(":memory:"), read_snapshot_schema(database)
-    created(schema)
+    create_database(schema)
     make_schema(expected, schema, ("table",))
     objects = f"SELECT name, sql FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND name != '{SNAPSHOT_TABLE}'"
     is_table = database.execute("SELECT type FROM sqlite_schema WHERE name = ?", (SNAPSHOT_TABLE,)).get == "table"
@@ -85,7 +85,7 @@ def check_snapshot_file(database: apsw.Connection, snapshot: bytes) -> None:
         raise NotShareable("the snapshot does not consist of exactly the tables of its schema")
 
 
-def check_snapshot(database: apsw.Connection, schema: Schema, snapshot: bytes) -> None:
+def check_snapshot(database: apsw.Connection, schema: SqliteSchema, snapshot: bytes) -> None:
     """Raise `NotShareable` unless a snapshot has the group's schema and rows."""
     copy = apsw.Connection(":memory:")
     copy.deserialize("main", snapshot)
@@ -95,7 +95,7 @@ def check_snapshot(database: apsw.Connection, schema: Schema, snapshot: bytes) -
     database.execute("ATTACH ':memory:' AS agreed")
     database.deserialize("agreed", snapshot)
     attach_scratch(database)
-    for change in apsw.Changeset.iter(difference(database, tables_of(database))):
+    for change in apsw.Changeset.iter(compute_changeset(database, tables_of(database))):
         raise NotShareable(f"the snapshot has other rows in the table {change.name!r} than the group")
 
 

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 
 from dataplane.contracts.values import BlobRecord, StoreRecord
 from dataplane.placement.domains import spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 
 
-def better_places(blob: BlobRecord, stores: Sequence[StoreRecord]) -> dict[int, int]:
+def rebalance_targets(blob: BlobRecord, stores: Sequence[StoreRecord]) -> dict[int, int]:
     """Return the target store number for each misplaced shard, by shard index.
 
     `stores` are all stores that accept shards. The result is empty if one of the blob's stores is not among them,
@@ -22,7 +22,7 @@ def better_places(blob: BlobRecord, stores: Sequence[StoreRecord]) -> dict[int, 
     numbers = {store.number for store in stores}
     if not numbers.issuperset(blob.stores):
         return {}
-    ideal = [store.number for store in spread(ranked(blob.id.bytes, stores), len(blob.stores))]
+    ideal = [store.number for store in spread(rank_stores(blob.id.bytes, stores), len(blob.stores))]
     wanted = [number for number in ideal if number not in blob.stores]
     surplus = [index for index, number in enumerate(blob.stores) if number not in ideal]
     return dict(zip(surplus, wanted, strict=False))

@@ -26,7 +26,7 @@ def score(blob_id: bytes, store: StoreRecord) -> float:
     return -store.weight / math.log(draw / (1 << _DRAW_BITS))
 
 
-def ranked(blob_id: bytes, stores: Iterable[StoreRecord]) -> list[StoreRecord]:
+def rank_stores(blob_id: bytes, stores: Iterable[StoreRecord]) -> list[StoreRecord]:
     """Return the stores that can accept a shard of the blob, best first. Ties are broken by store id."""
     scored = [(score(blob_id, store), store.id, store) for store in stores if not store.read_only]
     return [store for value, _, store in sorted(scored, key=lambda item: (-item[0], item[1])) if value > -math.inf]

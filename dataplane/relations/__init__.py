@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-ITSELF: Final = "..."
+ELLIPSIS: Final = "..."
 """The relation of a subject that is a single object rather than a set.
 
 It is defined here to be cheap to import, because every command loads the models.

@@ -8,8 +8,8 @@ from enum import Enum
 from typing import Any, Final
 
 from dataplane.errors import Conflict
-from dataplane.relations.evaluate import Answer
-from dataplane.relations.relationship import Relationship, Subject, Thing
+from dataplane.relations.evaluate import PermissionResult
+from dataplane.relations.relationship import ObjectRef, Relationship, Subject
 
 MAX_UPDATES: Final = 1_000
 """The maximum number of updates per call, matching SpiceDB's default."""
@@ -30,7 +30,7 @@ class SchemaInUse(Conflict):
 
 
 @dataclass(frozen=True, slots=True)
-class Filter:
+class RelationshipFilter:
     """A filter on relationships. Fields that are None match anything."""
 
     object_type: str | None = None
@@ -61,14 +61,14 @@ class Filter:
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class RelationshipPrecondition:
     """A precondition for a write: a relationship that matches the filter must, or must not, exist."""
 
-    filter: Filter
+    filter: RelationshipFilter
     exists: bool
 
 
-class Change(Enum):
+class UpdateKind(Enum):
     CREATE = "create"
     """Create the relationship, failing if it already exists."""
     TOUCH = "touch"
@@ -77,14 +77,14 @@ class Change(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Update:
-    change: Change
+class RelationshipUpdate:
+    change: UpdateKind
     relationship: Relationship
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
-    thing: Thing
+class CheckRequest:
+    thing: ObjectRef
     name: str
     subject: Subject
     context: Mapping[str, Any] = field(default_factory=dict)
@@ -93,6 +93,6 @@ class Question:
 @dataclass(frozen=True, slots=True)
 class FoundSubject:
     id: str
-    answer: Answer
+    answer: PermissionResult
     excluded: Sequence[str] = ()
     """The IDs excluded from the result when `id` is the wildcard."""

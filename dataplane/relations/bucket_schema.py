@@ -13,7 +13,7 @@ from typing import Final
 
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.values import Principal
-from dataplane.relations.relationship import MAX_ID_CHARACTERS, Subject, Thing
+from dataplane.relations.relationship import MAX_ID_CHARACTERS, ObjectRef, Subject
 
 BUCKET: Final = "bucket"
 FOLDER: Final = "folder"
@@ -34,7 +34,7 @@ definition {} {{
     permission delete = writer
 }}
 """
-READY_SCHEMA: Final = """\
+DEFAULT_SCHEMA: Final = """\
 definition user {}
 definition role {}
 definition group {
@@ -52,7 +52,7 @@ def object_id(name: str) -> str:
     return _ESCAPED.sub(lambda found: b"=%02X" % found[0][0], name.encode()).decode()
 
 
-def name_of(identity: str) -> str | None:
+def decode_object_id(identity: str) -> str | None:
     """Decode an ID produced by `object_id`, or return None if `object_id` could not have produced it."""
     try:
         name = _ESCAPE.sub(lambda found: bytes.fromhex(found[1].decode()), identity.encode()).decode()
@@ -61,9 +61,9 @@ def name_of(identity: str) -> str | None:
     return name if object_id(name) == identity else None
 
 
-def folders_and_keys(things: Iterable[Thing], start: str) -> tuple[set[str], set[str]]:
+def folders_and_keys(refs: Iterable[ObjectRef], start: str) -> tuple[set[str], set[str]]:
     """Return the folder names and object keys, without the ID prefix `start`. Folder names end with a slash."""
-    named = [(thing.type, name) for thing in things if (name := name_of(thing.id[len(start) :])) is not None]
+    named = [(ref.type, name) for ref in refs if (name := decode_object_id(ref.id[len(start) :])) is not None]
     return {f"{name}/" for kind, name in named if kind == FOLDER}, {name for kind, name in named if kind == OBJECT}
 
 
@@ -73,24 +73,24 @@ def subject_of(principal: Principal) -> Subject:
     return Subject(kind, object_id(principal.app_name))
 
 
-def things_above(bucket: str, key: str) -> list[Thing]:
+def ancestor_refs(bucket: str, key: str) -> list[ObjectRef]:
     """Return the bucket and the folders that contain a key or prefix."""
-    found = [Thing(BUCKET, object_id(bucket))]
+    found = [ObjectRef(BUCKET, object_id(bucket))]
     end = key.find("/")
     while end >= 0 and len(found) <= MAX_FOLDERS:
-        found.append(Thing(FOLDER, object_id(f"{bucket}/{key[:end]}")))
+        found.append(ObjectRef(FOLDER, object_id(f"{bucket}/{key[:end]}")))
         end = key.find("/", end + 1)
-    return [thing for thing in found if len(thing.id) <= MAX_ID_CHARACTERS]
+    return [ref for ref in found if len(ref.id) <= MAX_ID_CHARACTERS]
 
 
-def things_of(bucket: str, key: str) -> list[Thing]:
+def refs_for_key(bucket: str, key: str) -> list[ObjectRef]:
     """Return the bucket and the folders that contain a key, followed by the object itself."""
-    thing = Thing(OBJECT, object_id(f"{bucket}/{key}"))
-    return [*things_above(bucket, key), *([thing] if len(thing.id) <= MAX_ID_CHARACTERS else [])]
+    ref = ObjectRef(OBJECT, object_id(f"{bucket}/{key}"))
+    return [*ancestor_refs(bucket, key), *([ref] if len(ref.id) <= MAX_ID_CHARACTERS else [])]
 
 
-def containers_of(thing: Thing) -> list[Thing]:
+def containers_of(ref: ObjectRef) -> list[ObjectRef]:
     """Return the bucket and then the folders that contain an object or folder; nothing for any other type or id."""
-    name = name_of(thing.id) if thing.type in (FOLDER, OBJECT) else None
+    name = decode_object_id(ref.id) if ref.type in (FOLDER, OBJECT) else None
     bucket, slash, key = (name or "").partition("/")
-    return things_above(bucket, key) if bucket and slash else []
+    return ancestor_refs(bucket, key) if bucket and slash else []

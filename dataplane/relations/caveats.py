@@ -22,7 +22,7 @@ from celpy.celparser import CELParseError
 from celpy.evaluation import CELEvalError
 
 from dataplane.errors import InvalidArgument
-from dataplane.relations.evaluate import NO, YES, Answer
+from dataplane.relations.evaluate import NO, YES, PermissionResult
 from dataplane.relations.schema import Caveat
 
 MAX_LOOPS: Final = 2
@@ -59,27 +59,27 @@ def _loop_variable(loop: Any) -> str:
     return next((str(node.children[0]) for node in names), "")
 
 
-def converted(caveat: Caveat, given: Mapping[str, Any]) -> dict[str, Any]:
+def to_cel_values(caveat: Caveat, given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the caveat's parameters among `given` as CEL values. Raises `InvalidArgument` for a wrong type."""
     types = caveat.parameters
     return {name: _converter(types[name], name)(value) for name, value in given.items() if name in types}
 
 
-def is_met(caveat: Caveat, written: Mapping[str, Any], said: Mapping[str, Any]) -> Answer:
-    """Evaluate a caveat with the stored values (`written`) and the caller's context (`said`).
+def evaluate_caveat(caveat: Caveat, written: Mapping[str, Any], context: Mapping[str, Any]) -> PermissionResult:
+    """Evaluate a caveat with the stored values (`written`) and the caller's context (`context`).
 
     Raises `InvalidArgument` if a value has the wrong type.
     """
-    values = converted(caveat, {**said, **written})
+    values = to_cel_values(caveat, {**context, **written})
     absent = caveat.parameters.keys() - values.keys()
     try:
         result = _program(caveat.expression).evaluate(values)
     except CELEvalError as error:
         if absent:
-            return Answer(None, frozenset(absent))
+            return PermissionResult(None, frozenset(absent))
         raise InvalidArgument("caveat context", caveat.name, f"its expression fails: {error.args[0]}"[:300]) from error
     if isinstance(result, Exception):
-        return Answer(None, frozenset(absent)) if absent else NO
+        return PermissionResult(None, frozenset(absent)) if absent else NO
     if not isinstance(result, (bool, celtypes.BoolType)):
         raise InvalidArgument("caveat", caveat.name, "its expression must be true or false, but has another type")
     return YES if result else NO
@@ -109,13 +109,13 @@ def _duration(text: celtypes.Value) -> celtypes.DurationType:
     return celtypes.DurationType(str(text))
 
 
-def _across_numbers(compare: Callable[[Any, Any], bool], own: Callable[..., Any]) -> Callable[..., Any]:
-    """Extend the interpreter's comparison `own` to mixed numeric types, because JSON has only one number type."""
+def _mixed_numeric(compare: Callable[[Any, Any], bool], builtin: Callable[..., Any]) -> Callable[..., Any]:
+    """Extend the interpreter's comparison `builtin` to mixed numeric types, because JSON has only one number type."""
 
     def compared(left: Any, right: Any) -> Any:
         if type(left) is not type(right) and isinstance(left, _NUMBERS) and isinstance(right, _NUMBERS):
             return celtypes.BoolType(compare(_number(left), _number(right)))
-        return own(left, right)
+        return builtin(left, right)
 
     return compared
 
@@ -133,12 +133,12 @@ def _number(value: Any) -> int | float:
 
 _NUMBERS: Final = (celtypes.IntType, celtypes.UintType, celtypes.DoubleType)
 _COMPARISONS: Final = {
-    "_==_": _across_numbers(operator.eq, evaluation.bool_eq),
-    "_!=_": _across_numbers(operator.ne, evaluation.bool_ne),
-    "_<_": _across_numbers(operator.lt, evaluation.bool_lt),
-    "_<=_": _across_numbers(operator.le, evaluation.bool_le),
-    "_>_": _across_numbers(operator.gt, evaluation.bool_gt),
-    "_>=_": _across_numbers(operator.ge, evaluation.bool_ge),
+    "_==_": _mixed_numeric(operator.eq, evaluation.bool_eq),
+    "_!=_": _mixed_numeric(operator.ne, evaluation.bool_ne),
+    "_<_": _mixed_numeric(operator.lt, evaluation.bool_lt),
+    "_<=_": _mixed_numeric(operator.le, evaluation.bool_le),
+    "_>_": _mixed_numeric(operator.gt, evaluation.bool_gt),
+    "_>=_": _mixed_numeric(operator.ge, evaluation.bool_ge),
     "_in_": _is_in,
 }
 
@@ -146,11 +146,16 @@ _COMPARISONS: Final = {
 def _converter(type_name: str, name: str) -> Callable[[Any], Any]:
     outer, _, inner = type_name.partition("<")
     if outer in ("list", "map") and inner:
-        of_one = _converter(inner.removesuffix(">"), name)
+        convert_item = _converter(inner.removesuffix(">"), name)
         if outer == "list":
-            return lambda value: celtypes.ListType([of_one(each) for each in _expect(value, list, type_name, name)])
+            return lambda value: celtypes.ListType(
+                [convert_item(each) for each in _expect(value, list, type_name, name)]
+            )
         return lambda value: celtypes.MapType(
-            {celtypes.StringType(key): of_one(each) for key, each in _expect(value, dict, type_name, name).items()}
+            {
+                celtypes.StringType(key): convert_item(each)
+                for key, each in _expect(value, dict, type_name, name).items()
+            }
         )
     convert = _SIMPLE.get(type_name)
     if convert is None:
@@ -183,7 +188,7 @@ def _integer(value: Any) -> celtypes.IntType:
     return celtypes.IntType(int(value))
 
 
-def _truth(value: Any) -> celtypes.BoolType:
+def _boolean(value: Any) -> celtypes.BoolType:
     if not isinstance(value, bool):
         raise TypeError
     return celtypes.BoolType(value)
@@ -197,7 +202,7 @@ def _string(value: Any) -> celtypes.StringType:
 
 _SIMPLE: Final[Mapping[str, Callable[[Any], Any]]] = {
     "any": json_to_cel,
-    "bool": _truth,
+    "bool": _boolean,
     "string": _string,
     "int": _integer,
     "uint": _integer,

@@ -8,14 +8,14 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from dataplane.errors import Conflict
-from dataplane.relations.api_types import Change, Update
+from dataplane.relations.api_types import RelationshipUpdate, UpdateKind
 from dataplane.relations.relationship import parse_relationship
 
-KEPT: Final = timedelta(days=1)
+RETENTION: Final = timedelta(days=1)
 """The time for which changes are retained so that watchers can resume. It matches SpiceDB's default."""
 
-_SIGNS: Final = {Change.DELETE: "-"}
-_THERE: Final = "+"
+_SIGNS: Final = {UpdateKind.DELETE: "-"}
+_TOUCH_SIGN: Final = "+"
 
 
 class ChangesExpired(Conflict):
@@ -37,7 +37,7 @@ class SnapshotNotKept(Conflict):
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class ChangeLogPosition:
     """A position in a tenant's change log. A client that is current as of this position needs only later changes."""
 
     epoch: str
@@ -55,7 +55,7 @@ class RelationChange:
     id: int
     created: datetime
     tenant_id: int
-    updates: Sequence[Update]
+    updates: Sequence[RelationshipUpdate]
     """The updates: TOUCH for written relationships and DELETE for deleted ones."""
     of_schema: bool = False
 
@@ -69,14 +69,16 @@ class RelationChange:
         return ""
 
 
-def write_updates(updates: Iterable[Update]) -> str:
+def write_updates(updates: Iterable[RelationshipUpdate]) -> str:
     """Serialize updates, one per line."""
-    return "\n".join(f"{_SIGNS.get(update.change, _THERE)}{update.relationship}" for update in updates)
+    return "\n".join(f"{_SIGNS.get(update.change, _TOUCH_SIGN)}{update.relationship}" for update in updates)
 
 
-def read_updates(text: str) -> list[Update]:
+def read_updates(text: str) -> list[RelationshipUpdate]:
     return [
-        Update(Change.TOUCH if line[0] == _THERE else Change.DELETE, parse_relationship(line[1:]))
+        RelationshipUpdate(
+            UpdateKind.TOUCH if line[0] == _TOUCH_SIGN else UpdateKind.DELETE, parse_relationship(line[1:])
+        )
         for line in text.split("\n")
         if line
     ]

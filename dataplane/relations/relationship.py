@@ -10,9 +10,9 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.relations import ITSELF
+from dataplane.relations import ELLIPSIS
 
-EVERYONE: Final = "*"
+WILDCARD_ID: Final = "*"
 """The id of a subject that stands for every object of its type."""
 
 MAX_ID_CHARACTERS: Final = 1024
@@ -22,7 +22,7 @@ TYPE_PATTERN: Final = re.compile(rf"(?:{_NAME}/)*{_NAME}")
 NAME_PATTERN: Final = re.compile(_NAME)
 _ID_PATTERN: Final = re.compile(r"[a-zA-Z0-9/_|\-=+]+")
 
-_FORM = "a relationship is written TYPE:ID#RELATION@TYPE:ID, or with #RELATION at its end"
+_SYNTAX_HINT = "a relationship is written TYPE:ID#RELATION@TYPE:ID, or with #RELATION at its end"
 _TEXT = re.compile(
     r"""
     (?P<type>[^:\#@\s]+):(?P<id>[^:\#@\s]+)\#(?P<relation>[^:\#@\s]+)
@@ -35,7 +35,7 @@ _TEXT = re.compile(
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Thing:
+class ObjectRef:
     """An object in a relationship, such as `document:plan`. It does not have to exist anywhere else."""
 
     type: str
@@ -51,19 +51,19 @@ class Subject:
 
     type: str
     id: str
-    relation: str = ITSELF
+    relation: str = ELLIPSIS
 
     @property
-    def thing(self) -> Thing:
-        return Thing(self.type, self.id)
+    def thing(self) -> ObjectRef:
+        return ObjectRef(self.type, self.id)
 
     def __str__(self) -> str:
-        return f"{self.type}:{self.id}" + ("" if self.relation == ITSELF else f"#{self.relation}")
+        return f"{self.type}:{self.id}" + ("" if self.relation == ELLIPSIS else f"#{self.relation}")
 
 
 @dataclass(frozen=True, slots=True)
 class Relationship:
-    resource: Thing
+    resource: ObjectRef
     relation: str
     subject: Subject
     caveat: str = ""
@@ -84,16 +84,16 @@ def parse_relationship(text: str) -> Relationship:
     """Parse the text form of a relationship. Raises `InvalidArgument` if it is malformed."""
     found = _TEXT.fullmatch(text.strip())
     if found is None:
-        raise InvalidArgument("relationship", text[:200], _FORM)
+        raise InvalidArgument("relationship", text[:200], _SYNTAX_HINT)
     part = found.groupdict()
-    subject = Subject(part["subject_type"], part["subject_id"], part["subject_relation"] or ITSELF)
+    subject = Subject(part["subject_type"], part["subject_id"], part["subject_relation"] or ELLIPSIS)
     relationship = Relationship(
-        Thing(part["type"], part["id"]),
+        ObjectRef(part["type"], part["id"]),
         part["relation"],
         subject,
         part["caveat"] or "",
         _context(part["context"]),
-        _moment(part["expires"]),
+        _parse_expiration(part["expires"]),
     )
     check_names(relationship)
     return relationship
@@ -105,12 +105,12 @@ def check_names(relationship: Relationship) -> None:
     check_type(resource.type)
     check_type(subject.type)
     check_id(resource.id)
-    if subject.id != EVERYONE:
+    if subject.id != WILDCARD_ID:
         check_id(subject.id)
-    elif subject.relation != ITSELF:
+    elif subject.relation != ELLIPSIS:
         raise InvalidArgument("subject", str(subject), "everyone of a type has no relation after it")
     check_relation(relationship.relation)
-    if subject.relation != ITSELF:
+    if subject.relation != ELLIPSIS:
         check_relation(subject.relation)
     if len(json.dumps(relationship.context)) > MAX_CONTEXT_BYTES:
         raise InvalidArgument(
@@ -154,7 +154,7 @@ def _context(text: str | None) -> dict[str, Any]:
     return context
 
 
-def _moment(text: str | None) -> datetime | None:
+def _parse_expiration(text: str | None) -> datetime | None:
     if text is None:
         return None
     try:

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final, TypeAlias
 
-from dataplane.relations import ITSELF
-from dataplane.relations.relationship import EVERYONE
+from dataplane.relations import ELLIPSIS
+from dataplane.relations.relationship import WILDCARD_ID
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,21 +16,23 @@ class AllowedSubject:
     """A kind of subject that a relation accepts."""
 
     type: str
-    relation: str = ITSELF
+    relation: str = ELLIPSIS
     everyone: bool = False
     caveat: str = ""
     expires: bool = False
     """Whether relationships of this kind have an expiration time."""
 
     def __str__(self) -> str:
-        text = self.type + (":" + EVERYONE if self.everyone else "" if self.relation == ITSELF else "#" + self.relation)
+        text = self.type + (
+            ":" + WILDCARD_ID if self.everyone else "" if self.relation == ELLIPSIS else "#" + self.relation
+        )
         traits = [self.caveat] if self.caveat else []
         traits += ["expiration"] if self.expires else []
         return text + (" with " + " and ".join(traits) if traits else "")
 
 
 @dataclass(frozen=True, slots=True)
-class Named:
+class RelationRef:
     """The members of a relation or permission of the same object."""
 
     name: str
@@ -62,7 +64,7 @@ class Exclusion:
 
 
 @dataclass(frozen=True, slots=True)
-class Nobody:
+class Nil:
     """The `nil` expression, which matches no subject."""
 
 
@@ -71,11 +73,11 @@ class Self:
     """The object itself, as a subject."""
 
 
-Expression: TypeAlias = Named | Arrow | Union | Intersection | Exclusion | Nobody | Self
+Expression: TypeAlias = RelationRef | Arrow | Union | Intersection | Exclusion | Nil | Self
 
 
 @dataclass(frozen=True, slots=True)
-class Definition:
+class TypeDefinition:
     name: str
     relations: Mapping[str, tuple[AllowedSubject, ...]]
     permissions: Mapping[str, Expression]
@@ -92,7 +94,7 @@ class Caveat:
 
 @dataclass(frozen=True)
 class Schema:
-    definitions: Mapping[str, Definition]
+    definitions: Mapping[str, TypeDefinition]
     caveats: Mapping[str, Caveat]
 
     def names(self, type_name: str, name: str) -> bool:
@@ -115,7 +117,7 @@ class Schema:
             for definition in self.definitions.values()
             for subjects in definition.relations.values()
             for allowed in subjects
-            if allowed.relation != ITSELF
+            if allowed.relation != ELLIPSIS
         )
 
     @cached_property
@@ -132,7 +134,7 @@ class Schema:
             (definition.name, part.relation)
             for definition in self.definitions.values()
             for permission in definition.permissions.values()
-            for part in parts_of(permission)
+            for part in subexpressions(permission)
             if isinstance(part, Arrow)
         )
 
@@ -140,13 +142,13 @@ class Schema:
 EMPTY: Final = Schema({}, {})
 
 
-def parts_of(expression: Expression) -> Iterator[Expression]:
+def subexpressions(expression: Expression) -> Iterator[Expression]:
     """Yield the expression and all of its subexpressions."""
     yield expression
     match expression:
         case Union(parts) | Intersection(parts):
             for part in parts:
-                yield from parts_of(part)
+                yield from subexpressions(part)
         case Exclusion(base, without):
-            yield from parts_of(base)
-            yield from parts_of(without)
+            yield from subexpressions(base)
+            yield from subexpressions(without)

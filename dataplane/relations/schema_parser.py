@@ -12,20 +12,20 @@ from dataclasses import dataclass
 from typing import Final, NoReturn
 
 from dataplane.errors import InvalidArgument
-from dataplane.relations import ITSELF
-from dataplane.relations.relationship import EVERYONE, check_relation, check_type
+from dataplane.relations import ELLIPSIS
+from dataplane.relations.relationship import WILDCARD_ID, check_relation, check_type
 from dataplane.relations.schema import (
     AllowedSubject,
     Arrow,
     Caveat,
-    Definition,
     Exclusion,
     Expression,
     Intersection,
-    Named,
-    Nobody,
+    Nil,
+    RelationRef,
     Schema,
     Self,
+    TypeDefinition,
     Union,
 )
 
@@ -44,7 +44,7 @@ _TOKEN = re.compile(
     |(?P<other>.)""",
     re.VERBOSE | re.DOTALL,
 )
-_NO_TEXT = re.compile("[\0\ud800-\udfff]")
+_INVALID_CHARACTERS = re.compile("[\0\ud800-\udfff]")
 """The characters that the database cannot store, which are rejected even in comments."""
 _FLAGS = frozenset(("expiration", "self", "typechecking"))
 
@@ -60,13 +60,13 @@ def parse_schema(text: str) -> Schema:
     """Parse a schema. A syntax error raises `InvalidArgument` with the line number and what was expected."""
     if len(text.encode(errors="replace")) > MAX_SCHEMA_BYTES:
         raise InvalidArgument("schema", f"{len(text)} characters", f"at most {MAX_SCHEMA_BYTES} bytes are allowed")
-    if found := _NO_TEXT.search(text):
+    if found := _INVALID_CHARACTERS.search(text):
         line = text.count("\n", 0, found.start()) + 1
         raise InvalidArgument("schema", found.group(), f"line {line}: this character is no text; save it as UTF-8")
-    return _Reader(text.removeprefix("\ufeff")).schema()
+    return _Parser(text.removeprefix("\ufeff")).schema()
 
 
-class _Reader:
+class _Parser:
     def __init__(self, text: str) -> None:
         self._text = text
         self._tokens = [
@@ -75,22 +75,22 @@ class _Reader:
             if found.lastgroup != "space"
         ]
         self._tokens.append(_Token("end", "", len(text)))
-        self._at = 0
+        self._position = 0
         self._flags: set[str] = set()
         self._depth = 0
 
     def schema(self) -> Schema:
-        definitions: dict[str, Definition] = {}
+        definitions: dict[str, TypeDefinition] = {}
         caveats: dict[str, Caveat] = {}
         while self._next.kind != "end":
             word = self._word("'definition', 'caveat' or 'use'")
             if word == "definition":
                 definition = self._definition()
-                self._once(definition.name, definitions)
+                self._require_unique(definition.name, definitions)
                 definitions[definition.name] = definition
             elif word == "caveat":
                 caveat = self._caveat()
-                self._once(caveat.name, caveats)
+                self._require_unique(caveat.name, caveats)
                 caveats[caveat.name] = caveat
             elif word == "use":
                 flag = self._word("the name of a feature")
@@ -101,60 +101,60 @@ class _Reader:
                 self._fail(f"{word!r} is not served: compile the schema to one file first (zed schema compile)", back=1)
             else:
                 self._fail("expected 'definition', 'caveat' or 'use'", back=1)
-            self._may(";")
+            self._accept(";")
         return Schema(definitions, caveats)
 
     # --- Definitions ---
 
-    def _definition(self) -> Definition:
+    def _definition(self) -> TypeDefinition:
         name = self._type()
         relations: dict[str, tuple[AllowedSubject, ...]] = {}
         permissions: dict[str, Expression] = {}
-        self._must("{")
-        while not self._may("}"):
+        self._expect("{")
+        while not self._accept("}"):
             word = self._word("'relation', 'permission' or '}'")
             if word not in ("relation", "permission"):
                 self._fail("expected 'relation', 'permission' or '}'", back=1)
-            own = self._name()
-            self._once(own, relations)
-            self._once(own, permissions)
+            member = self._name()
+            self._require_unique(member, relations)
+            self._require_unique(member, permissions)
             if word == "relation":
-                self._must(":")
-                relations[own] = self._subjects()
+                self._expect(":")
+                relations[member] = self._subjects()
             else:
-                if self._may(":"):  # The result types are only documentation and are not checked.
+                if self._accept(":"):  # The result types are only documentation and are not checked.
                     self._list(self._type)
-                self._must("=")
-                permissions[own] = self._expression()
-            self._may(";")
-        return Definition(name, relations, permissions)
+                self._expect("=")
+                permissions[member] = self._expression()
+            self._accept(";")
+        return TypeDefinition(name, relations, permissions)
 
     def _subjects(self) -> tuple[AllowedSubject, ...]:
         return tuple(self._list(self._subject))
 
     def _list(self, read: Callable[[], object]) -> list:  # type: ignore[type-arg]
         found = [read()]
-        while self._may("|"):
+        while self._accept("|"):
             found.append(read())
         return found
 
     def _subject(self) -> AllowedSubject:
-        type_name, relation, everyone, caveat, expires = self._type(), ITSELF, False, "", False
-        if self._may(":"):
-            self._must(EVERYONE)
+        type_name, relation, everyone, caveat, expires = self._type(), ELLIPSIS, False, "", False
+        if self._accept(":"):
+            self._expect(WILDCARD_ID)
             everyone = True
-        elif self._may("#"):
-            relation = ITSELF if self._may(ITSELF) else self._name()
-        if self._may_word("with"):
+        elif self._accept("#"):
+            relation = ELLIPSIS if self._accept(ELLIPSIS) else self._name()
+        if self._accept_word("with"):
             if not self._is_expiration():
                 caveat = self._type()
-                expires = self._may_word("and")
+                expires = self._accept_word("and")
                 if expires and not self._is_expiration():
                     self._fail("expected 'expiration' after 'and'")
             else:
                 expires = True
             if expires:
-                self._at += 1
+                self._position += 1
         return AllowedSubject(type_name, relation, everyone, caveat, expires)
 
     def _is_expiration(self) -> bool:
@@ -168,7 +168,7 @@ class _Reader:
             self._fail(f"more than {MAX_DEPTH} parentheses within each other")
         found = self._intersection()
         excluded: list[Expression] = []
-        while self._may("-"):
+        while self._accept("-"):
             excluded.append(self._intersection())
         if len(excluded) > _MAX_NESTED_EXCLUSIONS:
             excluded = [Union(tuple(excluded))]
@@ -179,36 +179,36 @@ class _Reader:
 
     def _intersection(self) -> Expression:
         parts = [self._union()]
-        while self._may("&"):
+        while self._accept("&"):
             parts.append(self._union())
         return parts[0] if len(parts) == 1 else Intersection(tuple(parts))
 
     def _union(self) -> Expression:
         parts = [self._operand()]
-        while self._may("+"):
+        while self._accept("+"):
             parts.append(self._operand())
         return parts[0] if len(parts) == 1 else Union(tuple(parts))
 
     def _operand(self) -> Expression:
-        if self._may("("):
+        if self._accept("("):
             inner = self._expression()
-            self._must(")")
+            self._expect(")")
             return inner
         word = self._word("the name of a relation or permission")
         if word == "nil":
-            return Nobody()
+            return Nil()
         if word == "self" and "self" in self._flags:
             return Self()
-        found: Expression = Named(word)
-        if self._may("->"):
+        found: Expression = RelationRef(word)
+        if self._accept("->"):
             found = Arrow(word, self._word("the name of a relation or permission"))
-        elif self._may("."):
-            how = self._word("'any' or 'all'")
-            if how not in ("any", "all"):
+        elif self._accept("."):
+            quantifier = self._word("'any' or 'all'")
+            if quantifier not in ("any", "all"):
                 self._fail("expected 'any' or 'all'", back=1)
-            self._must("(")
-            found = Arrow(word, self._word("the name of a relation or permission"), every=how == "all")
-            self._must(")")
+            self._expect("(")
+            found = Arrow(word, self._word("the name of a relation or permission"), every=quantifier == "all")
+            self._expect(")")
         if self._next.text in ("->", "."):
             self._fail("an arrow after an arrow is not served: name what it leads to as a permission of its own")
         return found
@@ -218,22 +218,22 @@ class _Reader:
     def _caveat(self) -> Caveat:
         name = self._type()
         parameters: dict[str, str] = {}
-        self._must("(")
+        self._expect("(")
         while True:
             parameter = self._word("the name of a parameter")
-            self._once(parameter, parameters)
+            self._require_unique(parameter, parameters)
             parameters[parameter] = self._parameter_type()
-            if not self._may(","):
+            if not self._accept(","):
                 break
-        self._must(")")
-        opened = self._must("{")
+        self._expect(")")
+        opened = self._expect("{")
         depth = 1
         while depth:
             if self._next.kind == "end":
                 self._fail("expected '}' at the end of the caveat")
             depth += {"{": 1, "}": -1}.get(self._next.text, 0)
-            self._at += 1
-        expression = self._text[opened.start + 1 : self._tokens[self._at - 1].start].strip()
+            self._position += 1
+        expression = self._text[opened.start + 1 : self._tokens[self._position - 1].start].strip()
         if not expression or len(expression) > MAX_CAVEAT_CHARACTERS:
             self._fail(f"a caveat's expression has 1 to {MAX_CAVEAT_CHARACTERS} characters", back=1)
         return Caveat(name, parameters, expression)
@@ -243,9 +243,9 @@ class _Reader:
         if self._depth > MAX_DEPTH:
             self._fail("too many types within each other")
         name = self._word("a type")
-        if self._may("<"):
+        if self._accept("<"):
             name += f"<{self._parameter_type()}>"
-            self._must(">")
+            self._expect(">")
         self._depth -= 1
         return name
 
@@ -253,30 +253,30 @@ class _Reader:
 
     @property
     def _next(self) -> _Token:
-        return self._tokens[self._at]
+        return self._tokens[self._position]
 
-    def _may(self, sign: str) -> bool:
+    def _accept(self, sign: str) -> bool:
         if self._next.kind != "sign" or self._next.text != sign:
             return False
-        self._at += 1
+        self._position += 1
         return True
 
-    def _may_word(self, word: str) -> bool:
+    def _accept_word(self, word: str) -> bool:
         if self._next.kind != "word" or self._next.text != word:
             return False
-        self._at += 1
+        self._position += 1
         return True
 
-    def _must(self, sign: str) -> _Token:
-        if not self._may(sign):
+    def _expect(self, sign: str) -> _Token:
+        if not self._accept(sign):
             self._fail(f"expected {sign!r}")
-        return self._tokens[self._at - 1]
+        return self._tokens[self._position - 1]
 
     def _word(self, expected: str) -> str:
         if self._next.kind != "word":
             self._fail(f"expected {expected}")
-        self._at += 1
-        return self._tokens[self._at - 1].text
+        self._position += 1
+        return self._tokens[self._position - 1].text
 
     def _name(self) -> str:
         name = self._word("a name")
@@ -285,16 +285,16 @@ class _Reader:
 
     def _type(self) -> str:
         name = self._word("the name of a type")
-        while self._may("/"):
+        while self._accept("/"):
             name += "/" + self._word("the name of a type")
         check_type(name)
         return name
 
-    def _once(self, name: str, known: object) -> None:
+    def _require_unique(self, name: str, known: object) -> None:
         if isinstance(known, dict) and name in known:
             self._fail(f"{name!r} is defined twice", back=1)
 
     def _fail(self, reason: str, *, back: int = 0) -> NoReturn:
-        token = self._tokens[max(0, self._at - back)]
+        token = self._tokens[max(0, self._position - back)]
         line = self._text.count("\n", 0, token.start) + 1
         raise InvalidArgument("schema", token.text[:64] or "its end", f"line {line}: {reason}")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataplane.errors import InvalidArgument
-from dataplane.relations import ITSELF
-from dataplane.relations.relationship import EVERYONE, Relationship
-from dataplane.relations.schema import AllowedSubject, Arrow, Definition, Named, Schema, parts_of
+from dataplane.relations import ELLIPSIS
+from dataplane.relations.relationship import WILDCARD_ID, Relationship
+from dataplane.relations.schema import AllowedSubject, Arrow, RelationRef, Schema, TypeDefinition, subexpressions
 
 
 def check_schema(schema: Schema) -> None:
@@ -15,14 +15,14 @@ def check_schema(schema: Schema) -> None:
             for allowed in subjects:
                 _check_subject(schema, definition, relation, allowed)
         for permission, expression in definition.permissions.items():
-            for part in parts_of(expression):
-                if isinstance(part, Named) and not schema.names(definition.name, part.name):
+            for part in subexpressions(expression):
+                if isinstance(part, RelationRef) and not schema.names(definition.name, part.name):
                     _fail(definition, permission, f"{definition.name!r} has no relation or permission {part.name!r}")
                 elif isinstance(part, Arrow):
                     _check_arrow(schema, definition, permission, part)
 
 
-def check_fits(schema: Schema, relationship: Relationship) -> None:
+def check_relationship(schema: Schema, relationship: Relationship) -> None:
     """Raise `InvalidArgument` if the schema does not allow the relationship."""
     resource, subject = relationship.resource, relationship.subject
     definition = schema.definitions.get(resource.type)
@@ -40,7 +40,7 @@ def check_fits(schema: Schema, relationship: Relationship) -> None:
     wanted = AllowedSubject(
         subject.type,
         subject.relation,
-        subject.id == EVERYONE,
+        subject.id == WILDCARD_ID,
         relationship.caveat,
         relationship.expires is not None,
     )
@@ -54,16 +54,16 @@ def check_fits(schema: Schema, relationship: Relationship) -> None:
             )
 
 
-def _check_subject(schema: Schema, definition: Definition, relation: str, allowed: AllowedSubject) -> None:
+def _check_subject(schema: Schema, definition: TypeDefinition, relation: str, allowed: AllowedSubject) -> None:
     if allowed.type not in schema.definitions:
         _fail(definition, relation, f"the type {allowed.type!r} is not defined")
-    if allowed.relation != ITSELF and not schema.names(allowed.type, allowed.relation):
+    if allowed.relation != ELLIPSIS and not schema.names(allowed.type, allowed.relation):
         _fail(definition, relation, f"{allowed.type!r} has no relation or permission {allowed.relation!r}")
     if allowed.caveat and allowed.caveat not in schema.caveats:
         _fail(definition, relation, f"the caveat {allowed.caveat!r} is not defined")
 
 
-def _check_arrow(schema: Schema, definition: Definition, permission: str, arrow: Arrow) -> None:
+def _check_arrow(schema: Schema, definition: TypeDefinition, permission: str, arrow: Arrow) -> None:
     subjects = definition.relations.get(arrow.relation)
     if subjects is None:
         _fail(definition, permission, f"the left side of an arrow must be a relation, and {arrow.relation!r} is none")
@@ -77,5 +77,5 @@ def _check_arrow(schema: Schema, definition: Definition, permission: str, arrow:
         )
 
 
-def _fail(definition: Definition, name: str, reason: str) -> None:
+def _fail(definition: TypeDefinition, name: str, reason: str) -> None:
     raise InvalidArgument("schema", f"{definition.name}#{name}", reason)

@@ -11,143 +11,157 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from dataplane.errors import OverLimit
-from dataplane.relations import ITSELF
-from dataplane.relations.evaluate import MAX_DEPTH, NO, YES, Answer, Conditions, Facts, all_of, any_of, opposite
-from dataplane.relations.relationship import EVERYONE, Relationship, Thing
-from dataplane.relations.schema import Arrow, Exclusion, Expression, Intersection, Named, Nobody, Schema, Self, Union
+from dataplane.relations import ELLIPSIS
+from dataplane.relations.evaluate import (
+    MAX_DEPTH,
+    NO,
+    YES,
+    CaveatEvaluator,
+    PermissionResult,
+    RelationshipSet,
+    all_of,
+    any_of,
+    negate,
+)
+from dataplane.relations.relationship import WILDCARD_ID, ObjectRef, Relationship
+from dataplane.relations.schema import Arrow, Exclusion, Expression, Intersection, Nil, RelationRef, Schema, Self, Union
 
 MAX_WORK: Final = 2_000_000
 """The maximum number of set insertions per lookup, which corresponds to a few seconds of work."""
 
 
 @dataclass(slots=True)
-class Members:
+class SubjectSet:
     """A set of subjects, represented as a result for each known ID and a default result for all others."""
 
-    known: dict[str, Answer] = field(default_factory=dict)
-    others: Answer = NO
+    known: dict[str, PermissionResult] = field(default_factory=dict)
+    others: PermissionResult = NO
 
-    def of(self, identity: str) -> Answer:
+    def of(self, identity: str) -> PermissionResult:
         return self.known.get(identity, self.others)
 
 
 @dataclass(slots=True)
-class Search:
+class SubjectLookup:
     """A lookup of the subjects of one type and relation."""
 
     schema: Schema
-    facts: Facts
+    facts: RelationshipSet
     type: str
     relation: str
-    conditions: Conditions
-    _memo: dict[tuple[Thing, str], Members] = field(default_factory=dict)
-    _open: dict[tuple[Thing, str], int] = field(default_factory=dict)
-    _cut: float = math.inf
+    conditions: CaveatEvaluator
+    _memo: dict[tuple[ObjectRef, str], SubjectSet] = field(default_factory=dict)
+    _in_progress: dict[tuple[ObjectRef, str], int] = field(default_factory=dict)
+    _cycle_depth: float = math.inf
     """The depth of the outermost open lookup at which a cycle was cut. See `Check`."""
     _work: int = 0
 
-    def members(self, thing: Thing, name: str) -> Members:
-        """Return the subjects that have `name` on `thing`.
+    def members(self, ref: ObjectRef, name: str) -> SubjectSet:
+        """Return the subjects that have `name` on `ref`.
 
         The result is cached and must not be modified. Raises `OverLimit`.
         """
-        key = (thing, name)
+        key = (ref, name)
         known = self._memo.get(key)
         if known is not None:
             return known
-        if key in self._open:  # A cycle adds no subjects.
-            self._cut = min(self._cut, self._open[key])
-            return Members()
-        depth = len(self._open)
+        if key in self._in_progress:  # A cycle adds no subjects.
+            self._cycle_depth = min(self._cycle_depth, self._in_progress[key])
+            return SubjectSet()
+        depth = len(self._in_progress)
         if depth >= MAX_DEPTH:
-            raise OverLimit(f"The permission {name!r} of {thing} takes more than {MAX_DEPTH} levels to check.")
-        before, self._cut = self._cut, math.inf
-        self._open[key] = depth
+            raise OverLimit(f"The permission {name!r} of {ref} takes more than {MAX_DEPTH} levels to check.")
+        before, self._cycle_depth = self._cycle_depth, math.inf
+        self._in_progress[key] = depth
         try:
-            found = self._find(thing, name)
+            found = self._find(ref, name)
         finally:
-            del self._open[key]
-        if self._cut >= depth:
+            del self._in_progress[key]
+        if self._cycle_depth >= depth:
             self._memo[key] = found
-            self._cut = before
+            self._cycle_depth = before
         else:
-            self._cut = min(self._cut, before)
+            self._cycle_depth = min(self._cycle_depth, before)
         return found
 
-    def _find(self, thing: Thing, name: str) -> Members:
-        definition = self.schema.definitions.get(thing.type)
+    def _find(self, ref: ObjectRef, name: str) -> SubjectSet:
+        definition = self.schema.definitions.get(ref.type)
         expression = None if definition is None else definition.permissions.get(name)
         if expression is not None:
-            found = self._evaluate(thing, expression)
+            found = self._evaluate(ref, expression)
         else:
-            found = self.union(map(self._reached, self.facts.of(thing, name) or ()))
-        if (thing.type, name) == (self.type, self.relation):
-            found = self.union((found, Members({thing.id: YES})))
+            found = self.union(map(self._subjects_of, self.facts.of(ref, name) or ()))
+        if (ref.type, name) == (self.type, self.relation):
+            found = self.union((found, SubjectSet({ref.id: YES})))
         return found
 
-    def _reached(self, relationship: Relationship) -> Members:
+    def _subjects_of(self, relationship: Relationship) -> SubjectSet:
         """Return the subjects that the relationship applies to."""
         subject = relationship.subject
-        if subject.id == EVERYONE:
-            found = Members(others=YES if (subject.type, ITSELF) == (self.type, self.relation) else NO)
+        if subject.id == WILDCARD_ID:
+            found = SubjectSet(others=YES if (subject.type, ELLIPSIS) == (self.type, self.relation) else NO)
         elif (subject.type, subject.relation) == (self.type, self.relation):
-            found = Members({subject.id: YES})
-            if subject.relation != ITSELF:
+            found = SubjectSet({subject.id: YES})
+            if subject.relation != ELLIPSIS:
                 found = self.union((found, self.members(subject.thing, subject.relation)))
-        elif subject.relation == ITSELF:
-            found = Members()
+        elif subject.relation == ELLIPSIS:
+            found = SubjectSet()
         else:
             found = self.members(subject.thing, subject.relation)
-        return self._under_condition(relationship, found)
+        return self._apply_caveat(relationship, found)
 
-    def _under_condition(self, relationship: Relationship, found: Members) -> Members:
-        if not relationship.caveat or found == Members():
+    def _apply_caveat(self, relationship: Relationship, found: SubjectSet) -> SubjectSet:
+        if not relationship.caveat or found == SubjectSet():
             return found
-        return self._combine((Members(others=self.conditions(relationship)), found), all_of)
+        return self._combine((SubjectSet(others=self.conditions(relationship)), found), all_of)
 
-    def _evaluate(self, thing: Thing, expression: Expression) -> Members:
+    def _evaluate(self, ref: ObjectRef, expression: Expression) -> SubjectSet:
         match expression:
-            case Named(name):
-                return self.members(thing, name)
+            case RelationRef(name):
+                return self.members(ref, name)
             case Union(parts):
-                return self.union(self._evaluate(thing, part) for part in parts)
+                return self.union(self._evaluate(ref, part) for part in parts)
             case Intersection(parts):
-                return self._combine([self._evaluate(thing, part) for part in parts], all_of)
+                return self._combine([self._evaluate(ref, part) for part in parts], all_of)
             case Exclusion(base, without):
-                gone = self._evaluate(thing, without)
-                left = Members({each: opposite(is_in) for each, is_in in gone.known.items()}, opposite(gone.others))
-                return self._combine((self._evaluate(thing, base), left), all_of)
+                excluded = self._evaluate(ref, without)
+                complement = SubjectSet(
+                    {each: negate(is_in) for each, is_in in excluded.known.items()}, negate(excluded.others)
+                )
+                return self._combine((self._evaluate(ref, base), complement), all_of)
             case Arrow(relation, name, every):
-                onward = [self._follow(each, name) for each in self.facts.of(thing, relation) or ()]
-                return self._combine(onward, all_of) if every and onward else self.union(onward)
-            case Nobody():
-                return Members()
+                followed = [self._follow(each, name) for each in self.facts.of(ref, relation) or ()]
+                return self._combine(followed, all_of) if every and followed else self.union(followed)
+            case Nil():
+                return SubjectSet()
             case Self():
-                return Members({thing.id: YES} if (thing.type, ITSELF) == (self.type, self.relation) else {})
+                return SubjectSet({ref.id: YES} if (ref.type, ELLIPSIS) == (self.type, self.relation) else {})
 
-    def _follow(self, relationship: Relationship, name: str) -> Members:
+    def _follow(self, relationship: Relationship, name: str) -> SubjectSet:
         target = relationship.subject.thing
-        found = self.members(target, name) if self.schema.names(target.type, name) else Members()
-        return self._under_condition(relationship, found)
+        found = self.members(target, name) if self.schema.names(target.type, name) else SubjectSet()
+        return self._apply_caveat(relationship, found)
 
-    def union(self, parts: Iterable[Members]) -> Members:
+    def union(self, parts: Iterable[SubjectSet]) -> SubjectSet:
         """Return the subjects that are in any part. Adding a small set to a large one costs only the small one."""
-        whole = Members()
+        result = SubjectSet()
         for part in parts:
             if part.others.holds is not False:
-                whole = self._combine((whole, part), any_of)
+                result = self._combine((result, part), any_of)
                 continue
             self._take(len(part.known))
             for identity, is_in in part.known.items():
                 if is_in.holds is not False:
-                    whole.known[identity] = any_of((whole.of(identity), is_in))
-        return whole
+                    result.known[identity] = any_of((result.of(identity), is_in))
+        return result
 
-    def _combine(self, parts: Iterable[Members], rule: Callable[[Iterable[Answer]], Answer]) -> Members:
+    def _combine(
+        self, parts: Iterable[SubjectSet], rule: Callable[[Iterable[PermissionResult]], PermissionResult]
+    ) -> SubjectSet:
         found = list(parts)
         ids = set().union(*(part.known for part in found))
         self._take(len(ids) * len(found))
-        return Members(
+        return SubjectSet(
             {identity: rule(part.of(identity) for part in found) for identity in ids},
             rule(part.others for part in found),
         )

@@ -8,12 +8,12 @@ from enum import Enum
 from typing import TypeAlias
 
 from dataplane.errors import OverLimit
-from dataplane.relations.evaluate import MAX_DEPTH, Facts
-from dataplane.relations.relationship import Subject, Thing
-from dataplane.relations.schema import Arrow, Exclusion, Expression, Intersection, Named, Nobody, Schema, Self, Union
+from dataplane.relations.evaluate import MAX_DEPTH, RelationshipSet
+from dataplane.relations.relationship import ObjectRef, Subject
+from dataplane.relations.schema import Arrow, Exclusion, Expression, Intersection, Nil, RelationRef, Schema, Self, Union
 
 
-class Operation(Enum):
+class SetOperation(Enum):
     UNION = "union"
     INTERSECTION = "intersection"
     EXCLUSION = "exclusion"
@@ -21,55 +21,55 @@ class Operation(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    thing: Thing
+    thing: ObjectRef
     name: str
-    operation: Operation
-    children: Sequence[Tree]
+    operation: SetOperation
+    children: Sequence[ExpansionTree]
 
 
 @dataclass(frozen=True, slots=True)
 class Leaf:
-    thing: Thing
+    thing: ObjectRef
     name: str
     subjects: Sequence[Subject]
 
 
-Tree: TypeAlias = Branch | Leaf
+ExpansionTree: TypeAlias = Branch | Leaf
 
 
-def expand(schema: Schema, facts: Facts, thing: Thing, name: str, *, depth: int = 0) -> Tree:
+def expand(schema: Schema, facts: RelationshipSet, ref: ObjectRef, name: str, *, depth: int = 0) -> ExpansionTree:
     """Return the expansion tree of a relation or permission.
 
     Subject sets are listed but not expanded. Raises `OverLimit`.
     """
     if depth > MAX_DEPTH:
-        raise OverLimit(f"The permission {name!r} of {thing} has more than {MAX_DEPTH} levels.")
-    expression = schema.definitions[thing.type].permissions.get(name)
+        raise OverLimit(f"The permission {name!r} of {ref} has more than {MAX_DEPTH} levels.")
+    expression = schema.definitions[ref.type].permissions.get(name)
     if expression is None:
-        return Leaf(thing, name, [each.subject for each in facts.of(thing, name) or ()])
+        return Leaf(ref, name, [each.subject for each in facts.of(ref, name) or ()])
 
-    def of(part: Expression) -> Tree:
+    def expand_part(part: Expression) -> ExpansionTree:
         match part:
-            case Named(other):
-                return expand(schema, facts, thing, other, depth=depth + 1)
+            case RelationRef(other):
+                return expand(schema, facts, ref, other, depth=depth + 1)
             case Union(parts):
-                return Branch(thing, name, Operation.UNION, [of(each) for each in parts])
+                return Branch(ref, name, SetOperation.UNION, [expand_part(each) for each in parts])
             case Intersection(parts):
-                return Branch(thing, name, Operation.INTERSECTION, [of(each) for each in parts])
+                return Branch(ref, name, SetOperation.INTERSECTION, [expand_part(each) for each in parts])
             case Exclusion(base, without):
-                return Branch(thing, name, Operation.EXCLUSION, [of(base), of(without)])
+                return Branch(ref, name, SetOperation.EXCLUSION, [expand_part(base), expand_part(without)])
             case Arrow(relation, other, every):
-                targets = [each.subject.thing for each in facts.of(thing, relation) or ()]
+                targets = [each.subject.thing for each in facts.of(ref, relation) or ()]
                 trees = [
                     expand(schema, facts, target, other, depth=depth + 1)
                     for target in targets
                     if schema.names(target.type, other)
                 ]
-                return Branch(thing, name, Operation.INTERSECTION if every else Operation.UNION, trees)
+                return Branch(ref, name, SetOperation.INTERSECTION if every else SetOperation.UNION, trees)
             case Self():
-                return Leaf(thing, name, [Subject(thing.type, thing.id)])
-            case Nobody():
-                return Leaf(thing, name, [])
+                return Leaf(ref, name, [Subject(ref.type, ref.id)])
+            case Nil():
+                return Leaf(ref, name, [])
 
-    tree = of(expression)
-    return Branch(thing, name, Operation.UNION, [tree]) if isinstance(expression, Named) else tree
+    tree = expand_part(expression)
+    return Branch(ref, name, SetOperation.UNION, [tree]) if isinstance(expression, RelationRef) else tree

@@ -10,25 +10,25 @@ from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.metadata.versions.version_ids import replica_id
 from dataplane.objects.delegation import Delegate, IsReplicated
 from dataplane.replication.replica_state import Replica, ReplicaState, read_state, write_state
-from dataplane.replication.rows import KeyRows, VersionRow
+from dataplane.replication.rows import KeyReplicationRows, ReplicationVersion
 from dataplane.replication.rules import ReplicationRule
 
 REASON_CHARACTERS: Final = 400
 
 
-class NotReplicatedError(Exception):
+class ReplicationError(Exception):
     """A version could not be replicated, and it is retried. The message is logged, so it must not contain the key."""
 
 
-class DestinationDownError(NotReplicatedError):
+class DestinationDownError(ReplicationError):
     """The destination would fail for any version. Later versions of the key wait, so that they arrive in order."""
 
 
-class NotRetriedError(NotReplicatedError):
+class PermanentReplicationError(ReplicationError):
     """A failure that retries cannot fix. The version is reconsidered when its key changes or the bucket is scanned."""
 
 
-def without_key(text: str, key: str) -> str:
+def redact_key(text: str, key: str) -> str:
     """Return a message of the engine or of a remote in printable form, with the object's key taken out."""
     for spelling in (repr(key)[1:-1], key) if key else ():
         text = re.sub(rf"(?<=['\"/`]){re.escape(spelling)}(?![\w-])", "KEY", text)
@@ -37,14 +37,14 @@ def without_key(text: str, key: str) -> str:
     return "".join(each if each.isprintable() else " " for each in text[:REASON_CHARACTERS])
 
 
-def state_of(row: VersionRow) -> ReplicaState:
+def state_of(row: ReplicationVersion) -> ReplicaState:
     return read_state(row.state, was_completed=row.was_completed)
 
 
-class Record:
+class ReplicaStateTracker:
     """The state of one version during an attempt."""
 
-    def __init__(self, rows: KeyRows, row: VersionRow) -> None:
+    def __init__(self, rows: KeyReplicationRows, row: ReplicationVersion) -> None:
         self._rows = rows
         self._row = row
         self.state = self._saved = state_of(row)
@@ -61,16 +61,16 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class ReplicationAttempt:
     """An attempt to replicate one version that the rule's principal is allowed to read."""
 
     bucket: BucketRecord
     key: str
-    row: VersionRow
+    row: ReplicationVersion
     source: ObjectVersion | None
     """The opened version, with the ACL that is in force. None for a delete marker."""
     delegate: Delegate
-    record: Record
+    record: ReplicaStateTracker
     is_replicated: IsReplicated
 
     @property
@@ -79,10 +79,10 @@ class Attempt:
         return replica_id(self.row.version_id, self.row.created, f"{self.bucket.name}/{self.key}")
 
 
-class Destination(Protocol):
+class ReplicationDestination(Protocol):
     """A destination bucket, resolved for one version."""
 
-    async def replicate(self, attempt: Attempt, rule: ReplicationRule, *, create: bool) -> None:
+    async def replicate(self, attempt: ReplicationAttempt, rule: ReplicationRule, *, create: bool) -> None:
         """Bring the replica up to date and record it. A missing one is written only if `create` is set."""
         ...
 

@@ -12,12 +12,12 @@ from dataplane.replication.job import key_task
 from dataplane.replication.key_task import ReplicatedBuckets
 from dataplane.replication.rows import ReplicationRows
 from dataplane.replication.rules import read_replication
-from dataplane.tasks.registry import Payload, Postponed, TaskKind
+from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskPostponed
 
-MOST_QUEUED = 20_000
+MAX_QUEUED = 20_000
 """The number of queued replication tasks at which the scan pauses."""
-FULL_SECONDS = 5.0
-_BEHIND_NEW_ONES = 1
+QUEUE_FULL_DELAY_SECONDS = 5.0
+_BACKFILL_PRIORITY = 1
 
 
 def bucket_task(bucket_id: int, after: str = "", keys: int = 0, *, verify: bool = False) -> NewTask:
@@ -29,29 +29,29 @@ def bucket_task(bucket_id: int, after: str = "", keys: int = 0, *, verify: bool 
     return NewTask(Kind.REPLICATE_BUCKET, payload, key=str(bucket_id))
 
 
-class ReplicateBucket:
+class ReplicationBackfill:
     def __init__(self, buckets: ReplicatedBuckets, rows: ReplicationRows, queue: TaskRows) -> None:
         self._buckets = buckets
         self._rows = rows
         self._queue = queue
 
-    def task_kind(self) -> TaskKind:
-        return TaskKind(Kind.REPLICATE_BUCKET, self.run, concurrency=1)
+    def task_kind(self) -> TaskDefinition:
+        return TaskDefinition(Kind.REPLICATE_BUCKET, self.run, concurrency=1)
 
-    async def run(self, payload: Payload) -> None:
+    async def run(self, payload: TaskPayload) -> None:
         """Handle one page. Enqueuing the next page changes this task, which makes it run again."""
         for bucket, text in await self._buckets.of([int(payload["bucket"])]):
             replication = read_replication(text)
             keys = await self._rows.keys(bucket.id, str(payload["after"]))
             if replication is None or not keys:
                 return
-            if await self._rows.has_queued(MOST_QUEUED):
-                raise Postponed("Enough keys are waiting to be replicated.", FULL_SECONDS)
+            if await self._rows.has_queued(MAX_QUEUED):
+                raise TaskPostponed("Enough keys are waiting to be replicated.", QUEUE_FULL_DELAY_SECONDS)
             covered = [key for key in keys if replication.concerns(key)]
             if payload.get("verify") or payload.get("again"):  # Older releases wrote "again".
                 await self._rows.mark_for_verification(bucket.id, covered)
-            waiting = await self._rows.keys_that_wait(bucket.id, covered, replication.since)
+            waiting = await self._rows.pending_keys(bucket.id, covered, replication.since)
             following = bucket_task(bucket.id, keys[-1], int(payload["keys"]) + len(waiting))
-            tasks = [key_task(bucket.id, key, priority=_BEHIND_NEW_ONES) for key in waiting]
-            await self._queue.end_waits(Kind.REPLICATE_OBJECT, [task.key for task in tasks if task.key])
+            tasks = [key_task(bucket.id, key, priority=_BACKFILL_PRIORITY) for key in waiting]
+            await self._queue.make_due(Kind.REPLICATE_OBJECT, [task.key for task in tasks if task.key])
             await self._queue.enqueue([*tasks, following])

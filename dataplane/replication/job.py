@@ -14,20 +14,20 @@ from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.metadata.versions.row_updates import REPLICATED_CHANGES
-from dataplane.replication.key_task import KeyReplication, Ports
+from dataplane.replication.key_task import KeyReplication, ReplicationDependencies
 from dataplane.replication.rows import ReplicationRows
 from dataplane.replication.rules import read_replication
 from dataplane.runtime.backoff import Backoff
-from dataplane.tasks.journal_tasks import JournalTasks
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import Payload, PeriodicJob, TaskKind
+from dataplane.tasks.journal_tasks import JournalTaskProducer
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import PeriodicJob, TaskDefinition, TaskPayload
 from dataplane.tasks.rules import RetryPolicy
 
 NAME = "replication"
 CONCURRENCY = 8
 RETRY = RetryPolicy(Backoff(first_seconds=1.0, factor=3.0, max_seconds=900.0), max_attempts=700)
 """The retry policy, which lasts a week. A destination that recovers is retried within 15 minutes."""
-LONGEST_SECONDS = 86_400.0
+TIMEOUT_SECONDS = 86_400.0
 """The limit for one attempt. Large objects take a long time on slow links."""
 _WRITES = frozenset(
     (JournalKind.PUT, JournalKind.COPY, JournalKind.FORM, JournalKind.COMPLETE_UPLOAD, JournalKind.DELETE_MARKER)
@@ -57,16 +57,16 @@ class _KeyEvents:
 
 
 class Replicator:
-    def __init__(self, ports: Ports, rows: ReplicationRows) -> None:
+    def __init__(self, ports: ReplicationDependencies, rows: ReplicationRows) -> None:
         self._ports = ports
         self._rows = rows
 
-    def periodic_job(self, keeper: LeaseKeeper, events: EventRows) -> PeriodicJob:
-        return JournalTasks(NAME, events, self._ports.buckets.bucket_ids, self.tasks).periodic_job(keeper)
+    def periodic_job(self, keeper: LeaseManager, events: EventRows) -> PeriodicJob:
+        return JournalTaskProducer(NAME, events, self._ports.buckets.bucket_ids, self.tasks).periodic_job(keeper)
 
-    def task_kind(self) -> TaskKind:
-        return TaskKind(
-            Kind.REPLICATE_OBJECT, self.run, retry=RETRY, concurrency=CONCURRENCY, longest_seconds=LONGEST_SECONDS
+    def task_kind(self) -> TaskDefinition:
+        return TaskDefinition(
+            Kind.REPLICATE_OBJECT, self.run, retry=RETRY, concurrency=CONCURRENCY, longest_seconds=TIMEOUT_SECONDS
         )
 
     async def tasks(self, events: Sequence[JournalEvent]) -> list[NewTask]:
@@ -87,8 +87,8 @@ class Replicator:
             if (replication := replications.get(bucket_id)) is not None and replication.concerns(key)
         ]
 
-    async def run(self, payload: Payload) -> None:
-        """Run a `key_task`. Raise `NotReplicatedError` or `Postponed` if it has to run again."""
+    async def run(self, payload: TaskPayload) -> None:
+        """Run a `key_task`. Raise `ReplicationError` or `TaskPostponed` if it has to run again."""
         key = str(payload["key"])
         for bucket, text in await self._ports.buckets.of([int(payload["bucket"])]):
             replication = read_replication(text)

@@ -11,23 +11,23 @@ from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import DomainError, MarkerNotAllowed, NoSuchKey, NoSuchVersion, NotFound, Unavailable
 from dataplane.metadata.tasks.kinds import ReplicationStatus
-from dataplane.objects.delegation import Delegates
+from dataplane.objects.delegation import DelegateFactory
 from dataplane.objects.reader import ObjectReader
 from dataplane.replication.attempt import (
-    Attempt,
-    Destination,
     DestinationDownError,
-    NotReplicatedError,
-    NotRetriedError,
-    Record,
-    without_key,
+    PermanentReplicationError,
+    ReplicaStateTracker,
+    ReplicationAttempt,
+    ReplicationDestination,
+    ReplicationError,
+    redact_key,
 )
 from dataplane.replication.local_target import LocalDestination
-from dataplane.replication.remote_target import KeyAtRemotes, RemoteBucket, RemoteDestination
+from dataplane.replication.remote_target import RemoteBucket, RemoteDestination, RemoteKeyState
 from dataplane.replication.replica_state import ReplicaState, write_state
-from dataplane.replication.rows import KeyRows, VersionRow
-from dataplane.replication.rules import Replication, ReplicationRule
-from dataplane.tasks.registry import Postponed
+from dataplane.replication.rows import KeyReplicationRows, ReplicationVersion
+from dataplane.replication.rules import ReplicationConfig, ReplicationRule
+from dataplane.tasks.registry import TaskPostponed
 from dataplane.telemetry import metrics
 
 CHANGED_SECONDS: Final = 1.0
@@ -48,24 +48,31 @@ class ReplicatedBuckets(Protocol):
     async def named(self, name: str) -> BucketRecord | None: ...
 
 
-class Remotes(Protocol):
+class RemoteResolver(Protocol):
     async def open(self, bucket: BucketRecord, rule: ReplicationRule) -> RemoteBucket:
-        """Return the rule's destination. Raise `DestinationDownError`, or `Postponed` if the remote is paused."""
+        """Return the rule's destination. Raise `DestinationDownError`, or `TaskPostponed` if the remote is paused."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
-class Ports:
+class ReplicationDependencies:
     buckets: ReplicatedBuckets
     objects: ObjectReader
-    delegates: Delegates
-    remotes: Remotes
+    delegates: DelegateFactory
+    remotes: RemoteResolver
 
 
 class KeyReplication:
     """One run of a key's replication task. A failed version or destination does not block the others."""
 
-    def __init__(self, ports: Ports, rows: KeyRows, bucket: BucketRecord, key: str, replication: Replication) -> None:
+    def __init__(
+        self,
+        ports: ReplicationDependencies,
+        rows: KeyReplicationRows,
+        bucket: BucketRecord,
+        key: str,
+        replication: ReplicationConfig,
+    ) -> None:
         self._ports = ports
         self._rows = rows
         self._bucket = bucket
@@ -74,15 +81,15 @@ class KeyReplication:
         stored = replication.mandate
         self._mandate = owner_mandate(bucket) if stored is None else read_mandate(stored)
         # Rules without a mandate date from releases that kept every remote replica private.
-        self._at_remotes = KeyAtRemotes(rows, sends_acls=stored is not None)
+        self._at_remotes = RemoteKeyState(rows, sends_acls=stored is not None)
         self._unavailable: set[str] = set()
-        self._postponed: Postponed | None = None
+        self._postponed: TaskPostponed | None = None
         self._failure: str | None = None
 
     async def run(self) -> None:
         """Replicate the key's pending versions.
 
-        Raise `Postponed` or `NotReplicatedError` if the task must run again.
+        Raise `TaskPostponed` or `ReplicationError` if the task must run again.
         """
         after, destinations = 0, {rule.destination for rule in self._replication.rules_of_key(self._key)}
         while destinations - self._unavailable and (page := await self._rows.waiting(self._replication.since, after)):
@@ -95,28 +102,28 @@ class KeyReplication:
         if self._postponed is not None:  # It comes first because a postponed task never runs out of attempts.
             raise self._postponed
         if self._failure is not None:
-            raise NotReplicatedError(self._failure)
+            raise ReplicationError(self._failure)
 
-    async def _replicate(self, row: VersionRow) -> None:
-        record = Record(self._rows, row)
+    async def _replicate(self, row: ReplicationVersion) -> None:
+        record = ReplicaStateTracker(self._rows, row)
         due = self._replication.rules_for(self._key, row.created, row.tags or {}, marker=row.delete_marker)
         rules = [*due, *self._rules_with_replicas(record.state, due)]
         reachable = [rule for rule in rules if rule.destination not in self._unavailable]
-        errors: list[NotReplicatedError] = []
+        errors: list[ReplicationError] = []
         for rule in reachable:
             await record.save()
             try:
                 await self._replicate_to(rule, row, record, create=rule in due)
-            except Postponed as postponed:
+            except TaskPostponed as postponed:
                 self._postponed = postponed
                 self._unavailable.add(rule.destination)
-            except (DomainError, NotReplicatedError) as error:
-                errors.append(self._failed(rule, error))
+            except (DomainError, ReplicationError) as error:
+                errors.append(self._record_failure(rule, error))
         if errors:
             metrics.REPLICATED.labels("failed").inc()
             failed = replace(record.state, failure=str(errors[0]))
             await self._rows.note(row, ReplicationStatus.FAILED, write_state(failed))
-            if retried := [error for error in errors if not isinstance(error, NotRetriedError)]:
+            if retried := [error for error in errors if not isinstance(error, PermanentReplicationError)]:
                 self._failure = self._failure or f"A version in the bucket {self._bucket.name!r} failed: {retried[0]}"
         elif any(rule.destination in self._unavailable for rule in rules):
             await record.save()
@@ -133,20 +140,22 @@ class KeyReplication:
         rules = [rule for rule in self._replication.rules_of_key(self._key) if rule.destination not in covered]
         return [rule for rule in rules if state.untracked or rule.destination in state.replicas]
 
-    def _failed(self, rule: ReplicationRule, error: DomainError | NotReplicatedError) -> NotReplicatedError:
+    def _record_failure(self, rule: ReplicationRule, error: DomainError | ReplicationError) -> ReplicationError:
         if isinstance(error, DestinationDownError | Unavailable):
             self._unavailable.add(rule.destination)
-        return NotReplicatedError(without_key(str(error), self._key)) if isinstance(error, DomainError) else error
+        return ReplicationError(redact_key(str(error), self._key)) if isinstance(error, DomainError) else error
 
-    async def _complete(self, row: VersionRow, state: ReplicaState) -> None:
+    async def _complete(self, row: ReplicationVersion, state: ReplicaState) -> None:
         metrics.REPLICATED.labels("replicated").inc()
         if not await self._rows.note(row, ReplicationStatus.COMPLETED, write_state(ReplicaState(state.replicas))):
-            changed = Postponed("A version changed while it was being replicated.", CHANGED_SECONDS)
+            changed = TaskPostponed("A version changed while it was being replicated.", CHANGED_SECONDS)
             self._postponed = self._postponed or changed
 
-    async def _replicate_to(self, rule: ReplicationRule, row: VersionRow, record: Record, *, create: bool) -> None:
+    async def _replicate_to(
+        self, rule: ReplicationRule, row: ReplicationVersion, record: ReplicaStateTracker, *, create: bool
+    ) -> None:
         if row.is_sealed:
-            raise NotRetriedError("Objects that are encrypted with SSE-KMS or SSE-C are not replicated.")
+            raise PermanentReplicationError("Objects that are encrypted with SSE-KMS or SSE-C are not replicated.")
         destination = await self._destination(rule)
         delegate = await self._ports.delegates.acting_for(self._mandate)
         source = None
@@ -158,20 +167,22 @@ class KeyReplication:
             except (NoSuchKey, NoSuchVersion):
                 return  # It was deleted meanwhile.
         await destination.replicate(
-            Attempt(self._bucket, self._key, row, source, delegate, record, partial(self._is_replicated, rule)),
+            ReplicationAttempt(
+                self._bucket, self._key, row, source, delegate, record, partial(self._is_replicated, rule)
+            ),
             rule,
             create=create,
         )
         if record.state.undeleted and row.is_current and rule.markers and await destination.is_deleted(self._key):
-            raise NotRetriedError(
+            raise PermanentReplicationError(
                 f"A delete marker was removed, but the object is still deleted in {rule.destination!r}. Write the "
                 "object again, or remove the marker there and run `anvil admin replication start`."
             )
 
-    async def _destination(self, rule: ReplicationRule) -> Destination:
+    async def _destination(self, rule: ReplicationRule) -> ReplicationDestination:
         if rule.remote:
-            there = await self._ports.remotes.open(self._bucket, rule)
-            return RemoteDestination(there, rule.destination, self._at_remotes)
+            remote = await self._ports.remotes.open(self._bucket, rule)
+            return RemoteDestination(remote, rule.destination, self._at_remotes)
         target = await self._ports.buckets.named(rule.bucket)
         if target is None or not rule.is_destination(target, self._bucket):
             raise DestinationDownError(

@@ -15,25 +15,25 @@ from yarl import URL
 
 from anvil.s3.protocol import build_request, is_error_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, Credential, encoded_path, encoded_query
-from dataplane.net.resolver import LastingResolver
+from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session, read_body
 
 CONNECT_SECONDS: Final = 5.0
-SILENCE_SECONDS: Final = 120.0
+READ_TIMEOUT_SECONDS: Final = 120.0
 """The read timeout, which allows a store time to complete a multipart upload."""
-SLOWEST_BYTES_PER_SECOND: Final = 64 << 10
+MIN_BYTES_PER_SECOND: Final = 64 << 10
 """The minimum upload rate that a request's overall timeout allows for."""
-_MAX_ANSWER_BYTES: Final = 1 << 20
+_MAX_RESPONSE_BYTES: Final = 1 << 20
 _PIECE_BYTES: Final = 256 << 10
 
-Pieces = AsyncGenerator[bytes | memoryview, None]
+BodyStream = AsyncGenerator[bytes | memoryview, None]
 
 
-class Unreachable(Exception):
+class RemoteUnreachable(Exception):
     """The remote endpoint did not respond."""
 
 
-class RemoteRefused(Exception):
+class RemoteResponseError(Exception):
     """The remote endpoint returned an error response."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
@@ -43,14 +43,14 @@ class RemoteRefused(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint:
+class RemoteEndpoint:
     url: str
     region: str
     credential: Credential
 
 
 @dataclass(frozen=True)
-class Answer:
+class RemoteResponse:
     headers: Mapping[str, str]
     body: bytes
 
@@ -67,39 +67,39 @@ def proxy_for(url: URL) -> str | None:
     return proxy if "://" in proxy else f"http://{proxy}"
 
 
-class RemoteStores:
+class RemoteS3Client:
     """The HTTP client for remote S3 stores. Create one per process, in its event loop."""
 
     def __init__(self) -> None:
-        self._names = LastingResolver()
+        self._resolver = CachingResolver()
         self._session = create_session(
-            aiohttp.TCPConnector(resolver=self._names),
+            aiohttp.TCPConnector(resolver=self._resolver),
             connect_seconds=CONNECT_SECONDS,
-            read_seconds=SILENCE_SECONDS,
+            read_seconds=READ_TIMEOUT_SECONDS,
         )
 
     async def close(self) -> None:
         await self._session.close()
-        await self._names.close()
+        await self._resolver.close()
 
     async def ask(
         self,
-        endpoint: Endpoint,
+        endpoint: RemoteEndpoint,
         method: str,
         path: str,
         query: Mapping[str, str] | None = None,
         *,
         headers: Mapping[str, str] | None = None,
-        body: bytes | Pieces = b"",
+        body: bytes | BodyStream = b"",
         size: int | None = None,
-    ) -> Answer:
-        """Send a signed S3 request and return the response, or raise `Unreachable` or `RemoteRefused`.
+    ) -> RemoteResponse:
+        """Send a signed S3 request and return the response, or raise `RemoteUnreachable` or `RemoteResponseError`.
 
         `path` is the unencoded `/bucket/key`. `size` is the length of a streamed body.
         """
         base = URL(endpoint.url)
         length = len(body) if isinstance(body, bytes) else size or 0
-        sent = body if isinstance(body, bytes) else _Sent(body)
+        sent = body if isinstance(body, bytes) else _RequestBody(body)
         host = endpoint.url.split("://", 1)[1].split("/", 1)[0]
         payload = hashlib.sha256(body).hexdigest() if isinstance(body, bytes) else UNSIGNED_PAYLOAD
         target, lines = build_request(
@@ -114,20 +114,22 @@ class RemoteStores:
         url = URL(f"{base.origin()}{target}", encoded=True)
         try:
             async with (
-                asyncio.timeout(2 * SILENCE_SECONDS + length / SLOWEST_BYTES_PER_SECOND),
+                asyncio.timeout(2 * READ_TIMEOUT_SECONDS + length / MIN_BYTES_PER_SECOND),
                 self._session.request(
                     method, url, headers=lines, data=sent, allow_redirects=False, proxy=proxy_for(base)
                 ) as reply,
             ):
-                answer = Answer(reply.headers, await read_body(reply, _MAX_ANSWER_BYTES))
+                response = RemoteResponse(reply.headers, await read_body(reply, _MAX_RESPONSE_BYTES))
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
-            if isinstance(sent, _Sent) and sent.failure is not None:  # Reading the body failed, not the endpoint.
+            if (
+                isinstance(sent, _RequestBody) and sent.failure is not None
+            ):  # Reading the body failed, not the endpoint.
                 raise sent.failure from error
-            raise Unreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
-        if reply.status >= 300 or is_error_document(answer.body):
-            failure = read_error(reply.status, answer.body)
-            raise RemoteRefused(reply.status, failure.code or f"{reply.status} {reply.reason}", failure.message)
-        return answer
+            raise RemoteUnreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
+        if reply.status >= 300 or is_error_document(response.body):
+            failure = read_error(reply.status, response.body)
+            raise RemoteResponseError(reply.status, failure.code or f"{reply.status} {reply.reason}", failure.message)
+        return response
 
 
 def _cause(error: Exception) -> str:
@@ -139,10 +141,10 @@ def _cause(error: Exception) -> str:
     return type(error).__name__
 
 
-class _Sent:
+class _RequestBody:
     """A streamed request body that records its own exception, because aiohttp does not report the cause."""
 
-    def __init__(self, pieces: Pieces) -> None:
+    def __init__(self, pieces: BodyStream) -> None:
         self._pieces = pieces
         self.failure: Exception | None = None
 

@@ -7,8 +7,15 @@ from typing import Final, TypeVar
 
 from anvil.s3.errors import MalformedResponse
 from anvil.s3.protocol import content_md5
-from dataplane.replication.attempt import DestinationDownError, NotReplicatedError, without_key
-from dataplane.replication.remote import Answer, Endpoint, Pieces, RemoteRefused, RemoteStores, Unreachable
+from dataplane.replication.attempt import DestinationDownError, ReplicationError, redact_key
+from dataplane.replication.remote import (
+    BodyStream,
+    RemoteEndpoint,
+    RemoteResponse,
+    RemoteResponseError,
+    RemoteS3Client,
+    RemoteUnreachable,
+)
 from dataplane.replication.rules import ReplicationRule
 
 _Parsed = TypeVar("_Parsed")
@@ -28,23 +35,27 @@ _DOWN_CODES: Final = frozenset(
 )
 
 
-class RefusedError(NotReplicatedError):
+class ReplicaRejectedError(ReplicationError):
     """The remote refused a request because of this version or its attributes."""
 
-    def __init__(self, reason: str, refusal: RemoteRefused) -> None:
+    def __init__(self, reason: str, refusal: RemoteResponseError) -> None:
         super().__init__(reason)
         self.status = refusal.status
         self.code = refusal.code
 
 
-class BucketRequests:
+class RemoteBucketClient:
     def __init__(
-        self, stores: RemoteStores, endpoint: Endpoint, rule: ReplicationRule, on_silence: Callable[[], None]
+        self,
+        stores: RemoteS3Client,
+        endpoint: RemoteEndpoint,
+        rule: ReplicationRule,
+        on_unreachable: Callable[[], None],
     ) -> None:
         self._stores = stores
         self._endpoint = endpoint
         self._rule = rule
-        self._on_silence = on_silence
+        self._on_unreachable = on_unreachable
 
     async def send(
         self,
@@ -54,26 +65,26 @@ class BucketRequests:
         query: Mapping[str, str] | None = None,
         *,
         headers: Mapping[str, str] | None = None,
-        body: bytes | Pieces = b"",
+        body: bytes | BodyStream = b"",
         size: int | None = None,
-    ) -> Answer:
+    ) -> RemoteResponse:
         """Send the S3 `operation` for a key, or for the bucket if `key` is empty.
 
-        Raise `RefusedError`, or `DestinationDownError` if any other request would fail too.
+        Raise `ReplicaRejectedError`, or `DestinationDownError` if any other request would fail too.
         """
         path = f"/{self._rule.bucket}/{key}" if key else f"/{self._rule.bucket}"
         try:
             return await self._stores.ask(self._endpoint, method, path, query, headers=headers, body=body, size=size)
-        except Unreachable as error:
-            self._on_silence()
+        except RemoteUnreachable as error:
+            self._on_unreachable()
             raise DestinationDownError(str(error)) from error
-        except RemoteRefused as error:
-            said = without_key(str(error), key or (query or {}).get("prefix", ""))
-            reason = f"{self._rule.destination!r} refused {operation}: {said}"
+        except RemoteResponseError as error:
+            message = redact_key(str(error), key or (query or {}).get("prefix", ""))
+            reason = f"{self._rule.destination!r} refused {operation}: {message}"
             is_busy = error.status in (408, 429) or (error.status >= 500 and error.status != 501)
             if is_busy or 300 <= error.status < 400 or error.code in _DOWN_CODES:
                 raise DestinationDownError(reason) from error
-            raise RefusedError(reason, error) from error
+            raise ReplicaRejectedError(reason, error) from error
 
     async def put_document(
         self,
@@ -85,13 +96,13 @@ class BucketRequests:
     ) -> None:
         await self.send(operation, "PUT", key, query, headers={**content_md5(body), **(headers or {})}, body=body)
 
-    def parse(self, operation: str, response: Answer, read: Callable[[bytes], _Parsed]) -> _Parsed:
+    def parse(self, operation: str, response: RemoteResponse, read: Callable[[bytes], _Parsed]) -> _Parsed:
         """Parse a response body with `read`. Raise `DestinationDownError` if it is malformed."""
         try:
             return read(response.body)
         except MalformedResponse:
-            raise self.not_s3(operation) from None
+            raise self.invalid_response_error(operation) from None
 
-    def not_s3(self, operation: str) -> DestinationDownError:
+    def invalid_response_error(self, operation: str) -> DestinationDownError:
         """Return the error for a response that lacks what S3 puts in it."""
         return DestinationDownError(f"{self._endpoint.url} does not answer {operation} as S3 does. Check the URL.")

@@ -12,34 +12,34 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple, Protocol
 
-from dataplane.access.acl import AclGrant, Group, Permission, read_acl
+from dataplane.access.acl import AclGrant, AclGroup, AclPermission, read_acl
 from dataplane.contracts.values import ObjectVersion, Retention
 from dataplane.errors import DomainError
 from dataplane.metadata.tasks.kinds import ReplicationStatus
-from dataplane.metadata.versions.version_ids import created_of
+from dataplane.metadata.versions.version_ids import id_timestamp
 from dataplane.replication.attempt import (
-    Attempt,
     DestinationDownError,
-    NotReplicatedError,
-    NotRetriedError,
+    PermanentReplicationError,
+    ReplicationAttempt,
+    ReplicationError,
     state_of,
 )
 from dataplane.replication.replica_state import (
-    Attribute,
-    Attributes,
     Replica,
-    Update,
+    ReplicaAttribute,
+    ReplicaAttributes,
+    ReplicaUpdate,
     assumed_sent,
     attributes_of,
-    updates,
+    plan_updates,
     write_state,
 )
-from dataplane.replication.rows import KeyRows, VersionRow
+from dataplane.replication.rows import KeyReplicationRows, ReplicationVersion
 from dataplane.replication.rules import ReplicationRule
 
 UNVERSIONED: Final = "null"
 """The version id of a replica in a bucket without versioning, where the next version overwrites it."""
-LISTED_AT_MOST: Final = 100_000
+MAX_LISTED_VERSIONS: Final = 100_000
 """The maximum number of a key's versions that are searched for a replica whose ID was not recorded."""
 _CLOCK_SKEW: Final = timedelta(minutes=15)
 _ACL_OMITTED: Final = "The replica is private because the remote does not accept its public ACL."
@@ -47,7 +47,7 @@ _ACL_OMITTED: Final = "The replica is private because the remote does not accept
 
 class RemoteVersion(NamedTuple):
     version_id: str
-    seen: Attributes | None
+    seen: ReplicaAttributes | None
     """The version's retention, legal hold and presence of tags, or None if the remote's credential cannot read it."""
     is_original: bool = False
     """Whether another Anvil has this version id as a version that is not a replica."""
@@ -63,14 +63,14 @@ class ListedVersion(NamedTuple):
     size: int
 
 
-class Written(NamedTuple):
+class ReplicaWriteResult(NamedTuple):
     version_id: str | None
     """The new replica's version ID, or None if the remote already has a version with the requested ID."""
     omitted: tuple[str, ...] = ()
 
 
 class RemoteBucket(Protocol):
-    """A bucket at a remote endpoint. Every method raises `NotReplicatedError` on failure."""
+    """A bucket at a remote endpoint. Every method raises `ReplicationError` on failure."""
 
     async def find(self, key: str, version_id: str) -> RemoteVersion | None: ...
 
@@ -80,7 +80,7 @@ class RemoteBucket(Protocol):
 
     async def is_deleted(self, key: str) -> bool: ...
 
-    async def put(self, attempt: Attempt, storage_class: str) -> Written:
+    async def put(self, attempt: ReplicationAttempt, storage_class: str) -> ReplicaWriteResult:
         """Write the object with its tags and locks, but private; or write the delete marker."""
         ...
 
@@ -98,10 +98,10 @@ class RemoteBucket(Protocol):
 
 
 @dataclass(slots=True)
-class KeyAtRemotes:
+class RemoteKeyState:
     """The state shared by the replication attempts for the versions of one key."""
 
-    rows: KeyRows
+    rows: KeyReplicationRows
     sends_acls: bool
     listings: dict[str, dict[tuple[bool, str, int], list[ListedVersion]]] = field(default_factory=dict)
     ordered: set[str] = field(default_factory=set)
@@ -113,22 +113,22 @@ class KeyAtRemotes:
 def canned_acl(source: ObjectVersion) -> str:
     """Return "public-read" if anyone may read the version. Other grants name tenants, which a remote does not have."""
     grants = read_acl(source.acl, source.owner) if source.acl else ()
-    public = {AclGrant(Group.ALL_USERS, each) for each in (Permission.READ, Permission.FULL_CONTROL)}
+    public = {AclGrant(AclGroup.ALL_USERS, each) for each in (AclPermission.READ, AclPermission.FULL_CONTROL)}
     return "" if public.isdisjoint(grants) else "public-read"
 
 
 class RemoteDestination:
-    def __init__(self, there: RemoteBucket, name: str, shared: KeyAtRemotes) -> None:
-        self._there = there
+    def __init__(self, remote: RemoteBucket, name: str, shared: RemoteKeyState) -> None:
+        self._remote = remote
         self._name = name
         self._shared = shared
 
     async def is_deleted(self, key: str) -> bool:
-        return await self._there.is_deleted(key)
+        return await self._remote.is_deleted(key)
 
-    async def replicate(self, attempt: Attempt, rule: ReplicationRule, *, create: bool) -> None:
+    async def replicate(self, attempt: ReplicationAttempt, rule: ReplicationRule, *, create: bool) -> None:
         source, record = attempt.source, attempt.record
-        wanted = Attributes()
+        wanted = ReplicaAttributes()
         if source is not None:
             wanted = attributes_of(source, canned_acl(source) if self._shared.sends_acls else "")
         replica = record.state.replicas.get(self._name, Replica())
@@ -145,24 +145,24 @@ class RemoteDestination:
         if resend or (create and not found):
             await self._write(attempt, rule, wanted, found)
 
-    async def _find(self, attempt: Attempt, replica: Replica) -> list[RemoteVersion]:
+    async def _find(self, attempt: ReplicationAttempt, replica: Replica) -> list[RemoteVersion]:
         state = attempt.record.state
         ids = replica.version_ids or ((attempt.replica_id,) if state.untracked else ())
-        found = [version for each in ids if (version := await self._there.find(attempt.key, each)) is not None]
+        found = [version for each in ids if (version := await self._remote.find(attempt.key, each)) is not None]
         if any(each.seen is None for each in found) and (state.verify or not replica.version_ids):
             if replica.version_ids == (attempt.replica_id,):
                 return []  # Another Anvil ignores a version that it has already, so it can be sent again.
-            raise NotRetriedError(
+            raise PermanentReplicationError(
                 f"The replica in {self._name!r} cannot be checked. Allow the remote's key to read and list versions, "
                 "then run `anvil admin replication start`."
             )
         if found or replica.version_ids or not state.untracked:
             return found
         matched = await self._match(attempt)
-        version = None if matched is None else await self._there.find(attempt.key, matched)
+        version = None if matched is None else await self._remote.find(attempt.key, matched)
         return [] if version is None else [version]
 
-    async def _match(self, attempt: Attempt) -> str | None:
+    async def _match(self, attempt: ReplicationAttempt) -> str | None:
         """Return the id of a replica that an older release wrote without recording it.
 
         It has the version's ETag and size and is not older. Versions with equal content are paired in their order.
@@ -171,7 +171,7 @@ class RemoteDestination:
         candidates = (await self._listing(attempt.key)).get((row.delete_marker, row.etag, row.size), ())
         ids = [each.version_id for each in candidates if each.modified >= row.created - _CLOCK_SKEW]
         newer = 0
-        for twin in await self._shared.rows.twins(row) if ids else ():
+        for twin in await self._shared.rows.identical_versions(row) if ids else ():
             state = state_of(twin)
             claimed = state.replicas.get(self._name, Replica()).version_ids
             ids = [each for each in ids if each not in claimed]
@@ -182,21 +182,27 @@ class RemoteDestination:
         if self._name not in self._shared.listings:
             found: dict[tuple[bool, str, int], list[ListedVersion]] = defaultdict(list)
             count = 0
-            async for each in self._there.versions(key):
-                if (count := count + 1) > LISTED_AT_MOST:
-                    raise NotRetriedError(f"The key has more than {LISTED_AT_MOST} versions in {self._name!r}.")
-                if created_of(each.version_id) is None:  # In Anvil, another id means another version.
+            async for each in self._remote.versions(key):
+                if (count := count + 1) > MAX_LISTED_VERSIONS:
+                    raise PermanentReplicationError(
+                        f"The key has more than {MAX_LISTED_VERSIONS} versions in {self._name!r}."
+                    )
+                if id_timestamp(each.version_id) is None:  # In Anvil, another id means another version.
                     found[each.delete_marker, each.etag, each.size].append(each)
             self._shared.listings[self._name] = found
         return self._shared.listings[self._name]
 
     async def _write(
-        self, attempt: Attempt, rule: ReplicationRule, wanted: Attributes, earlier: Sequence[RemoteVersion]
+        self,
+        attempt: ReplicationAttempt,
+        rule: ReplicationRule,
+        wanted: ReplicaAttributes,
+        earlier: Sequence[RemoteVersion],
     ) -> None:
         overtaken = await self._keep_order(attempt)
         try:
-            written = await self._there.put(attempt, rule.storage_class)
-        except (DomainError, NotReplicatedError) as error:
+            written = await self._remote.put(attempt, rule.storage_class)
+        except (DomainError, ReplicationError) as error:
             if overtaken is not None and not isinstance(error, DestinationDownError):  # Nothing was written.
                 await self._shared.rows.note(overtaken, overtaken.status, overtaken.state)
                 self._shared.ordered.discard(self._name)
@@ -205,24 +211,24 @@ class RemoteDestination:
         ids = tuple(dict.fromkeys((*(each.version_id for each in earlier), version_id)))
         # Some stores ignore the lock headers of a PUT, so a lock counts only once it was seen or set again.
         set_now = {
-            Attribute.LEGAL_HOLD: wanted.legal_hold,
-            Attribute.RETENTION: wanted.retention,
-            Attribute.ACL: wanted.acl,
+            ReplicaAttribute.LEGAL_HOLD: wanted.legal_hold,
+            ReplicaAttribute.RETENTION: wanted.retention,
+            ReplicaAttribute.ACL: wanted.acl,
         }
         unsettled = frozenset(attribute for attribute, value in set_now.items() if value)
-        former = attempt.record.state.replicas.get(self._name, Replica()).sent or Attributes()
-        sent: Attributes | None = replace(wanted, acl=former.acl)  # The ACL is set in a request of its own.
+        former = attempt.record.state.replicas.get(self._name, Replica()).sent or ReplicaAttributes()
+        sent: ReplicaAttributes | None = replace(wanted, acl=former.acl)  # The ACL is set in a request of its own.
         if written.version_id is None and attempt.source is not None:
             sent = None
         attempt.record.set(self._name, Replica(ids, sent, unsettled, omitted=written.omitted))
         if sent is None or unsettled:
             await attempt.record.save()
-            version = await self._there.find(attempt.key, version_id)
+            version = await self._remote.find(attempt.key, version_id)
             if version is None:
-                raise NotReplicatedError(f"The replica is not in {self._name!r}, although the remote accepted it.")
+                raise ReplicationError(f"The replica is not in {self._name!r}, although the remote accepted it.")
             await self._update(attempt, wanted, [version])
 
-    async def _keep_order(self, attempt: Attempt) -> VersionRow | None:
+    async def _keep_order(self, attempt: ReplicationAttempt) -> ReplicationVersion | None:
         """Before an old version is written, have the newest replica sent again, so that it stays the current one.
 
         Return that version's row as it was before.
@@ -241,21 +247,25 @@ class RemoteDestination:
         self._shared.rows_changed = True
         return newest
 
-    async def _update(self, attempt: Attempt, wanted: Attributes, versions: Sequence[RemoteVersion]) -> None:
+    async def _update(
+        self, attempt: ReplicationAttempt, wanted: ReplicaAttributes, versions: Sequence[RemoteVersion]
+    ) -> None:
         """Apply every attribute update that the remote accepts, so that a rejected one cannot block a legal hold."""
         record = attempt.record
         replica = record.state.replicas[self._name]
-        sent = replica.sent or assumed_sent(wanted, versions[0].seen or Attributes())
+        sent = replica.sent or assumed_sent(wanted, versions[0].seen or ReplicaAttributes())
         now = datetime.now(UTC)
-        steps = [(each, step) for each in versions for step in updates(wanted, sent, each.seen, replica.unsettled, now)]
+        steps = [
+            (each, step) for each in versions for step in plan_updates(wanted, sent, each.seen, replica.unsettled, now)
+        ]
         differs = any(version.etag not in ("", attempt.row.etag) for version in versions)
         if differs or any(version.is_original for version, _ in steps):
-            raise NotRetriedError(f"{self._name!r} has a different version with the same id.")
+            raise PermanentReplicationError(f"{self._name!r} has a different version with the same id.")
         if steps:
             begun = replica.unsettled | {step.attribute for _, step in steps}
             record.set(self._name, replace(replica, sent=sent, unsettled=begun))
             await record.save()
-        failures: dict[Attribute, NotReplicatedError] = {}
+        failures: dict[ReplicaAttribute, ReplicationError] = {}
         omitted = [text for text in replica.omitted if text != _ACL_OMITTED]
         for version, step in steps:
             try:
@@ -264,25 +274,27 @@ class RemoteDestination:
                     omitted.append(_ACL_OMITTED)
             except DestinationDownError:
                 raise
-            except NotReplicatedError as error:
+            except ReplicationError as error:
                 failures[step.attribute] = error
         sent = replace(wanted, **{attribute.value: getattr(sent, attribute.value) for attribute in failures})
         record.set(self._name, replace(replica, sent=sent, unsettled=frozenset(failures), omitted=tuple(omitted)))
         if failures:
             raise next(iter(failures.values()))
 
-    async def _apply(self, attempt: Attempt, version_id: str, step: Update, wanted: Attributes) -> bool:
+    async def _apply(
+        self, attempt: ReplicationAttempt, version_id: str, step: ReplicaUpdate, wanted: ReplicaAttributes
+    ) -> bool:
         """Apply one attribute update to a replica. Return False if the remote does not accept a public ACL."""
         assert attempt.source is not None, "a delete marker has no attributes"
-        there, key = self._there, attempt.key
+        remote, key = self._remote, attempt.key
         match step.attribute:
-            case Attribute.LEGAL_HOLD:
-                await there.put_legal_hold(key, version_id, on=bool(wanted.legal_hold))
-            case Attribute.RETENTION:
+            case ReplicaAttribute.LEGAL_HOLD:
+                await remote.put_legal_hold(key, version_id, on=bool(wanted.legal_hold))
+            case ReplicaAttribute.RETENTION:
                 assert step.retention is not None
-                await there.put_retention(key, version_id, step.retention, bypass_governance=step.bypass_governance)
-            case Attribute.ACL:
-                return await there.put_acl(key, version_id, wanted.acl)
-            case Attribute.TAGS:
-                await there.put_tags(key, version_id, attempt.source.tags)
+                await remote.put_retention(key, version_id, step.retention, bypass_governance=step.bypass_governance)
+            case ReplicaAttribute.ACL:
+                return await remote.put_acl(key, version_id, wanted.acl)
+            case ReplicaAttribute.TAGS:
+                await remote.put_tags(key, version_id, attempt.source.tags)
         return True

@@ -20,7 +20,7 @@ _PRECISION: Final = timedelta(seconds=1)
 """The tolerance for comparing retention dates, which different stores round differently."""
 
 
-class Attribute(enum.StrEnum):
+class ReplicaAttribute(enum.StrEnum):
     """A version attribute that can change after the version was written.
 
     Replicas are updated in the order of the members. The values are stored in the database.
@@ -33,8 +33,8 @@ class Attribute(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Attributes:
-    """The value of each `Attribute`."""
+class ReplicaAttributes:
+    """The value of each `ReplicaAttribute`."""
 
     legal_hold: bool | None = None
     retention: Retention | None = None
@@ -49,16 +49,16 @@ class Replica:
 
     version_ids: tuple[str, ...] = ()
     """The replica's version ids at a remote. There are several if it was sent again to restore the version order."""
-    sent: Attributes | None = None
+    sent: ReplicaAttributes | None = None
     """The attributes that were last sent to the replica, or None if they are unknown."""
-    unsettled: frozenset[Attribute] = frozenset()
+    unsettled: frozenset[ReplicaAttribute] = frozenset()
     """The attributes whose update was begun and not confirmed."""
     overtaken: bool = False
     """Whether an older version arrived after it, at a store that orders versions by arrival."""
     omitted: tuple[str, ...] = ()
     """A sentence for each thing that the replica lacks although its version is COMPLETED."""
 
-    def is_current(self, wanted: Attributes) -> bool:
+    def is_current(self, wanted: ReplicaAttributes) -> bool:
         return self.sent == wanted and not self.unsettled and not self.overtaken
 
 
@@ -76,54 +76,60 @@ class ReplicaState:
     """Why the version is FAILED. The text does not contain the key."""
 
 
-def attributes_of(version: ObjectVersion, acl: str) -> Attributes:
+def attributes_of(version: ObjectVersion, acl: str) -> ReplicaAttributes:
     retention = None if version.retain_until is None else Retention(LockMode(version.lock_mode), version.retain_until)
     tags = json.dumps(sorted(version.tags.items())).encode()
-    return Attributes(version.legal_hold, retention, acl, hashlib.sha256(tags).hexdigest()[:24] if version.tags else "")
+    return ReplicaAttributes(
+        version.legal_hold, retention, acl, hashlib.sha256(tags).hexdigest()[:24] if version.tags else ""
+    )
 
 
-def assumed_sent(wanted: Attributes, seen: Attributes) -> Attributes:
+def assumed_sent(wanted: ReplicaAttributes, seen: ReplicaAttributes) -> ReplicaAttributes:
     """Return what to assume was sent to a replica that has no record. Such replicas were written without an ACL."""
-    return Attributes(seen.legal_hold if wanted.legal_hold is not None else None, None, "", seen.tags)
+    return ReplicaAttributes(seen.legal_hold if wanted.legal_hold is not None else None, None, "", seen.tags)
 
 
 @dataclass(frozen=True, slots=True)
-class Update:
-    attribute: Attribute
+class ReplicaUpdate:
+    attribute: ReplicaAttribute
     retention: Retention | None = None
     bypass_governance: bool = False
 
 
-def updates(
-    wanted: Attributes, sent: Attributes, seen: Attributes | None, unsettled: Collection[Attribute], now: datetime
-) -> list[Update]:
+def plan_updates(
+    wanted: ReplicaAttributes,
+    sent: ReplicaAttributes,
+    seen: ReplicaAttributes | None,
+    unsettled: Collection[ReplicaAttribute],
+    now: datetime,
+) -> list[ReplicaUpdate]:
     """Return the updates that a replica at a remote needs. `seen` is None if the remote does not show its attributes.
 
     A legal hold is lifted only if replication had set it. A retention is never shortened.
     """
     found = []
-    hold_unsettled = Attribute.LEGAL_HOLD in unsettled
+    hold_unsettled = ReplicaAttribute.LEGAL_HOLD in unsettled
     if wanted.legal_hold:
         is_held = sent.legal_hold and not hold_unsettled if seen is None else seen.legal_hold
         if not is_held:
-            found.append(Update(Attribute.LEGAL_HOLD))
+            found.append(ReplicaUpdate(ReplicaAttribute.LEGAL_HOLD))
     elif wanted.legal_hold is not None and (sent.legal_hold or hold_unsettled):
-        found.append(Update(Attribute.LEGAL_HOLD))
+        found.append(ReplicaUpdate(ReplicaAttribute.LEGAL_HOLD))
     present = _in_force((sent if seen is None else seen).retention, now)
     if (retention := _in_force(wanted.retention, now)) is not None:
         if present is not None and abs(present.until - retention.until) < _PRECISION:
             present = Retention(present.mode, retention.until)
-        if (stronger := strongest(retention, present)) != present:
+        if (stronger := strongest_retention(retention, present)) != present:
             hardens = present is not None and present.mode is not stronger.mode
-            found.append(Update(Attribute.RETENTION, stronger, bypass_governance=hardens))
-    if wanted.acl != sent.acl or Attribute.ACL in unsettled:
-        found.append(Update(Attribute.ACL))
-    if wanted.tags != sent.tags or Attribute.TAGS in unsettled:
-        found.append(Update(Attribute.TAGS))
+            found.append(ReplicaUpdate(ReplicaAttribute.RETENTION, stronger, bypass_governance=hardens))
+    if wanted.acl != sent.acl or ReplicaAttribute.ACL in unsettled:
+        found.append(ReplicaUpdate(ReplicaAttribute.ACL))
+    if wanted.tags != sent.tags or ReplicaAttribute.TAGS in unsettled:
+        found.append(ReplicaUpdate(ReplicaAttribute.TAGS))
     return found
 
 
-def strongest(wanted: Retention, present: Retention | None) -> Retention:
+def strongest_retention(wanted: Retention, present: Retention | None) -> Retention:
     """Return the retention that protects a replica at least as well as both do."""
     if present is None:
         return wanted
@@ -137,7 +143,7 @@ def _in_force(retention: Retention | None, now: datetime) -> Retention | None:
 
 def write_state(state: ReplicaState) -> dict[str, Any] | None:
     """Return the stored form, without the fields that have their default. None stands for an empty state."""
-    stored = _set_only(
+    stored = _drop_empty(
         replicas={name: _write_replica(replica) for name, replica in state.replicas.items()},
         untracked=state.untracked,
         verify=state.verify,
@@ -164,7 +170,7 @@ def read_state(stored: Mapping[str, Any] | None, *, was_completed: bool) -> Repl
 
 
 def _write_replica(replica: Replica) -> dict[str, Any]:
-    stored = _set_only(
+    stored = _drop_empty(
         ids=list(replica.version_ids),
         unsettled=sorted(replica.unsettled),
         overtaken=replica.overtaken,
@@ -172,7 +178,7 @@ def _write_replica(replica: Replica) -> dict[str, Any]:
     )
     if (sent := replica.sent) is not None:
         retention = sent.retention and [sent.retention.mode.value, sent.retention.until.isoformat()]
-        stored["sent"] = _set_only(retention=retention, acl=sent.acl, tags=sent.tags)
+        stored["sent"] = _drop_empty(retention=retention, acl=sent.acl, tags=sent.tags)
         if sent.legal_hold is not None:
             stored["sent"]["legal_hold"] = sent.legal_hold
     return stored
@@ -183,15 +189,15 @@ def _read_replica(stored: Mapping[str, Any]) -> Replica:
     if (raw := stored.get("sent")) is not None:
         mode, until = raw.get("retention", (None, None))
         retention = None if mode is None else Retention(LockMode(mode), datetime.fromisoformat(until))
-        sent = Attributes(raw.get("legal_hold"), retention, raw.get("acl", ""), raw.get("tags", ""))
+        sent = ReplicaAttributes(raw.get("legal_hold"), retention, raw.get("acl", ""), raw.get("tags", ""))
     return Replica(
         tuple(stored.get("ids", ())),
         sent,
-        frozenset(map(Attribute, stored.get("unsettled", ()))),
+        frozenset(map(ReplicaAttribute, stored.get("unsettled", ()))),
         stored.get("overtaken", False),
         tuple(stored.get("omitted", ())),
     )
 
 
-def _set_only(**fields: object) -> dict[str, Any]:
+def _drop_empty(**fields: object) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value}

@@ -13,9 +13,9 @@ from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TA
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
 from dataplane.metadata.versions.row_updates import PENDING_AGAIN
 
-VERSIONS_AT_ONCE = 100
-KEYS_AT_ONCE = 1000
-TWINS_AT_MOST = 1000
+VERSIONS_PER_PAGE = 100
+KEYS_PER_PAGE = 1000
+MAX_IDENTICAL_VERSIONS = 1000
 
 _COMPLETED = f"'{ReplicationStatus.COMPLETED}'"
 _PENDING = f"'{ReplicationStatus.PENDING}'"
@@ -25,7 +25,7 @@ _SELECTED = """
     id, change, version_id, created, is_current, delete_marker, size, etag, tags, seal IS NOT NULL, replication,
     replication_state
 """
-_WAITS = f"(replication IN ({_UNFINISHED}) OR (replication IS NULL AND created >= %(since)s::timestamptz))"
+_NEEDS_REPLICATION = f"(replication IN ({_UNFINISHED}) OR (replication IS NULL AND created >= %(since)s::timestamptz))"
 
 
 def _versions_of(key: str) -> str:
@@ -56,9 +56,9 @@ _VERSIONS = _versions_of("%(key)s::text")
 WAITING = statement(
     f"""
     SELECT {_SELECTED} FROM {_VERSIONS} v
-    WHERE id > %(after)s::bigint AND {_WAITS}
+    WHERE id > %(after)s::bigint AND {_NEEDS_REPLICATION}
     ORDER BY id
-    LIMIT {VERSIONS_AT_ONCE}
+    LIMIT {VERSIONS_PER_PAGE}
     """
 )
 
@@ -75,18 +75,18 @@ NEWEST_COPIED = statement(
     """
 )
 
-TWINS = statement(
+IDENTICAL_VERSIONS = statement(
     f"""
     SELECT {_SELECTED} FROM {_VERSIONS} v
     WHERE etag = %(etag)s::text AND size = %(size)s::bigint AND delete_marker = %(delete_marker)s::boolean
         AND id <> %(row_id)s::bigint
     ORDER BY id DESC
-    LIMIT {TWINS_AT_MOST}
+    LIMIT {MAX_IDENTICAL_VERSIONS}
     """
 )
 
 # A version that changed while it was being copied is not complete.
-NOTE = statement(
+SAVE_STATUS = statement(
     f"""
     UPDATE {OBJECT_VERSION} SET replication_state = %(state)s::text::jsonb, replication = CASE
         WHEN %(status)s::text = {_COMPLETED} AND change <> %(change)s::bigint THEN {_PENDING} ELSE %(status)s::text
@@ -140,17 +140,17 @@ KEYS = statement(
     SELECT key FROM {OBJECT_VERSION}
     WHERE bucket_id = %(bucket_id)s::bigint AND is_current AND key > %(after)s::text
     ORDER BY key
-    LIMIT {KEYS_AT_ONCE}
+    LIMIT {KEYS_PER_PAGE}
     """
 )
 
 # Delete markers without a status are ignored, because older releases set none on those that lifecycle rules created.
-KEYS_THAT_WAIT = statement(
+PENDING_KEYS = statement(
     f"""
     SELECT listed.name FROM unnest(%(keys)s::text[]) AS listed (name)
     CROSS JOIN LATERAL (
         SELECT FROM {_versions_of("listed.name")} v
-        WHERE {_WAITS} AND (replication IS NOT NULL OR NOT delete_marker)
+        WHERE {_NEEDS_REPLICATION} AND (replication IS NOT NULL OR NOT delete_marker)
         LIMIT 1
     ) found
     """
@@ -165,7 +165,7 @@ QUEUED = statement(
 )
 
 
-class VersionRow(NamedTuple):
+class ReplicationVersion(NamedTuple):
     row_id: int
     change: int
     version_id: str
@@ -185,7 +185,7 @@ class VersionRow(NamedTuple):
         return self.status in (ReplicationStatus.COMPLETED, ReplicationStatus.PENDING)
 
 
-class KeyRows:
+class KeyReplicationRows:
     """Reads and updates the replication state of the versions of one key."""
 
     def __init__(self, pool: MetadataPool, bucket_id: int, key: str) -> None:
@@ -193,8 +193,8 @@ class KeyRows:
         self._name = key
         self._key = {"bucket_id": bucket_id, "key": key}
 
-    def in_bucket(self, bucket_id: int) -> KeyRows:
-        return KeyRows(self._pool, bucket_id, self._name)
+    def in_bucket(self, bucket_id: int) -> KeyReplicationRows:
+        return KeyReplicationRows(self._pool, bucket_id, self._name)
 
     async def origin(self, version_id: str) -> int | None:
         """Return the id of the bucket that a replica came from, if that was recorded."""
@@ -204,25 +204,27 @@ class KeyRows:
     async def set_origin(self, version_id: str, bucket_id: int) -> None:
         await self._pool.execute(SET_ORIGIN, {**self._key, "version_id": version_id, "origin": bucket_id})
 
-    async def waiting(self, since: datetime, after: int) -> list[VersionRow]:
+    async def waiting(self, since: datetime, after: int) -> list[ReplicationVersion]:
         """Return a page of the versions after the row `after` that are pending or have failed, the oldest first."""
         return [
-            VersionRow(*row) for row in await self._pool.read(WAITING, {**self._key, "since": since, "after": after})
+            ReplicationVersion(*row)
+            for row in await self._pool.read(WAITING, {**self._key, "since": since, "after": after})
         ]
 
-    async def newest_copied(self, destination: str, after: int) -> VersionRow | None:
+    async def newest_copied(self, destination: str, after: int) -> ReplicationVersion | None:
         """Return the newest version after the row `after` that has, or may have, a replica at the destination."""
         rows = await self._pool.read(NEWEST_COPIED, {**self._key, "destination": destination, "after": after})
-        return VersionRow(*rows[0]) if rows else None
+        return ReplicationVersion(*rows[0]) if rows else None
 
-    async def twins(self, version: VersionRow) -> list[VersionRow]:
+    async def identical_versions(self, version: ReplicationVersion) -> list[ReplicationVersion]:
         """Return the other versions that have the same content, the newest first."""
         alike = {"etag": version.etag, "size": version.size, "delete_marker": version.delete_marker}
         return [
-            VersionRow(*row) for row in await self._pool.read(TWINS, {**self._key, **alike, "row_id": version.row_id})
+            ReplicationVersion(*row)
+            for row in await self._pool.read(IDENTICAL_VERSIONS, {**self._key, **alike, "row_id": version.row_id})
         ]
 
-    async def note(self, version: VersionRow, status: str | None, state: Mapping[str, Any] | None) -> bool:
+    async def note(self, version: ReplicationVersion, status: str | None, state: Mapping[str, Any] | None) -> bool:
         """Store the status and the state. Return False if the version changed meanwhile and so is not COMPLETED."""
         parameters = {
             **self._key,
@@ -231,7 +233,7 @@ class KeyRows:
             "status": status,
             "state": None if state is None else json.dumps(state),
         }
-        return all(stored == status for (stored,) in await self._pool.fetch(NOTE, parameters))
+        return all(stored == status for (stored,) in await self._pool.fetch(SAVE_STATUS, parameters))
 
     async def mark_changed(self, version_ids: Sequence[str]) -> None:
         """Make completed versions pending. Nodes of older releases change versions without doing so."""
@@ -246,17 +248,17 @@ class ReplicationRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    def of_key(self, bucket_id: int, key: str) -> KeyRows:
-        return KeyRows(self._pool, bucket_id, key)
+    def of_key(self, bucket_id: int, key: str) -> KeyReplicationRows:
+        return KeyReplicationRows(self._pool, bucket_id, key)
 
     async def keys(self, bucket_id: int, after: str) -> list[str]:
-        """Return the next `KEYS_AT_ONCE` keys, in order."""
+        """Return the next `KEYS_PER_PAGE` keys, in order."""
         return [row[0] for row in await self._pool.read(KEYS, {"bucket_id": bucket_id, "after": after})]
 
-    async def keys_that_wait(self, bucket_id: int, keys: Sequence[str], since: datetime) -> list[str]:
+    async def pending_keys(self, bucket_id: int, keys: Sequence[str], since: datetime) -> list[str]:
         """Return those of the keys that have a pending or a failed version."""
         parameters = {"bucket_id": bucket_id, "keys": TextArray(keys), "since": since}
-        return [row[0] for row in await self._pool.read(KEYS_THAT_WAIT, parameters)]
+        return [row[0] for row in await self._pool.read(PENDING_KEYS, parameters)]
 
     async def mark_for_verification(self, bucket_id: int, keys: Sequence[str]) -> None:
         """Mark all replicated versions of the keys for a check against their destinations."""

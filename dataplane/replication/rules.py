@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from dataplane.contracts.values import BucketRecord
-from dataplane.lifecycle.rules import Filter
+from dataplane.lifecycle.rules import RuleFilter
 
 REPLICA_OF: Final = "x-anvil-replica-of"
 """The header in which a cluster sends the id of the version that it replicates to another cluster."""
@@ -26,8 +26,8 @@ FORMAT: Final = 2
 
 Format 2 added the mandate and the destination ids as top-level fields, which older nodes ignore.
 """
-_EVER: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_ADDED: Final = ("remote", "existing")
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_OPTIONAL_FIELDS: Final = ("remote", "existing")
 """Fields of a rule that older nodes reject. They are written only if they are set."""
 
 
@@ -35,7 +35,7 @@ _ADDED: Final = ("remote", "existing")
 class ReplicationRule:
     id: str
     enabled: bool
-    filter: Filter
+    filter: RuleFilter
     bucket: str
     """The name of the destination bucket."""
     since: datetime
@@ -54,7 +54,7 @@ class ReplicationRule:
 
     @property
     def begin(self) -> datetime:
-        return _EVER if self.existing else self.since
+        return _EPOCH if self.existing else self.since
 
     @property
     def destination(self) -> str:
@@ -72,7 +72,7 @@ class ReplicationRule:
 
 
 @dataclass(frozen=True, slots=True)
-class Replication:
+class ReplicationConfig:
     rules: tuple[ReplicationRule, ...]
     document: str
     """The XML document that the client sent, normalized."""
@@ -107,32 +107,32 @@ def _covers(rule: ReplicationRule, key: str) -> bool:
     return rule.enabled and key.startswith(rule.filter.prefix or "")
 
 
-def replacing(former: Replication | None, fresh: Replication) -> Replication:
+def carry_over_start_times(former: ReplicationConfig | None, fresh: ReplicationConfig) -> ReplicationConfig:
     """Return `fresh`, with the start time of each unchanged rule kept, so that waiting versions are still copied."""
     since = {(rule.destination, rule.filter): rule.since for rule in (former.rules if former else ()) if rule.enabled}
     rules = (replace(rule, since=since.get((rule.destination, rule.filter), rule.since)) for rule in fresh.rules)
     return replace(fresh, rules=tuple(rules))
 
 
-def adds_existing(former: Replication | None, fresh: Replication) -> bool:
+def adds_existing(former: ReplicationConfig | None, fresh: ReplicationConfig) -> bool:
     """Return whether `fresh` asks for existing objects at a destination that `former` did not copy them to."""
 
-    def asked(replication: Replication | None) -> set[tuple[str, int | None, Filter]]:
+    def backfill_targets(replication: ReplicationConfig | None) -> set[tuple[str, int | None, RuleFilter]]:
         rules = replication.rules if replication else ()
         return {
             (rule.destination, rule.destination_id, rule.filter) for rule in rules if rule.enabled and rule.existing
         }
 
-    known = asked(former)  # Rules of format 1 have no destination ids.
-    return any((name, None, which) not in known for name, _, which in asked(fresh) - known)
+    known = backfill_targets(former)  # Rules of format 1 have no destination ids.
+    return any((name, None, which) not in known for name, _, which in backfill_targets(fresh) - known)
 
 
-def write_replication(replication: Replication) -> str:
+def write_replication(replication: ReplicationConfig) -> str:
     rules = [asdict(rule) for rule in replication.rules]
     ids = [rule.pop("destination_id") for rule in rules]
     stored = {
         "format": FORMAT,
-        "rules": [{name: rule[name] for name in rule if rule[name] or name not in _ADDED} for rule in rules],
+        "rules": [{name: rule[name] for name in rule if rule[name] or name not in _OPTIONAL_FIELDS} for rule in rules],
         "destination_ids": ids,
         "mandate": replication.mandate,
         "document": replication.document,
@@ -141,16 +141,16 @@ def write_replication(replication: Replication) -> str:
 
 
 @lru_cache(maxsize=64)
-def read_replication(text: str) -> Replication | None:
+def read_replication(text: str) -> ReplicationConfig | None:
     """Parse stored replication rules. Return None for the XML that version 0.1.0 stored but never applied."""
     if text.startswith("<"):
         return None
     raw = json.loads(text)
     ids = raw.get("destination_ids") or [None] * len(raw["rules"])
     rules = tuple(_rule(**rule, destination_id=each) for rule, each in zip(raw["rules"], ids, strict=True))
-    return Replication(rules, raw["document"], raw.get("mandate"))
+    return ReplicationConfig(rules, raw["document"], raw.get("mandate"))
 
 
 def _rule(*, filter: dict[str, Any], since: str, **others: Any) -> ReplicationRule:
     tags = tuple((name, value) for name, value in filter.pop("tags"))
-    return ReplicationRule(filter=Filter(tags=tags, **filter), since=datetime.fromisoformat(since), **others)
+    return ReplicationRule(filter=RuleFilter(tags=tags, **filter), since=datetime.fromisoformat(since), **others)

@@ -14,7 +14,7 @@ from typing import Final
 
 from dataplane.errors import Overloaded
 
-FOR_EACH_FREE: Final = 7
+SLOTS_PER_FREE_SLOT: Final = 7
 """The number of queue slots that one party may occupy for each slot that remains free."""
 
 
@@ -24,7 +24,7 @@ class ByteBudget:
     Call `await take(n)` before using memory, and pass its result to `give` afterwards.
     """
 
-    __slots__ = ("_lines", "_max_waiting", "_total_bytes", "_wait_seconds", "_what", "used_bytes")
+    __slots__ = ("_max_waiting", "_name", "_queues", "_total_bytes", "_wait_seconds", "used_bytes")
 
     def __init__(
         self, what: str, total_bytes: int, *, max_waiting: int | None = None, wait_seconds: float | None = None
@@ -36,11 +36,11 @@ class ByteBudget:
         """
         if total_bytes < 1:
             raise ValueError(f"a budget of {total_bytes} bytes for {what}")
-        self._what = what
+        self._name = what
         self._total_bytes = total_bytes
         self._max_waiting = max_waiting
         self._wait_seconds = wait_seconds
-        self._lines: dict[Hashable, deque[tuple[int, asyncio.Future[None]]]] = {}
+        self._queues: dict[Hashable, deque[tuple[int, asyncio.Future[None]]]] = {}
         """The non-empty wait queues by party, in the order in which they will be served."""
         self.used_bytes = 0
 
@@ -50,7 +50,7 @@ class ByteBudget:
 
     @property
     def waiting(self) -> int:
-        return sum(map(len, self._lines.values()))
+        return sum(map(len, self._queues.values()))
 
     def try_take(self, count: int) -> int:
         """Reserve bytes without waiting and return the amount, or 0 if they do not fit or others are waiting.
@@ -58,7 +58,7 @@ class ByteBudget:
         A request larger than the budget reserves the whole budget.
         """
         count = min(count, self._total_bytes)
-        if self._lines or self.used_bytes + count > self._total_bytes:
+        if self._queues or self.used_bytes + count > self._total_bytes:
             return 0
         self.used_bytes += count
         return count
@@ -71,50 +71,50 @@ class ByteBudget:
         taken = self.try_take(count)
         if taken or not count:
             return taken
-        line = self._lines.get(party, ())
-        if self._max_waiting is not None and len(line) >= FOR_EACH_FREE * (self._max_waiting - self.waiting):
-            raise Overloaded(f"the line for {self._what}")
+        queue = self._queues.get(party, ())
+        if self._max_waiting is not None and len(queue) >= SLOTS_PER_FREE_SLOT * (self._max_waiting - self.waiting):
+            raise Overloaded(f"the line for {self._name}")
         return await self._wait(min(count, self._total_bytes), party)
 
     def give(self, count: int) -> None:
         self.used_bytes -= count
-        self._serve()
+        self._wake_waiters()
 
     async def _wait(self, count: int, party: Hashable) -> int:
-        turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._lines.setdefault(party, deque()).append((count, turn))
+        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._queues.setdefault(party, deque()).append((count, waiter))
         try:
             async with asyncio.timeout(self._wait_seconds):
-                await turn
+                await waiter
         except BaseException as error:
-            if turn.done() and not turn.cancelled():
+            if waiter.done() and not waiter.cancelled():
                 self.give(count)  # The reservation was granted at the same time.
             else:
-                turn.cancel()
-                self._step_out(party, turn)
-                self._serve()  # This waiter may have blocked smaller ones.
+                waiter.cancel()
+                self._remove_waiter(party, waiter)
+                self._wake_waiters()  # This waiter may have blocked smaller ones.
             if isinstance(error, TimeoutError):
-                raise Overloaded(f"the line for {self._what}") from None
+                raise Overloaded(f"the line for {self._name}") from None
             raise
         return count
 
-    def _step_out(self, party: Hashable, turn: asyncio.Future[None]) -> None:
-        left = deque(entry for entry in self._lines.get(party, ()) if entry[1] is not turn)
+    def _remove_waiter(self, party: Hashable, waiter: asyncio.Future[None]) -> None:
+        left = deque(entry for entry in self._queues.get(party, ()) if entry[1] is not waiter)
         if left:
-            self._lines[party] = left
+            self._queues[party] = left
         else:
-            self._lines.pop(party, None)
+            self._queues.pop(party, None)
 
-    def _serve(self) -> None:
-        while self._lines:
-            party, line = next(iter(self._lines.items()))
-            count, turn = line[0]
+    def _wake_waiters(self) -> None:
+        while self._queues:
+            party, queue = next(iter(self._queues.items()))
+            count, waiter = queue[0]
             if self.used_bytes + count > self._total_bytes:
                 return
-            line.popleft()
-            del self._lines[party]
-            if line:
-                self._lines[party] = line  # Move this party to the back.
-            if not turn.done():
+            queue.popleft()
+            del self._queues[party]
+            if queue:
+                self._queues[party] = queue  # Move this party to the back.
+            if not waiter.done():
                 self.used_bytes += count
-                turn.set_result(None)
+                waiter.set_result(None)

@@ -100,7 +100,7 @@ def arm_from(environ: Mapping[str, str]) -> list[str]:
     names = []
     for item in filter(None, environ.get(ENVIRONMENT_NAME, "").split(";")):
         name, _, action = item.partition("=")
-        arm(name.strip(), _action_of(action.strip()))
+        arm(name.strip(), _parse_action(action.strip()))
         names.append(name.strip())
     return names
 
@@ -127,7 +127,7 @@ def on_hit(number: int, action: Callable[[], None]) -> Callable[[], None]:
     return counted
 
 
-def on_each(number: int, action: Callable[[], None]) -> Callable[[], None]:
+def on_every(number: int, action: Callable[[], None]) -> Callable[[], None]:
     """Return an action that runs once every `number` hits."""
     hits = 0
 
@@ -144,7 +144,7 @@ def _kill() -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
-def _action_of(text: str) -> Callable[[], None]:
+def _parse_action(text: str) -> Callable[[], None]:
     repeats = "%" in text
     what, _, nth = text.partition("%" if repeats else "@")
     kind, _, value = what.partition(":")
@@ -160,4 +160,4 @@ def _action_of(text: str) -> Callable[[], None]:
         return action
     if not nth.isdigit() or int(nth) < 1:
         raise ValueError(f"{ENVIRONMENT_NAME}: {nth!r} in {text!r} is not the number of a hit")
-    return (on_each if repeats else on_hit)(int(nth), action)
+    return (on_every if repeats else on_hit)(int(nth), action)

@@ -11,18 +11,18 @@ class TokenBucket:
     """A token bucket that refills at `per_second` and holds at most `burst_seconds` worth of tokens."""
 
     def __init__(self, per_second: float, now: float, *, burst_seconds: float = 1.0) -> None:
-        self._require(per_second)
+        self._check_rate(per_second)
         if burst_seconds < 0:
             raise ValueError(f"{burst_seconds} s of saved tokens make no sense; 0 or more do")
         self._per_second = per_second
         self._burst_seconds = burst_seconds
         self._tokens = self._capacity = per_second * burst_seconds
-        self._at = now
+        self._refilled_at = now
 
     @classmethod
     def with_capacity(cls, capacity: float, per_second: float, now: float) -> TokenBucket:
         """Return a full bucket that holds exactly `capacity` tokens."""
-        cls._require(per_second)
+        cls._check_rate(per_second)
         bucket = cls(per_second, now, burst_seconds=capacity / per_second)
         bucket._tokens = bucket._capacity = capacity  # The division may have rounded down.
         return bucket
@@ -33,8 +33,8 @@ class TokenBucket:
 
     def set_rate(self, per_second: float, now: float) -> None:
         """Change the rate from `now` onward. Any existing debt remains."""
-        self._require(per_second)
-        self._flow(now)
+        self._check_rate(per_second)
+        self._refill(now)
         self._per_second = per_second
         self._capacity = per_second * self._burst_seconds
         self._tokens = min(self._tokens, self._capacity)
@@ -43,13 +43,13 @@ class TokenBucket:
         """Take `tokens` and return the seconds to wait before using them. `now` must be monotonic."""
         if tokens < 0:
             raise ValueError(f"{tokens} tokens cannot be taken")
-        self._flow(now)
+        self._refill(now)
         self._tokens -= tokens
         return max(0.0, -self._tokens / self._per_second)
 
     def try_take(self, tokens: float, now: float) -> bool:
         """Take `tokens` if enough are available, and return whether they were."""
-        self._flow(now)
+        self._refill(now)
         if tokens > self._tokens:
             return False
         self._tokens -= tokens
@@ -59,12 +59,12 @@ class TokenBucket:
         """Add `tokens`, even beyond the bucket's capacity."""
         self._tokens += tokens
 
-    def _flow(self, now: float) -> None:
+    def _refill(self, now: float) -> None:
         if self._tokens < self._capacity:
-            self._tokens = min(self._tokens + max(0.0, now - self._at) * self._per_second, self._capacity)
-        self._at = max(self._at, now)
+            self._tokens = min(self._tokens + max(0.0, now - self._refilled_at) * self._per_second, self._capacity)
+        self._refilled_at = max(self._refilled_at, now)
 
     @staticmethod
-    def _require(per_second: float) -> None:
+    def _check_rate(per_second: float) -> None:
         if per_second <= 0:
             raise ValueError(f"a rate of {per_second} a second never ends; it must be more than 0")

@@ -9,24 +9,24 @@ from math import isfinite
 from typing import Any, Final, Protocol
 from urllib.parse import urlsplit
 
-from dataplane.net.http_client import Answer, CallPool, HttpCall, Unreached
+from dataplane.net.http_client import CallPool, HttpCall, HttpResponse, ServerUnreachableError
 
-TEXTS_AT_ONCE: Final = 32
+TEXTS_PER_REQUEST: Final = 32
 """The maximum number of texts per request, which is the default limit of text-embeddings-inference."""
 MAX_DIMENSION: Final = 16_000
 """The maximum dimension that pgvector supports."""
-_ANSWER_BYTES: Final = 32 << 20
+_MAX_RESPONSE_BYTES: Final = 32 << 20
 _MAX_CALLS: Final = 4
-_REFUSED: Final = (400, 413, 422)
+_REJECTED_STATUSES: Final = (400, 413, 422)
 """The HTTP statuses with which a server rejects a text. Any other failure is attributed to the server."""
-_NO_KEY: Final = (401, 403)
+_AUTH_STATUSES: Final = (401, 403)
 
 
 class EmbeddingsUnavailable(Exception):
     """The model is currently unavailable. The message is meant for operators, not for search clients."""
 
 
-class TextRefused(Exception):
+class TextRejectedError(Exception):
     """The model rejects one of the texts, so a retry would fail too."""
 
 
@@ -38,20 +38,20 @@ class Embedder(Protocol):
     text_characters: int
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
-        """Return one vector per text, in order, for up to `TEXTS_AT_ONCE` texts.
+        """Return one vector per text, in order, for up to `TEXTS_PER_REQUEST` texts.
 
-        Raises `EmbeddingsUnavailable` or `TextRefused`.
+        Raises `EmbeddingsUnavailable` or `TextRejectedError`.
         """
         ...
 
     def close(self) -> None: ...
 
 
-async def check(embedder: Embedder) -> None:
+async def probe_embedder(embedder: Embedder) -> None:
     """Probe the model after a rejection, and raise `EmbeddingsUnavailable` if it rejects even a trivial text."""
     try:
         await embedder.of(["text"])
-    except TextRefused as error:
+    except TextRejectedError as error:
         raise EmbeddingsUnavailable(f"it refuses every text: {error}") from error
 
 
@@ -74,7 +74,7 @@ class EmbeddingServer:
         return urlsplit(self.url).netloc
 
 
-class Embeddings:
+class RemoteEmbedder:
     """A client for an embedding server. Each process has one instance."""
 
     def __init__(self, server: EmbeddingServer) -> None:
@@ -86,44 +86,44 @@ class Embeddings:
         self._calls.close()
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
-        """Return one vector per text, in order, for up to `TEXTS_AT_ONCE` texts.
+        """Return one vector per text, in order, for up to `TEXTS_PER_REQUEST` texts.
 
-        Raises `EmbeddingsUnavailable` or `TextRefused`.
+        Raises `EmbeddingsUnavailable` or `TextRejectedError`.
         """
-        asked: dict[str, Any] = {"input": [text[: self.server.text_characters] for text in texts]}
+        request: dict[str, Any] = {"input": [text[: self.server.text_characters] for text in texts]}
         if self.server.model:
-            asked["model"] = self.server.model
+            request["model"] = self.server.model
         headers = {"Authorization": f"Bearer {self.server.key}"} if self.server.key else {}
         call = HttpCall(
             self.server.url,
-            json.dumps(asked).encode(),
+            json.dumps(request).encode(),
             headers,
             timeout_seconds=self.server.timeout_seconds,
-            most_bytes=_ANSWER_BYTES,
+            max_bytes=_MAX_RESPONSE_BYTES,
         )
         try:
-            answer = await call.send(self._calls)
-        except Unreached as error:
+            response = await call.send(self._calls)
+        except ServerUnreachableError as error:
             raise EmbeddingsUnavailable(str(error)) from error
-        if answer.status in _REFUSED:
-            raise TextRefused(self._said(answer))
-        if answer.status in _NO_KEY:  # Omit the body, which may quote part of the key.
-            raise EmbeddingsUnavailable(f"{self.server.host} answered {answer.status}: check EMBEDDINGS_KEY")
-        if answer.status != 200:
-            raise EmbeddingsUnavailable(self._said(answer))
-        return _read(answer.body, len(texts))
+        if response.status in _REJECTED_STATUSES:
+            raise TextRejectedError(self._error_message(response))
+        if response.status in _AUTH_STATUSES:  # Omit the body, which may quote part of the key.
+            raise EmbeddingsUnavailable(f"{self.server.host} answered {response.status}: check EMBEDDINGS_KEY")
+        if response.status != 200:
+            raise EmbeddingsUnavailable(self._error_message(response))
+        return _parse_response(response.body, len(texts))
 
-    def _said(self, answer: Answer) -> str:
-        said = answer.body[:300].decode(errors="replace")
+    def _error_message(self, response: HttpResponse) -> str:
+        detail = response.body[:300].decode(errors="replace")
         if self.server.key:
-            said = said.replace(self.server.key, "***")
-        return f"{self.server.host} answered {answer.status}: {said}"
+            detail = detail.replace(self.server.key, "***")
+        return f"{self.server.host} answered {response.status}: {detail}"
 
 
-def _read(answer: bytes, count: int) -> list[list[float]]:
+def _parse_response(response: bytes, count: int) -> list[list[float]]:
     try:
         # Some servers omit `index`, and those that are generated from protobuf omit it where it is 0.
-        items = json.loads(answer)["data"]
+        items = json.loads(response)["data"]
         unnumbered = (place for place in range(count) if all(each.get("index") != place for each in items))
         found = {
             each["index"] if "index" in each else next(unnumbered, None): list(map(float, each["embedding"]))
@@ -131,7 +131,7 @@ def _read(answer: bytes, count: int) -> list[list[float]]:
         }
         vectors = [found[place] for place in range(count)]
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError, OverflowError) as error:
-        reason = f"its answer is not that of OpenAI's interface for {count} texts: {answer[:100]!r}"
+        reason = f"its answer is not that of OpenAI's interface for {count} texts: {response[:100]!r}"
         raise EmbeddingsUnavailable(reason) from error
     for vector in vectors:
         if not is_comparable(vector) or len(vector) != len(vectors[0]):

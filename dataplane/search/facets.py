@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from dataplane.contracts.values import ObjectVersion
-from dataplane.search.model.object_fields import value_of
+from dataplane.search.model.object_fields import field_value
 
-COUNTED: Final = 10_000
+MAX_COUNTED: Final = 10_000
 """The maximum number of hits that are counted, across all pages."""
 MAX_VALUES: Final = 100
 """The maximum number of values reported per field. The most frequent ones are chosen."""
@@ -17,9 +17,9 @@ MAX_VALUES: Final = 100
 
 def facets_document(hits: Sequence[ObjectVersion], names: Sequence[str], *, complete: bool) -> dict[str, Any]:
     """Return the `facets` member of a search response. `complete` is true if `hits` contains all hits."""
-    some = hits[:COUNTED]
+    counted = hits[:MAX_COUNTED]
     values = {}
     for name in names:
-        counts = Counter(value for hit in some if (value := value_of(hit, name)) is not None)
+        counts = Counter(value for hit in counted if (value := field_value(hit, name)) is not None)
         values[name] = dict(sorted(counts.items(), key=lambda pair: (-pair[1], pair[0]))[:MAX_VALUES])
-    return {"values": values, "counted": len(some), "complete": complete and len(hits) <= COUNTED}
+    return {"values": values, "counted": len(counted), "complete": complete and len(hits) <= MAX_COUNTED}

@@ -11,22 +11,22 @@ from typing import Final
 
 from dataplane.errors import IndexNotReady, InvalidArgument, MetadataUnavailable
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.search.postgres.changed_keys import LOOK_EVERY_SECONDS, ChangedKeys
+from dataplane.search.postgres.changed_keys import POLL_SECONDS, ChangedKeys
 from dataplane.search.postgres.index_rows import IndexRows, TextIndex
 
 WAIT_SECONDS: Final = 10.0
-KNOWN_SECONDS: Final = 1.0
+CACHE_SECONDS: Final = 1.0
 """The time for which the set of indexed buckets is cached, and thus for which a new index may go unnoticed."""
 
 
-class Fence:
+class IndexFence:
     """Issues change numbers, and waits for the indexes to reach them. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._indexes = IndexRows(pool)
         self._journal = ChangedKeys(pool)
         self._buckets: frozenset[int] = frozenset()
-        self._learned = float("-inf")
+        self._cached_at = float("-inf")
 
     async def after_write(self, bucket_id: int) -> int | None:
         """Return a change number that follows all committed writes.
@@ -34,8 +34,8 @@ class Fence:
         Return None if the bucket has no index or the database is unavailable.
         """
         try:
-            if time.monotonic() - self._learned > KNOWN_SECONDS:
-                self._learned = time.monotonic()
+            if time.monotonic() - self._cached_at > CACHE_SECONDS:
+                self._cached_at = time.monotonic()
                 self._buckets = frozenset(each.bucket_id for each in await self._indexes.all())
             return await self._journal.next_change() if bucket_id in self._buckets else None
         except MetadataUnavailable:
@@ -61,6 +61,6 @@ class Fence:
                 raise IndexNotReady(
                     "The index misses changes until it is built anew. Try again, or search without `fresh` and `after`."
                 )
-            await asyncio.sleep(LOOK_EVERY_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
             index = await self._indexes.of_bucket(index.bucket_id) or index
         return index

@@ -13,7 +13,7 @@ SMOOTHING: Final = 60
 """The smoothing constant. The higher it is, the less one first place outweighs two middle places."""
 
 
-def fused(*rankings: Iterable[str]) -> list[str]:
+def fuse_rankings(*rankings: Iterable[str]) -> list[str]:
     """Return all keys, best first, with ties ordered by key. A key may occur only once in each ranking."""
     scores: defaultdict[str, float] = defaultdict(float)
     for ranking in rankings:

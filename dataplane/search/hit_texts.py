@@ -7,16 +7,16 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from dataplane.contracts.values import ObjectVersion
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.search.model.compiled_query import CompiledQuery, CompiledTerm, compile_query, words_to_stem
 from dataplane.search.model.languages import NO_LANGUAGE
-from dataplane.search.model.snippets import Snippet, SnippetCutter
+from dataplane.search.model.snippets import Snippet, SnippetBuilder
 from dataplane.search.model.text_query import TextQuery
 from dataplane.search.postgres.excerpt_rows import Excerpt, read_excerpts
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.stemmer import Stemmer
 
-AT_ONCE: Final = 100
+BATCH_SIZE: Final = 100
 """The number of hits whose texts are in memory at the same time."""
 
 
@@ -27,10 +27,10 @@ class HitTexts(NamedTuple):
     word_forms: set[str]
 
 
-class TextReader:
+class HitTextReader:
     """Compiles queries for the active generation of an index, and reads the texts of their hits."""
 
-    def __init__(self, reads: Reads) -> None:
+    def __init__(self, reads: DatabaseReader) -> None:
         self._reads = reads
         self._stemmer = Stemmer(reads)
 
@@ -42,22 +42,22 @@ class TextReader:
             return compile_query(text.tree)
         return compile_query(text.tree, await self._stemmer.stems(index.language, words_to_stem(text.tree)))
 
-    async def of_hits(
+    async def read_hit_texts(
         self, index: TextIndex, text: TextQuery, terms: Sequence[CompiledTerm], hits: Sequence[ObjectVersion]
     ) -> HitTexts:
         """Return the texts of the hits. Snippets show the compiled `terms` of `text`."""
         # Snippets are always cut with the current analysis.
-        cutter = SnippetCutter(compile_query(text.tree).terms if index.format == 1 else terms)
+        cutter = SnippetBuilder(compile_query(text.tree).terms if index.format == 1 else terms)
         texts = HitTexts({}, {}, set())
-        for start in range(0, len(hits), AT_ONCE):
-            excerpts = await read_excerpts(self._reads, index, hits[start : start + AT_ONCE], terms)
+        for start in range(0, len(hits), BATCH_SIZE):
+            excerpts = await read_excerpts(self._reads, index, hits[start : start + BATCH_SIZE], terms)
             snippets = await self._cut(index, cutter, [*excerpts.values()])
             texts.snippets.update(zip(excerpts, (snippet.text for snippet in snippets), strict=True))
             texts.word_forms.update(*(snippet.word_forms for snippet in snippets))
             texts.partial.update((key, excerpt.detail) for key, excerpt in excerpts.items() if excerpt.detail)
         return texts
 
-    async def _cut(self, index: TextIndex, cutter: SnippetCutter, excerpts: Sequence[Excerpt]) -> list[Snippet]:
+    async def _cut(self, index: TextIndex, cutter: SnippetBuilder, excerpts: Sequence[Excerpt]) -> list[Snippet]:
         scans = await asyncio.to_thread(lambda: [cutter.scan(excerpt.body) for excerpt in excerpts])
         words = {word for scan in scans for word in scan.words_to_stem} if cutter.needs_stems else set()
         stems = await self._stemmer.stems(index.language, words)

@@ -8,17 +8,17 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from dataplane.errors import InvalidArgument
-from dataplane.metadata.database.replica import Reads
-from dataplane.search.facets import COUNTED
-from dataplane.search.model.filters import EVERYTHING
-from dataplane.search.model.texts import Reason
-from dataplane.search.paging import MayRead
+from dataplane.metadata.database.replica import DatabaseReader
+from dataplane.search.facets import MAX_COUNTED
+from dataplane.search.model.filters import MATCH_ALL
+from dataplane.search.model.texts import MissingTextReason
+from dataplane.search.paging import ReadCheck
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.note_rows import FileNote, read_first_notes, read_notes
 from dataplane.search.postgres.object_search import RowSearch
 
-LISTED: Final = 100
-AT_ONCE: Final = 500
+PAGE_SIZE: Final = 100
+BATCH_SIZE: Final = 500
 """The number of notes whose permissions are checked together. The caller may be allowed to read few of them."""
 
 
@@ -31,51 +31,51 @@ class FilePage(NamedTuple):
     """Whether the page ended at the limit on permission checks, so that more may follow although it is not full."""
 
 
-class Counts(NamedTuple):
-    reasons: dict[Reason, int]
+class ReasonCounts(NamedTuple):
+    reasons: dict[MissingTextReason, int]
     complete: bool
-    """Whether all documents were counted. False if the index has more than `COUNTED`."""
+    """Whether all documents were counted. False if the index has more than `MAX_COUNTED`."""
 
 
 @dataclass(frozen=True, slots=True)
-class Reporter:
-    reads: Reads
+class IndexReporter:
+    reads: DatabaseReader
     index: TextIndex
-    may_read: MayRead
-    max_judged: int
+    may_read: ReadCheck
+    max_checked: int
 
     async def page(self, reason: str = "", after: str = "") -> FilePage:
         """Return files with this reason, or by default with any reason that is a failure. Raises `InvalidArgument`."""
-        if reason not in ("", *Reason):
-            raise InvalidArgument("reason", reason[:64], f"it must be one of {', '.join(Reason)}")
+        if reason not in ("", *MissingTextReason):
+            raise InvalidArgument("reason", reason[:64], f"it must be one of {', '.join(MissingTextReason)}")
         if "\0" in after:
             raise InvalidArgument("after", ascii(after[:64]), "it must be a key, such as `next_after` of the last page")
-        files, incomplete = await self._files(Reason(reason) if reason else None, after, LISTED + 1)
-        page = files[:LISTED]
-        next_after = page[-1].key if page and (incomplete or len(files) > LISTED) else None
+        files, incomplete = await self._files(MissingTextReason(reason) if reason else None, after, PAGE_SIZE + 1)
+        page = files[:PAGE_SIZE]
+        next_after = page[-1].key if page and (incomplete or len(files) > PAGE_SIZE) else None
         return FilePage({note.key: note.detail for note in page}, next_after, incomplete)
 
-    async def counts(self) -> Counts:
-        notes, complete = await read_first_notes(self.reads, self.index, documents=COUNTED)
-        counts: Counter[Reason] = Counter()
-        for start in range(0, len(notes), AT_ONCE):
-            counts.update(note.reason for note in await self._readable(notes[start : start + AT_ONCE]))
-        return Counts(dict(counts), complete)
+    async def counts(self) -> ReasonCounts:
+        notes, complete = await read_first_notes(self.reads, self.index, documents=MAX_COUNTED)
+        counts: Counter[MissingTextReason] = Counter()
+        for start in range(0, len(notes), BATCH_SIZE):
+            counts.update(note.reason for note in await self._readable(notes[start : start + BATCH_SIZE]))
+        return ReasonCounts(dict(counts), complete)
 
-    async def _files(self, reason: Reason | None, after: str, limit: int) -> tuple[list[FileNote], bool]:
+    async def _files(self, reason: MissingTextReason | None, after: str, limit: int) -> tuple[list[FileNote], bool]:
         """Return up to `limit` files, and whether the limit on permission checks ended the list early."""
         found: list[FileNote] = []
-        for _ in range(0, self.max_judged, AT_ONCE):
-            notes = await read_notes(self.reads, self.index, reason, after=after, limit=AT_ONCE)
+        for _ in range(0, self.max_checked, BATCH_SIZE):
+            notes = await read_notes(self.reads, self.index, reason, after=after, limit=BATCH_SIZE)
             found += await self._readable(notes)
-            if len(notes) < AT_ONCE or len(found) >= limit:
+            if len(notes) < BATCH_SIZE or len(found) >= limit:
                 return found[:limit], False
             after = notes[-1].key
         return found, True
 
     async def _readable(self, notes: Sequence[FileNote]) -> list[FileNote]:
-        rows = RowSearch(self.reads, self.index.bucket_id, EVERYTHING)
-        there = [*(await rows.among({note.key: note.written for note in notes})).values()] if notes else []
-        allowed = await self.may_read(there, False) if there else ()
-        readable = {version.key for version, allows in zip(there, allowed, strict=True) if allows}
+        rows = RowSearch(self.reads, self.index.bucket_id, MATCH_ALL)
+        versions = [*(await rows.among({note.key: note.written for note in notes})).values()] if notes else []
+        allowed = await self.may_read(versions, False) if versions else ()
+        readable = {version.key for version, allows in zip(versions, allowed, strict=True) if allows}
         return [note for note in notes if note.key in readable]

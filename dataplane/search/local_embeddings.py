@@ -14,21 +14,21 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
 
-from dataplane.search.embeddings import EmbeddingsUnavailable, TextRefused, is_comparable
+from dataplane.search.embeddings import EmbeddingsUnavailable, TextRejectedError, is_comparable
 
 MAX_TOKENS: Final = 512
 """The maximum number of tokens per text, even if the model accepts more. Memory and time grow quadratically with it."""
-_NEEDED: Final = ("onnxruntime", "tokenizers", "numpy")
+_REQUIRED_PACKAGES: Final = ("onnxruntime", "tokenizers", "numpy")
 _WEIGHTS: Final = ("model.onnx", "onnx/model.onnx")
 _TOKENIZER: Final = "tokenizer.json"
 _LENGTHS: Final = (("sentence_bert_config.json", "max_seq_length"), ("tokenizer_config.json", "model_max_length"))
 _POOLING: Final = "1_Pooling/config.json"
-_OF_WHOLE_TEXT: Final = "sentence_embedding"
+_SENTENCE_OUTPUT: Final = "sentence_embedding"
 
 
-def what_is_missing(folder: Path) -> str | None:
+def missing_requirement(folder: Path) -> str | None:
     """Return a message about missing packages or model files, or None. The model is not loaded."""
-    if not all(find_spec(name) for name in _NEEDED):
+    if not all(find_spec(name) for name in _REQUIRED_PACKAGES):
         return "it needs the packages of requirements/embeddings.txt (pip install 'anvil-store[embeddings]')"
     for names in ((_TOKENIZER,), _WEIGHTS):
         if not any(os.access(folder / name, os.R_OK) for name in names):
@@ -36,7 +36,7 @@ def what_is_missing(folder: Path) -> str | None:
     return None
 
 
-class LocalEmbeddings:
+class LocalEmbedder:
     """A local embedding model, one per process. It is loaded on first use and runs on one core."""
 
     def __init__(self, folder: Path, model: str = "", text_characters: int = 8_000) -> None:
@@ -50,19 +50,19 @@ class LocalEmbeddings:
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def of(self, texts: Sequence[str]) -> list[list[float]]:
-        """Return one vector per text, in order. Raises `EmbeddingsUnavailable` or `TextRefused`."""
+        """Return one vector per text, in order. Raises `EmbeddingsUnavailable` or `TextRejectedError`."""
         # Embed one text at a time. Batches are no faster on one core, and a shutdown then waits for only one text.
         loop = asyncio.get_running_loop()
-        return [await loop.run_in_executor(self._thread, self._of, text[: self.text_characters]) for text in texts]
+        return [await loop.run_in_executor(self._thread, self._embed, text[: self.text_characters]) for text in texts]
 
-    def _of(self, text: str) -> list[float]:
+    def _embed(self, text: str) -> list[float]:
         try:
             self._loaded = self._loaded or _Model(self._folder)
             vector = self._loaded.vector(text.encode(errors="replace").decode())
         except Exception as error:  # Neither library raises a more specific type.
             raise EmbeddingsUnavailable(f"the model in {self._folder} does not run: {str(error)[:300]}") from error
         if not is_comparable(vector):
-            raise TextRefused("the model makes no vector of it")
+            raise TextRejectedError("the model makes no vector of it")
         return vector
 
 
@@ -86,7 +86,7 @@ class _Model:
         self._session = onnxruntime.InferenceSession(weights, options, providers=["CPUExecutionProvider"])
         self._inputs = [each.name for each in self._session.get_inputs()]
         outputs = [each.name for each in self._session.get_outputs()]
-        self._output = _OF_WHOLE_TEXT if _OF_WHOLE_TEXT in outputs else outputs[0]
+        self._output = _SENTENCE_OUTPUT if _SENTENCE_OUTPUT in outputs else outputs[0]
 
     def vector(self, text: str) -> list[float]:
         """Return the embedding of a text, or an empty list if it has no tokens."""

@@ -12,17 +12,17 @@ from typing import Final
 
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidArgument
-from dataplane.metadata.database.replica import Reads
-from dataplane.metadata.listings.key_ranges import KeyRange, Ranges, common, without
+from dataplane.metadata.database.replica import DatabaseReader
+from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, difference, intersection
 from dataplane.search import notices
 from dataplane.search.model.definition import IndexDefinition
 from dataplane.search.model.query_tree import QueryTree
-from dataplane.search.notices import Notice
-from dataplane.search.paging import Found, Walk
-from dataplane.search.postgres.document_search import Match
+from dataplane.search.notices import SearchNotice
+from dataplane.search.paging import HitPage, HitPager
+from dataplane.search.postgres.document_search import DocumentMatch
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.name_search import NameSearch
-from dataplane.search.query import Query
+from dataplane.search.query import SearchQuery
 
 _ALL: Final = "all:"
 _REST: Final = "rest:"
@@ -33,29 +33,29 @@ A search that began without an index continues without it, so that no hit is rep
 
 
 @dataclass(frozen=True, slots=True)
-class Names:
+class NameSearchPlan:
     """The part of a text search that matches objects by name."""
 
-    reads: Reads
+    reads: DatabaseReader
     bucket_id: int
     tree: QueryTree
-    ranges: Ranges
+    ranges: KeyRanges
     indexed: IndexDefinition | None = None
     """The definition of the index, whose keys are excluded from the name search. None if no index is used."""
-    notice: Notice | None = None
+    notice: SearchNotice | None = None
 
     @property
     def only(self) -> bool:
         """Whether only names are searched, and no contents."""
         return self.indexed is None
 
-    def notices(self, found: Found) -> list[Notice]:
-        said = [] if self.notice is None else [self.notice]
-        return [*said, notices.names_cut()] if found.incomplete and found.place is None else said
+    def notices(self, found: HitPage) -> list[SearchNotice]:
+        own_notices = [] if self.notice is None else [self.notice]
+        return [*own_notices, notices.names_truncated()] if found.incomplete and found.place is None else own_notices
 
-    async def walk(self, walk: Walk, matches: Sequence[Match], place: str) -> Found:
+    async def walk(self, walk: HitPager, matches: Sequence[DocumentMatch], place: str) -> HitPage:
         """Return a page of the ranked `matches`, followed by the hits by name."""
-        ranked = Found([], None)
+        ranked = HitPage([], None)
         if self.indexed is not None and not place.startswith(_REST):
             # While an index is rebuilt with a narrower definition, its old generation has keys outside the new one.
             covered = [match for match in matches if self.indexed.holds(match.key)]
@@ -64,7 +64,7 @@ class Names:
             return ranked
         mark = _ALL if self.only else _REST
         if len(ranked.hits) == walk.limit:
-            return Found(ranked.hits, mark)
+            return HitPage(ranked.hits, mark)
         if self.only and place and not place.startswith(_ALL):
             raise InvalidArgument("token", "...", "the index has changed since the last page; begin without a token")
         rest = replace(walk, reader=replace(walk.reader, listed=self.ranges), limit=walk.limit - len(ranked.hits))
@@ -72,15 +72,21 @@ class Names:
         found = await rest.by_key(place.removeprefix(mark) if place.startswith(mark) else "", search)
         # Clients follow tokens to the end. With an index they expect a quick answer, not a scan of the whole bucket.
         is_last = found.place is None or (found.incomplete and not self.only)
-        return Found([*ranked.hits, *found.hits], None if is_last else f"{mark}{found.place}", found.incomplete)
+        return HitPage([*ranked.hits, *found.hits], None if is_last else f"{mark}{found.place}", found.incomplete)
 
 
-def names_of(
-    reads: Reads, bucket: BucketRecord, index: TextIndex | None, query: Query, *, listed: Ranges, place: str
-) -> Names:
+def plan_name_search(
+    reads: DatabaseReader,
+    bucket: BucketRecord,
+    index: TextIndex | None,
+    query: SearchQuery,
+    *,
+    listed: KeyRanges,
+    place: str,
+) -> NameSearchPlan:
     """Decide which of the `listed` keys are searched by name. `place` is where the page starts."""
     assert query.text is not None, "only a text is searched in names"
-    names = Names(reads, bucket.id, query.text.tree, listed)
+    names = NameSearchPlan(reads, bucket.id, query.text.tree, listed)
     if query.names_only:
         return names
     if index is None:
@@ -90,9 +96,9 @@ def names_of(
         return replace(names, notice=notices.fields_only(bucket.name))
     covered = (KeyRange.below(definition.prefix),)
     outside = notices.outside_index(bucket.name)
-    if listed and not common(listed, covered):
+    if listed and not intersection(listed, covered):
         return replace(names, notice=outside)
     if place.startswith(_ALL) or (query.names_while_building and not index.generation):
         return replace(names, notice=notices.building(bucket.name))
-    ranges = without(listed, covered) if query.suffix.endswith(definition.suffix) else listed
+    ranges = difference(listed, covered) if query.suffix.endswith(definition.suffix) else listed
     return replace(names, ranges=ranges, indexed=definition, notice=outside if ranges else None)

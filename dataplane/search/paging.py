@@ -11,34 +11,34 @@ from typing import Final, NamedTuple, TypeAlias
 
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
 from dataplane.contracts.values import ObjectVersion
-from dataplane.metadata.listings.key_ranges import Ranges, common
-from dataplane.metadata.listings.keyspace import after
-from dataplane.search.postgres.document_search import Match, order_of
+from dataplane.metadata.listings.key_ranges import KeyRanges, intersection
+from dataplane.metadata.listings.keyspace import key_successor
+from dataplane.search.postgres.document_search import DocumentMatch, rank_sort_key
 from dataplane.search.postgres.name_search import NameSearch
-from dataplane.search.postgres.object_search import COMPARED_AT_ONCE, RowSearch
+from dataplane.search.postgres.object_search import OBJECTS_PER_SCAN, RowSearch
 from dataplane.search.postgres.ordered_search import OrderedSearch
 
-MOST_AT_ONCE: Final = 2_000
+MAX_BATCH_SIZE: Final = 2_000
 """The limit to which the batch of matches grows if pages are small and the caller may read few objects."""
 
-MayRead: TypeAlias = Callable[[Sequence[ObjectVersion], bool], Awaitable[Sequence[bool]]]
+ReadCheck: TypeAlias = Callable[[Sequence[ObjectVersion], bool], Awaitable[Sequence[bool]]]
 """Returns whether the caller may read each object. If the flag is true, its tags must be readable too."""
 
 
 @dataclass(frozen=True, slots=True)
-class Reader:
+class SearchCaller:
     """The caller of a search, and its permissions in the bucket."""
 
     name: str
-    listed: Ranges
+    listed: KeyRanges
     """The key ranges that the caller may list."""
-    may_read: MayRead
+    may_read: ReadCheck
     """The access check for individual hits."""
     scope: KeyScope = ANY_KEY
     """The key ranges in which the caller may be able to read objects."""
 
 
-class Found(NamedTuple):
+class HitPage(NamedTuple):
     hits: list[ObjectVersion]
     place: str | None
     """The position at which the next page starts, or None if this is the last page."""
@@ -47,69 +47,69 @@ class Found(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Walk:
+class HitPager:
     rows: RowSearch
-    reader: Reader
+    reader: SearchCaller
     limit: int
     with_tags: bool
     max_compared: int
 
-    async def by_key(self, start: str, names: NameSearch | None = None) -> Found:
+    async def by_key(self, start: str, names: NameSearch | None = None) -> HitPage:
         """Return the page that begins at the key `start`. With `names`, only the objects that it finds."""
         hits: list[ObjectVersion] = []
-        compared, at_once = 0, self.limit
+        compared, batch_size = 0, self.limit
         for keys in self.reader.listed:
             while (rest := keys.rest(start)) is not None:
                 if compared >= self.max_compared:
-                    return Found(hits, start, True)
+                    return HitPage(hits, start, True)
                 # The end of a page must not reveal which unreadable objects match.
-                most = min(COMPARED_AT_ONCE, self.max_compared - compared)
-                stretch = await (names or self.rows).stretch(rest, limit=at_once, most=most)
-                compared += stretch.compared
-                hits += await self._readable(stretch.found)
+                max_scanned = min(OBJECTS_PER_SCAN, self.max_compared - compared)
+                scanned = await (names or self.rows).stretch(rest, limit=batch_size, most=max_scanned)
+                compared += scanned.compared
+                hits += await self._readable(scanned.found)
                 if len(hits) >= self.limit:
-                    return Found(hits[: self.limit], after(hits[self.limit - 1].key))
-                start = rest.stop if stretch.next_start is None else stretch.next_start
-                at_once = max(at_once, min(4 * at_once, MOST_AT_ONCE))  # Few of the matches may be readable.
-        return Found(hits, None)
+                    return HitPage(hits[: self.limit], key_successor(hits[self.limit - 1].key))
+                start = rest.stop if scanned.next_start is None else scanned.next_start
+                batch_size = max(batch_size, min(4 * batch_size, MAX_BATCH_SIZE))  # Few of the matches may be readable.
+        return HitPage(hits, None)
 
-    async def by_field(self, search: OrderedSearch, start: str) -> Found:
+    async def by_field(self, search: OrderedSearch, start: str) -> HitPage:
         """Return a page in field order.
 
         Only fully readable key ranges are searched, because the positions of other objects would leak information about
         them.
         """
-        ranges = common(self.reader.listed, self.reader.scope.sure)
+        ranges = intersection(self.reader.listed, self.reader.scope.sure)
         hits: list[ObjectVersion] = []
         compared = 0
         place: str | None = start
         while place is not None:
             left = self.limit - len(hits)
             if not left or compared >= self.max_compared:
-                return Found(hits, place, left > 0)
-            most = min(COMPARED_AT_ONCE, self.max_compared - compared)
-            stretch = await search.stretch(ranges, place, limit=left, most=most)
-            compared += stretch.compared
-            hits += await self._readable(stretch.found)
-            place = stretch.next_start
-        return Found(hits, None, bool(common(self.reader.listed, self.reader.scope.perhaps)))
+                return HitPage(hits, place, left > 0)
+            max_scanned = min(OBJECTS_PER_SCAN, self.max_compared - compared)
+            scanned = await search.stretch(ranges, place, limit=left, most=max_scanned)
+            compared += scanned.compared
+            hits += await self._readable(scanned.found)
+            place = scanned.next_start
+        return HitPage(hits, None, bool(intersection(self.reader.listed, self.reader.scope.perhaps)))
 
-    async def by_rank(self, matches: Sequence[Match], place: str) -> Found:
+    async def by_rank(self, matches: Sequence[DocumentMatch], place: str) -> HitPage:
         """Return a page of the readable matches that follow `place`, the position of the previous page's last hit."""
-        rest = [match for match in matches if not place or order_of(match.place) > order_of(place)]
+        rest = [match for match in matches if not place or rank_sort_key(match.place) > rank_sort_key(place)]
         hits: list[ObjectVersion] = []
-        start, at_once = 0, min(2 * self.limit, MOST_AT_ONCE)
+        start, batch_size = 0, min(2 * self.limit, MAX_BATCH_SIZE)
         while start < len(rest):
-            hits += await self._of_matches(rest[start : start + at_once])
+            hits += await self._of_matches(rest[start : start + batch_size])
             if len(hits) > self.limit:
                 del hits[self.limit :]
                 last = next(match for match in rest if match.key == hits[-1].key)
-                return Found(hits, last.place)
-            start += at_once
-            at_once = min(4 * at_once, MOST_AT_ONCE)  # Few of the matches may be readable.
-        return Found(hits, None)
+                return HitPage(hits, last.place)
+            start += batch_size
+            batch_size = min(4 * batch_size, MAX_BATCH_SIZE)  # Few of the matches may be readable.
+        return HitPage(hits, None)
 
-    async def _of_matches(self, matches: Sequence[Match]) -> list[ObjectVersion]:
+    async def _of_matches(self, matches: Sequence[DocumentMatch]) -> list[ObjectVersion]:
         found = await self.rows.among({match.key: match.written for match in matches})
         return await self._readable([found[match.key] for match in matches if match.key in found])
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.search.model.filters import EVERYTHING, Filter, fields_of, parse_filter
-from dataplane.search.model.object_fields import asks_for_tags
+from dataplane.search.model.filters import MATCH_ALL, SearchFilter, fields_of, parse_filter
+from dataplane.search.model.object_fields import reveals_tags
 from dataplane.search.model.query_tree import parse_tree
 from dataplane.search.model.text_query import TextQuery, parse_text
 
@@ -29,7 +29,7 @@ _SAME_FOR_ALL_PAGES: Final = ("suffix", "filter", "text", "order_by", "descendin
 
 
 @dataclass(frozen=True, slots=True)
-class Near:
+class NearClause:
     """A request for the objects whose vectors in an index are near to the given vector."""
 
     vector_bucket: str
@@ -39,10 +39,10 @@ class Near:
 
 
 @dataclass(frozen=True, slots=True)
-class Query:
+class SearchQuery:
     prefix: str = ""
     suffix: str = ""
-    filter: Filter = EVERYTHING
+    filter: SearchFilter = MATCH_ALL
     text: TextQuery | None = None
     """The text query. If it is None, objects are matched by their metadata and returned in key order."""
     semantic: str = ""
@@ -52,7 +52,7 @@ class Query:
     descending: bool = False
     facets: tuple[str, ...] = ()
     """Fields whose values are counted."""
-    near: Near | None = None
+    near: NearClause | None = None
     fresh: bool = False
     """Whether to wait until the text index includes all earlier writes."""
     after: int | None = None
@@ -67,11 +67,11 @@ class Query:
     """Search names instead of failing while the text index is built for the first time."""
 
     @property
-    def tells_of_tags(self) -> bool:
-        return asks_for_tags([*fields_of(self.filter), *filter(None, (self.order_by,)), *self.facets])
+    def uses_tags(self) -> bool:
+        return reveals_tags([*fields_of(self.filter), *filter(None, (self.order_by,)), *self.facets])
 
 
-def parse_query(document: object, *, prefix: str = "") -> Query:
+def parse_query(document: object, *, prefix: str = "") -> SearchQuery:
     """Build a query from decoded JSON. Raises `InvalidArgument` if it is invalid.
 
     `prefix` is passed separately from the document, because permissions depend on it.
@@ -81,71 +81,71 @@ def parse_query(document: object, *, prefix: str = "") -> Query:
     for name in document:
         if name not in _MEMBERS:
             raise InvalidArgument("body", str(name)[:64], f"a search has {', '.join(_MEMBERS)}")
-    said = {**_MEMBERS, **document, "prefix": prefix}
+    members = {**_MEMBERS, **document, "prefix": prefix}
     for name in ("prefix", "suffix", "token", "text", "order_by"):
-        _require_text(name, said[name])
+        _require_text(name, members[name])
     for name in ("any_word", "semantic", "fresh", "descending", "names_only", "names_while_building"):
-        if not isinstance(said[name], bool):
-            raise InvalidArgument(name, str(said[name])[:64], "it must be true or false")
-    if said["text"] and said["order_by"]:
+        if not isinstance(members[name], bool):
+            raise InvalidArgument(name, str(members[name])[:64], "it must be true or false")
+    if members["text"] and members["order_by"]:
         raise InvalidArgument(
-            "order_by", said["order_by"][:64], "hits of a text come in the order of how well they fit"
+            "order_by", members["order_by"][:64], "hits of a text come in the order of how well they fit"
         )
-    limit = said["limit"]
+    limit = members["limit"]
     if not isinstance(limit, int) or isinstance(limit, bool) or not 1 <= limit <= MAX_HITS:
         raise InvalidArgument("limit", str(limit)[:64], f"it must be a number from 1 to {MAX_HITS}")
-    return Query(
+    return SearchQuery(
         prefix,
-        said["suffix"],
-        EVERYTHING if said["filter"] is None else parse_filter(said["filter"]),
-        parse_text(said["text"], any_word=said["any_word"]) if said["text"] else None,
-        _meaning(said),
-        said["order_by"],
-        said["descending"],
-        _facets(said["facets"]),
-        _near(said),
-        said["fresh"],
-        _change(said["after"]),
+        members["suffix"],
+        MATCH_ALL if members["filter"] is None else parse_filter(members["filter"]),
+        parse_text(members["text"], any_word=members["any_word"]) if members["text"] else None,
+        _semantic_text(members),
+        members["order_by"],
+        members["descending"],
+        _facets(members["facets"]),
+        _near(members),
+        members["fresh"],
+        _change(members["after"]),
         limit,
-        said["token"],
-        (prefix, *(said[name] for name in _SAME_FOR_ALL_PAGES), *filter(said.get, _FLAGS_FOR_ALL_PAGES)),
-        said["names_only"],
-        said["names_while_building"],
+        members["token"],
+        (prefix, *(members[name] for name in _SAME_FOR_ALL_PAGES), *filter(members.get, _FLAGS_FOR_ALL_PAGES)),
+        members["names_only"],
+        members["names_while_building"],
     )
 
 
-def _meaning(said: Mapping[str, Any]) -> str:
-    if not said["semantic"]:
+def _semantic_text(members: Mapping[str, Any]) -> str:
+    if not members["semantic"]:
         return ""
-    if not said["text"] or said["near"] is not None:
+    if not members["text"] or members["near"] is not None:
         raise InvalidArgument(
             "semantic", "true", "it is about the meaning of `text`, and `near` about that of a vector"
         )
-    if said["names_only"]:
+    if members["names_only"]:
         raise InvalidArgument("names_only", "true", "`semantic` searches contents; leave out one of the two")
-    _require_one_page(said, "semantic")
-    return parse_tree(said["text"], any_word=said["any_word"]).plain_text
+    _require_one_page(members, "semantic")
+    return parse_tree(members["text"], any_word=members["any_word"]).plain_text
 
 
-def _require_one_page(said: Mapping[str, Any], kind: str) -> None:
+def _require_one_page(members: Mapping[str, Any], kind: str) -> None:
     for name in ("order_by", "facets", "token"):
-        if said[name]:
+        if members[name]:
             raise InvalidArgument(
-                name, str(said[name])[:64], f"a search with `{kind}` has one page, the best hits first"
+                name, str(members[name])[:64], f"a search with `{kind}` has one page, the best hits first"
             )
 
 
-def _near(said: Mapping[str, Any]) -> Near | None:
-    given = said["near"]
+def _near(members: Mapping[str, Any]) -> NearClause | None:
+    given = members["near"]
     if given is None:
         return None
-    _require_one_page(said, "near")
+    _require_one_page(members, "near")
     if not isinstance(given, dict) or given.keys() != {"index", "vector"}:
         reason = 'it must be like {"index": "VECTOR-BUCKET/INDEX", "vector": [0.1, 0.2]}'
         raise InvalidArgument("near", str(given)[:64], reason)
     _require_text("near.index", given["index"])
     bucket, _, index = given["index"].partition("/")
-    return Near(bucket, index, given["vector"])
+    return NearClause(bucket, index, given["vector"])
 
 
 def _change(given: object) -> int | None:

@@ -10,23 +10,23 @@ from dataplane.contracts.values import BucketRecord
 from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.document_vectors import DocumentVectors
-from dataplane.search.embeddings import Embedder, EmbeddingsUnavailable, TextRefused
+from dataplane.search.embeddings import Embedder, EmbeddingsUnavailable, TextRejectedError
 from dataplane.search.hybrid import HybridSearch
-from dataplane.search.service import Searches
+from dataplane.search.service import SearchService
 
 logger = logging.getLogger(__name__)
 
-_ELSE: Final = "Search without `semantic`, or try again later."
+_RETRY_HINT: Final = "Search without `semantic`, or try again later."
 
 
-class SemanticSearches:
+class SemanticSearchService:
     """Prepares semantic searches with an embedding model. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool, embeddings: Embedder) -> None:
         self._vectors = DocumentVectors(pool, embeddings.model)
         self._embeddings = embeddings
 
-    async def search(self, searches: Searches, bucket: BucketRecord, text: str) -> HybridSearch:
+    async def search(self, searches: SearchService, bucket: BucketRecord, text: str) -> HybridSearch:
         """Embed the text, and return a hybrid search over the vectors of the bucket's documents.
 
         Raises `NoTextIndex`, `IndexNotReady` or `InvalidArgument`.
@@ -39,13 +39,13 @@ class SemanticSearches:
             )
         try:
             [embedding] = await self._embeddings.of([text])
-        except TextRefused as error:
+        except TextRejectedError as error:
             raise InvalidArgument(
                 "text", text[:64], "the model of this store cannot take it; say it shorter"
             ) from error
         except EmbeddingsUnavailable as error:
             logger.warning("A search by meaning failed", extra={"reason": str(error)})
-            raise IndexNotReady(f"The model of this store does not answer. {_ELSE}") from None
+            raise IndexNotReady(f"The model of this store does not answer. {_RETRY_HINT}") from None
         if len(embedding) != vectors.dimension:
-            raise IndexNotReady(f"The documents are being embedded anew. {_ELSE}")
+            raise IndexNotReady(f"The documents are being embedded anew. {_RETRY_HINT}")
         return HybridSearch(searches, self._vectors.store, vectors, json.dumps(embedding), index)

@@ -14,33 +14,33 @@ from typing import Any, Final
 from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument, NoTextIndex
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.database.replica import Reads
-from dataplane.metadata.listings.key_ranges import common, without
+from dataplane.metadata.database.replica import DatabaseReader
+from dataplane.metadata.listings.key_ranges import difference, intersection
 from dataplane.search import notices
-from dataplane.search.backend import DatabaseWords, WordSearch, WordStore
-from dataplane.search.facets import COUNTED, facets_document
-from dataplane.search.fence import Fence
-from dataplane.search.hit_texts import HitTexts, TextReader
-from dataplane.search.index_report import Reporter
-from dataplane.search.model.object_fields import described
+from dataplane.search.backend import PostgresSearchBackend, SearchBackend, TextSearch
+from dataplane.search.facets import MAX_COUNTED, facets_document
+from dataplane.search.fence import IndexFence
+from dataplane.search.hit_texts import HitTextReader, HitTexts
+from dataplane.search.index_report import IndexReporter
+from dataplane.search.model.object_fields import hit_document
 from dataplane.search.model.text_query import TextQuery
-from dataplane.search.names import names_of
-from dataplane.search.notices import Notice
+from dataplane.search.names import plan_name_search
+from dataplane.search.notices import SearchNotice
 from dataplane.search.page_token import PageTokens
-from dataplane.search.paging import MayRead, Reader, Walk
+from dataplane.search.paging import HitPager, ReadCheck, SearchCaller
 from dataplane.search.postgres.document_labels import FOREIGN, WITH_ACL
-from dataplane.search.postgres.document_search import BOUNDS, Bounds, Match, order_of
+from dataplane.search.postgres.document_search import BOUNDS, DocumentMatch, SearchBounds, rank_sort_key
 from dataplane.search.postgres.index_rows import IndexRows, TextIndex
 from dataplane.search.postgres.object_search import RowSearch
-from dataplane.search.postgres.ordered_search import Order, OrderedSearch
-from dataplane.search.query import Query
+from dataplane.search.postgres.ordered_search import FieldOrder, OrderedSearch
+from dataplane.search.query import SearchQuery
 
 _RANKING: Final = re.compile(r"[a-z]+\|")
 """Matches the language prefix of a ranked hit's position. Ranks from different analyses cannot be compared."""
 
 
 @dataclass(frozen=True, slots=True)
-class Page:
+class SearchPage:
     hits: Sequence[ObjectVersion]
     next_token: str | None
     """The token for the next page, or None if this is the last."""
@@ -53,14 +53,14 @@ class Page:
     """The facet counts, which only the first page has."""
     names_only: bool = False
     """Whether the text was searched in names only, not in contents."""
-    notices: Sequence[Notice] = ()
+    notices: Sequence[SearchNotice] = ()
     partial: dict[str, str] = field(default_factory=dict)
     """A description of the missing text of each partly indexed hit, by key."""
     word_forms: set[str] = field(default_factory=set)
     """The folded words of the snippets that match only by their stem."""
 
     def document(self) -> dict[str, Any]:
-        hits = [described(version, with_tags=self.with_tags) for version in self.hits]
+        hits = [hit_document(version, with_tags=self.with_tags) for version in self.hits]
         for hit in hits:
             if hit["key"] in self.snippets:
                 hit["snippet"] = self.snippets[hit["key"]]
@@ -76,7 +76,7 @@ class Page:
         return page if self.facets is None else {**page, "facets": self.facets}
 
 
-class Searches:
+class SearchService:
     """The search service, one per process. `secret` signs page tokens and must be the same across the region."""
 
     def __init__(
@@ -84,24 +84,24 @@ class Searches:
         pool: MetadataPool,
         secret: str,
         *,
-        bounds: Bounds = BOUNDS,
-        reads: Reads | None = None,
-        words: WordStore | None = None,
+        bounds: SearchBounds = BOUNDS,
+        reads: DatabaseReader | None = None,
+        words: SearchBackend | None = None,
     ) -> None:
         self._reads = reads or pool
-        self._words = words or DatabaseWords(pool)
+        self._words = words or PostgresSearchBackend(pool)
         self.indexes = IndexRows(pool)
-        self.fence = Fence(pool)
-        self.texts = TextReader(pool)
+        self.fence = IndexFence(pool)
+        self.texts = HitTextReader(pool)
         self._tokens = PageTokens(secret)
         self._bounds = bounds
 
-    async def page(self, bucket: BucketRecord, query: Query, reader: Reader) -> Page:
+    async def page(self, bucket: BucketRecord, query: SearchQuery, reader: SearchCaller) -> SearchPage:
         """Return one page of hits. Raises `InvalidArgument`, `NoTextIndex` or `IndexNotReady`."""
         bound_to = [reader.name, bucket.id, *query.asked]
         place = self._tokens.read(query.token, bound_to) if query.token else ""
         rows = RowSearch(self._reads, bucket.id, query.filter, suffix=query.suffix)
-        walk = Walk(rows, reader, query.limit, query.tells_of_tags, self._bounds.compared)
+        walk = HitPager(rows, reader, query.limit, query.uses_tags, self._bounds.compared)
         if query.text is not None:
             page = await self._text_page(bucket, query, query.text, walk, place)
         else:
@@ -110,7 +110,7 @@ class Searches:
             return page
         return replace(page, next_token=self._tokens.write(page.next_token, bound_to))
 
-    async def _filtered_page(self, bucket: BucketRecord, query: Query, walk: Walk, place: str) -> Page:
+    async def _filtered_page(self, bucket: BucketRecord, query: SearchQuery, walk: HitPager, place: str) -> SearchPage:
         """Return a page of a search without text. Its `next_token` is still the unsigned position."""
         if query.order_by:
             index = await self._ready_index(bucket, query)
@@ -120,41 +120,45 @@ class Searches:
             found = await walk.by_key(place)
         facets = None
         if query.facets and not query.token:
-            counted = await replace(walk, limit=COUNTED + 1).by_key("")
+            counted = await replace(walk, limit=MAX_COUNTED + 1).by_key("")
             facets = facets_document(counted.hits, query.facets, complete=counted.place is None)
-        return Page(found.hits, found.place, found.incomplete, walk.with_tags, facets=facets)
+        return SearchPage(found.hits, found.place, found.incomplete, walk.with_tags, facets=facets)
 
-    async def _text_page(self, bucket: BucketRecord, query: Query, text: TextQuery, walk: Walk, place: str) -> Page:
+    async def _text_page(
+        self, bucket: BucketRecord, query: SearchQuery, text: TextQuery, walk: HitPager, place: str
+    ) -> SearchPage:
         """Return a page of a text search. Its `next_token` is still the unsigned position."""
         index = await self.indexes.of_bucket(bucket.id)
-        names = names_of(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
+        names = plan_name_search(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
         texts = HitTexts({}, {}, set())
-        matches: list[Match] = []
-        cut = False
-        said: list[Notice] = []
+        matches: list[DocumentMatch] = []
+        truncated = False
+        page_notices: list[SearchNotice] = []
         if names.only:
             found = await names.walk(walk, matches, place)
         else:
             index = await self._ready_index(bucket, query)
-            place = _place_in(index, place)
-            bounds = self._bounds._replace(ranked=COUNTED) if query.facets else self._bounds
+            place = _strip_ranking(index, place)
+            bounds = self._bounds._replace(ranked=MAX_COUNTED) if query.facets else self._bounds
             compiled = await self.texts.compile(index, text)
             search = self._words.search(self._reads, index, compiled, bounds, wanted=query.filter, suffix=query.suffix)
-            matches, cut = await _matches(search, walk.reader)
+            matches, truncated = await _matches(search, walk.reader)
             found = await names.walk(walk, matches, place)
             if _is_ranked(found.place):
                 found = found._replace(place=f"{_ranking(index)}{found.place}")
-            texts = await self.texts.of_hits(index, text, search.shown, found.hits)
+            texts = await self.texts.read_hit_texts(index, text, search.shown, found.hits)
             if index.format == 1:
-                cut, said = True, [notices.outdated_index(bucket.name)]
+                truncated, page_notices = True, [notices.outdated_index(bucket.name)]
         facets = None
         if query.facets and not query.token:
-            counted = await names.walk(replace(walk, limit=COUNTED + 1), matches, "")
-            complete = counted.place is None and not counted.incomplete and not cut
+            counted = await names.walk(replace(walk, limit=MAX_COUNTED + 1), matches, "")
+            complete = counted.place is None and not counted.incomplete and not truncated
             facets = facets_document(counted.hits, query.facets, complete=complete)
-        incomplete = found.incomplete or (cut and found.place is None)
-        said += names.notices(found)
-        page = Page(found.hits, found.place, incomplete, walk.with_tags, texts.snippets, facets, names.only, said)
+        incomplete = found.incomplete or (truncated and found.place is None)
+        page_notices += names.notices(found)
+        page = SearchPage(
+            found.hits, found.place, incomplete, walk.with_tags, texts.snippets, facets, names.only, page_notices
+        )
         return replace(page, partial=texts.partial, word_forms=texts.word_forms)
 
     async def index(self, bucket: BucketRecord) -> TextIndex:
@@ -171,11 +175,11 @@ class Searches:
             raise NoTextIndex(bucket.name, has_fields=True)
         return index
 
-    def report(self, index: TextIndex, may_read: MayRead) -> Reporter:
+    def report(self, index: TextIndex, may_read: ReadCheck) -> IndexReporter:
         """Return the report on the readable files whose text the index lacks."""
-        return Reporter(self._reads, index, may_read, self._bounds.judged)
+        return IndexReporter(self._reads, index, may_read, self._bounds.judged)
 
-    async def _ready_index(self, bucket: BucketRecord, query: Query) -> TextIndex:
+    async def _ready_index(self, bucket: BucketRecord, query: SearchQuery) -> TextIndex:
         is_fresh = query.fresh or query.after is not None
         if is_fresh:
             await self.fence.wait(None if query.fresh else query.after)
@@ -187,18 +191,18 @@ class Searches:
         return index
 
 
-async def _matches(search: WordSearch, reader: Reader) -> tuple[list[Match], bool]:
+async def _matches(search: TextSearch, reader: SearchCaller) -> tuple[list[DocumentMatch], bool]:
     """Return the matches that the caller might be allowed to read, best first, and whether there may be more."""
     listed, scope = reader.listed, reader.scope
-    sure = common(listed, scope.sure)
+    sure = intersection(listed, scope.sure)
     parts = [
-        await search.among_readable(sure),
-        await search.to_judge(without(common(listed, scope.perhaps), sure)),
-        await search.to_judge(listed, FOREIGN),
-        await search.to_judge(without(listed, scope.possible), WITH_ACL),
+        await search.search_readable(sure),
+        await search.search_unchecked(difference(intersection(listed, scope.perhaps), sure)),
+        await search.search_unchecked(listed, FOREIGN),
+        await search.search_unchecked(difference(listed, scope.possible), WITH_ACL),
     ]
     found = {match.key: match for part in parts for match in part.found}
-    return sorted(found.values(), key=lambda match: order_of(match.place)), any(part.cut for part in parts)
+    return sorted(found.values(), key=lambda match: rank_sort_key(match.place)), any(part.cut for part in parts)
 
 
 def _ranking(index: TextIndex) -> str:
@@ -209,7 +213,7 @@ def _is_ranked(place: str | None) -> bool:
     return bool(place and place[0].isdigit())
 
 
-def _place_in(index: TextIndex, place: str) -> str:
+def _strip_ranking(index: TextIndex, place: str) -> str:
     """Return the place without its ranking. Raises `InvalidArgument` if the index now ranks in another way."""
     ranking = match[0] if (match := _RANKING.match(place)) else ""
     place = place.removeprefix(ranking)
@@ -218,7 +222,7 @@ def _place_in(index: TextIndex, place: str) -> str:
     return place
 
 
-def _order(index: TextIndex, name: str, *, descending: bool) -> Order:
+def _order(index: TextIndex, name: str, *, descending: bool) -> FieldOrder:
     """Return the sort order for a field of the index.
 
     Raises `InvalidArgument` for an unknown field, and `IndexNotReady` while the fields are being built.
@@ -229,4 +233,4 @@ def _order(index: TextIndex, name: str, *, descending: bool) -> Order:
         raise InvalidArgument("order_by", name[:64], f"the index of the bucket does not have it; {known}")
     if index.generation < index.fields_since:
         raise IndexNotReady("The fields of the index are still being built. Try again later.")
-    return Order(names.index(name) + 1, descending)
+    return FieldOrder(names.index(name) + 1, descending)

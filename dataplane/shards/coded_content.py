@@ -10,24 +10,24 @@ from dataclasses import replace
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import SEAL_BYTES, Stripes
+from dataplane.erasure.stripes import SEAL_BYTES, StripeLayout
 from dataplane.placement.domains import spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 from dataplane.shards.fragments import FragmentReader
-from dataplane.shards.rebuild import PATIENCE, ShardsInWriting
+from dataplane.shards.rebuild import BACKGROUND_TIMEOUTS, ShardSetWriter
 from dataplane.shards.store_selection import WriteSettings, choose_stores
 from dataplane.transport.base import ShardTransport
 
 
 def content_bytes(blob: BlobRecord) -> int:
-    stripes = Stripes.of(blob)
+    stripes = StripeLayout.of(blob)
     return blob.size + (stripes.segments * SEAL_BYTES if stripes.sealed else 0)
 
 
 async def read_content(transport: ShardTransport, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
     """Yield each segment, decoded from verified fragments. Close the iterator. Raises `TooFewFragmentsError`."""
-    stripes, codec = Stripes.of(blob), codec_for(blob.profile)
-    fragments = FragmentReader(transport, blob, patience=PATIENCE)
+    stripes, codec = StripeLayout.of(blob), codec_for(blob.profile)
+    fragments = FragmentReader(transport, blob, timeouts=BACKGROUND_TIMEOUTS)
     try:
         for segment in range(stripes.segments):
             yield codec.decode(await fragments.take(segment), stripes.coded_bytes(segment))
@@ -44,20 +44,20 @@ async def write_content(
     error from `segments`.
     """
     stores, profile = await choose_stores(transport, blob.size, settings, blob.wanted_profile)
-    chosen = spread(ranked(blob.id.bytes, stores), profile.shards)
+    chosen = spread(rank_stores(blob.id.bytes, stores), profile.shards)
     new = replace(blob, profile=profile, stores=tuple(store.number for store in chosen))
     codec = codec_for(profile)
-    writing = ShardsInWriting(transport, new, dict(enumerate(new.stores)), replacing=True)
+    writer = ShardSetWriter(transport, new, dict(enumerate(new.stores)), replacing=True)
     try:
         segment = 0
         async for coded in segments:
-            await writing.append(segment, dict(enumerate(codec.encode(coded))))
-            writing.require_all()
+            await writer.append(segment, dict(enumerate(codec.encode(coded))))
+            writer.require_all()
             segment += 1
         if segment == 0:
-            await writing.publish_empty()
-            writing.require_all()
+            await writer.publish_empty()
+            writer.require_all()
     except BaseException:
-        await writing.discard()
+        await writer.discard()
         raise
     return new

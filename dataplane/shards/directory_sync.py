@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 
-class _Turn:
+class _SyncState:
     """The sync state of one directory: the numbers of started and finished syncs, and of the last that failed."""
 
     __slots__ = ("descriptor", "failed", "failure", "finished", "running", "started", "users")
@@ -31,24 +31,24 @@ class _Turn:
         self.users = 0
 
 
-class Change:
+class DirectoryChange:
     """A handle for a directory change in progress."""
 
-    __slots__ = ("_entered", "_owner", "_turn")
+    __slots__ = ("_entered", "_owner", "_state")
 
-    def __init__(self, owner: DirectorySync, turn: _Turn) -> None:
+    def __init__(self, owner: DirectorySync, state: _SyncState) -> None:
         self._owner = owner
-        self._turn = turn
-        self._entered = turn.finished
+        self._state = state
+        self._entered = state.finished
 
     @property
     def descriptor(self) -> int:
         """The directory's file descriptor. `sync` covers changes made through it, even if its path has been reused."""
-        return self._turn.descriptor
+        return self._state.descriptor
 
     def sync(self) -> None:
         """Wait for a sync that starts after this call. Raises OSError if any sync has failed since the change began."""
-        self._owner._wait_or_run(self._turn, self._entered)
+        self._owner._wait_or_run(self._state, self._entered)
 
 
 class DirectorySync:
@@ -56,64 +56,65 @@ class DirectorySync:
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
-        self._turns: dict[str, _Turn] = {}
+        self._states: dict[str, _SyncState] = {}
 
     @contextmanager
-    def changing(self, path: str) -> Iterator[Change]:
-        """Open a directory and yield a `Change`. Modify the directory through its descriptor, then call its `sync`.
+    def changing(self, path: str) -> Iterator[DirectoryChange]:
+        """Open a directory and yield a `DirectoryChange`. Modify the directory through its descriptor, then call its
+        `sync`.
 
         Raises OSError if the directory does not exist. If it turns out to have been removed, call `forget` before
         retrying.
         """
         with self._changed:
-            turn = self._turns.get(path)
-            if turn is None:
-                turn = self._turns[path] = _Turn(os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC))
-            turn.users += 1
-            change = Change(self, turn)
+            state = self._states.get(path)
+            if state is None:
+                state = self._states[path] = _SyncState(os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC))
+            state.users += 1
+            change = DirectoryChange(self, state)
         try:
             yield change
         finally:
             with self._changed:
-                turn.users -= 1
-                last = turn.users == 0
-                if last and self._turns.get(path) is turn:
-                    del self._turns[path]
+                state.users -= 1
+                last = state.users == 0
+                if last and self._states.get(path) is state:
+                    del self._states[path]
             if last:
-                os.close(turn.descriptor)
+                os.close(state.descriptor)
 
     def forget(self, path: str) -> None:
         """Invalidate the descriptor of a removed directory, so that the next caller opens the path again."""
         with self._changed:
-            self._turns.pop(path, None)
+            self._states.pop(path, None)
 
     def sync(self, path: str) -> None:
         """Make all earlier changes to a directory durable."""
         with self.changing(path) as change:
             change.sync()
 
-    def _wait_or_run(self, turn: _Turn, entered: int) -> None:
+    def _wait_or_run(self, state: _SyncState, entered: int) -> None:
         with self._changed:
-            mine = turn.started + 1
+            needed = state.started + 1
         while True:
             with self._changed:
-                self._changed.wait_for(lambda: turn.finished >= mine or not turn.running)
-                if turn.failed > entered:
-                    assert turn.failure is not None
-                    raise OSError(turn.failure.errno, turn.failure.strerror) from turn.failure
-                if turn.finished >= mine:
+                self._changed.wait_for(lambda: state.finished >= needed or not state.running)
+                if state.failed > entered:
+                    assert state.failure is not None
+                    raise OSError(state.failure.errno, state.failure.strerror) from state.failure
+                if state.finished >= needed:
                     return
-                turn.running = True
-                turn.started += 1
-                current = turn.started
+                state.running = True
+                state.started += 1
+                current = state.started
             failure: OSError | None = None
             try:
-                os.fsync(turn.descriptor)
+                os.fsync(state.descriptor)
             except OSError as error:
                 failure = error
             with self._changed:
-                turn.running = False
-                turn.finished = current
+                state.running = False
+                state.finished = current
                 if failure is not None:
-                    turn.failed, turn.failure = current, failure
+                    state.failed, state.failure = current, failure
                 self._changed.notify_all()

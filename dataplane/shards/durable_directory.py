@@ -11,7 +11,7 @@ from pathlib import Path
 LEFTOVER_SECONDS = 3600.0
 """The age from which a temporary file is assumed to be abandoned."""
 
-_NOT_OURS = frozenset((errno.EACCES, errno.EPERM, errno.EROFS, errno.EINVAL))
+_UNSYNCABLE_ERRNOS = frozenset((errno.EACCES, errno.EPERM, errno.EROFS, errno.EINVAL))
 """The errors from syncing a directory that the process can only traverse, or whose file system cannot sync it."""
 
 
@@ -38,7 +38,7 @@ def make_durable_directory(path: Path, mode: int = 0o777) -> None:
     try:
         sync_directory(existing.parent)
     except OSError as error:
-        if error.errno not in _NOT_OURS:
+        if error.errno not in _UNSYNCABLE_ERRNOS:
             raise
     for directory in reversed(missing):
         if directory == path:

@@ -22,21 +22,21 @@ from uuid import UUID
 
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.runtime.failpoints import any_armed, hit
-from dataplane.shards.directory_sync import Change, DirectorySync
+from dataplane.shards.directory_sync import DirectoryChange, DirectorySync
 from dataplane.shards.identity import NotAStore, read_identity
 from dataplane.shards.layout import TEMPORARY_DIRECTORY, shard_path, temporary_path
-from dataplane.shards.native_publish import MAX_BUFFERS, Step, WholeShard, native_publish
+from dataplane.shards.native_publish import MAX_BUFFERS, PublishStep, WholeShard, native_publish
 from dataplane.shards.native_read import cached_read
 from dataplane.transport.base import (
+    BatchPublisher,
     Buffer,
     Extent,
     PendingShard,
-    PublishTogether,
     ShardFailure,
     ShardMissing,
     ShardUnreadable,
     StoreFailed,
-    StoreHasNoRoom,
+    StoreFull,
     StoreReadOnly,
     StoreSpace,
 )
@@ -54,7 +54,9 @@ MAX_KNOWN_DIRECTORIES = 4096
 
 _SYNC_FILE_RANGE_WRITE = 2
 
-_WITHIN_PUBLISH = frozenset({"shards.opened", "shards.appended", "shards.synced", "shards.renamed", "shards.published"})
+_PUBLISH_FAILPOINTS = frozenset(
+    {"shards.opened", "shards.appended", "shards.synced", "shards.renamed", "shards.published"}
+)
 """The failpoints that the native code would bypass. It is disabled while any of them is armed."""
 
 _UNREADABLE = frozenset({errno.EIO, errno.EUCLEAN, errno.EBADMSG, errno.EISDIR, errno.ENOTDIR, errno.ELOOP})
@@ -82,7 +84,7 @@ class StoreDirectory:
         self._number = number
         self._path = path
         self._id = store_id
-        self._least_reserve_bytes = reserve_bytes
+        self._min_reserve_bytes = reserve_bytes
         self._reserve_by_device = reserve_by_device or {}
         self._native = native
         self._sync = DirectorySync()
@@ -108,13 +110,13 @@ class StoreDirectory:
     def _reserve_bytes(self) -> int:
         """The space to leave free. It is not cached, because another drive may be mounted while the node runs."""
         if not self._reserve_by_device:
-            return self._least_reserve_bytes
-        return self._reserve_by_device.get(self.device(), self._least_reserve_bytes)
+            return self._min_reserve_bytes
+        return self._reserve_by_device.get(self.device(), self._min_reserve_bytes)
 
     def space(self) -> StoreSpace:
         """Return the store's capacity and free space. Raises `StoreFailed` if it is missing, replaced or read-only."""
-        with self._failures("look at", "the store"):
-            self.require_itself()
+        with self._translate_errors("look at", "the store"):
+            self.verify_identity()
             found = os.statvfs(self._path)
             total_bytes, device = found.f_blocks * found.f_frsize, os.stat(self._path).st_dev
             if found.f_flag & os.ST_RDONLY:
@@ -126,7 +128,7 @@ class StoreDirectory:
         reserve = self._reserve_bytes
         return StoreSpace(total_bytes, max(0, free - reserve), min(free, reserve), device)
 
-    def require_itself(self) -> None:
+    def verify_identity(self) -> None:
         """Raise `StoreFailed` if the store is missing or another store is in its place."""
         try:
             identity = read_identity(self._path)
@@ -138,7 +140,7 @@ class StoreDirectory:
     def create(
         self, blob_id: UUID, index: int, expected_bytes: int, *, replacing: bool = False, whole: bool = False
     ) -> PendingFile:
-        with self._failures("create", f"{blob_id}.{index}"):
+        with self._translate_errors("create", f"{blob_id}.{index}"):
             if expected_bytes > UNCHECKED_BYTES:
                 self.require_room(expected_bytes)
             pending = PendingFile(self, blob_id, index, replacing=replacing)
@@ -146,22 +148,22 @@ class StoreDirectory:
                 pending.open()
             return pending
 
-    def together(self) -> PublishTogether | None:
-        usable = self._native and native_publish() is not None and not any_armed(_WITHIN_PUBLISH)
-        return publish_together if usable else None
+    def together(self) -> BatchPublisher | None:
+        usable = self._native and native_publish() is not None and not any_armed(_PUBLISH_FAILPOINTS)
+        return publish_batch if usable else None
 
     def require_room(self, needed_bytes: int) -> None:
-        """Raise `StoreHasNoRoom` if `needed_bytes` would use up the reserve. It can also raise OSError."""
+        """Raise `StoreFull` if `needed_bytes` would use up the reserve. It can also raise OSError."""
         found = os.statvfs(self._path)
         if found.f_bavail * found.f_frsize - self._reserve_bytes < needed_bytes:
-            raise StoreHasNoRoom(f"store {self._number}: no room for {needed_bytes} more bytes of a shard")
+            raise StoreFull(f"store {self._number}: no room for {needed_bytes} more bytes of a shard")
 
     def open(self, blob_id: UUID, index: int) -> ShardFile:
         """Open a shard for reading.
 
         Raises `ShardMissing` (only if the store is present), `ShardUnreadable` or `StoreFailed`.
         """
-        with self._missing_of_itself(), self._failures("open", f"{blob_id}.{index}"):
+        with self._verify_store_if_missing(), self._translate_errors("open", f"{blob_id}.{index}"):
             return ShardFile(self, blob_id, index)
 
     def path_of(self, blob_id: UUID, index: int) -> str:
@@ -181,7 +183,7 @@ class StoreDirectory:
 
     def length(self, blob_id: UUID, index: int) -> int:
         """Return the size of a shard's file. Raises the same errors as `open`."""
-        with self._missing_of_itself(), self._failures("open", f"{blob_id}.{index}"):
+        with self._verify_store_if_missing(), self._translate_errors("open", f"{blob_id}.{index}"):
             found = os.lstat(shard_path(str(self._path), blob_id, index))
         if not stat.S_ISREG(found.st_mode):
             raise ShardUnreadable(f"store {self._number}: {blob_id}.{index} in {self._path} is not a file")
@@ -189,7 +191,7 @@ class StoreDirectory:
 
     def delete(self, blob_id: UUID, index: int) -> bool:
         path = shard_path(str(self._path), blob_id, index)
-        with self._failures("delete", f"{blob_id}.{index}"):
+        with self._translate_errors("delete", f"{blob_id}.{index}"):
             hit("shards.delete")
             try:
                 leaf, name = os.path.split(path)
@@ -217,7 +219,7 @@ class StoreDirectory:
             if error.errno not in {errno.ENOENT, errno.EXDEV}:
                 raise
             # The leaf was removed or another drive was mounted over it, so create it again.
-            self._forget_directory(leaf)
+            self._invalidate_directory(leaf)
             self.ensure_directory(leaf)
             self._rename(temporary, final)
 
@@ -248,7 +250,7 @@ class StoreDirectory:
                 self._known.popitem(last=False)
 
     @staticmethod
-    def _sync_new(directory: str, change: Change) -> None:
+    def _sync_new(directory: str, change: DirectoryChange) -> None:
         try:
             change.sync()
         except OSError:
@@ -257,35 +259,35 @@ class StoreDirectory:
                 os.rmdir(directory)
             raise
 
-    def _forget_directory(self, leaf: str) -> None:
+    def _invalidate_directory(self, leaf: str) -> None:
         self._sync.forget(leaf)
         with self._known_lock:
             self._known.pop(leaf, None)
 
     @contextlib.contextmanager
-    def _missing_of_itself(self) -> Iterator[None]:
+    def _verify_store_if_missing(self) -> Iterator[None]:
         """Convert `ShardMissing` to `StoreFailed` if the store itself is absent, as with an empty mount point."""
         try:
             yield
         except ShardMissing:
-            self.require_itself()
+            self.verify_identity()
             raise
 
     @contextlib.contextmanager
-    def _failures(self, doing: str, what: str) -> Iterator[None]:
+    def _translate_errors(self, action: str, what: str) -> Iterator[None]:
         try:
             yield
         except OSError as error:
-            raise self.failure(doing, what, error) from error
+            raise self.failure(action, what, error) from error
 
-    def failure(self, doing: str, what: str, error: OSError) -> ShardFailure:
+    def failure(self, action: str, what: str, error: OSError) -> ShardFailure:
         """Return the `ShardFailure` that corresponds to an OSError."""
-        message = f"store {self._number}: cannot {doing} {what} in {self._path}: {error.strerror or error}"
+        message = f"store {self._number}: cannot {action} {what} in {self._path}: {error.strerror or error}"
         if error.errno in {errno.ENOSPC, errno.EDQUOT}:
-            return StoreHasNoRoom(message)
-        if error.errno == errno.ENOENT and doing == "open":
+            return StoreFull(message)
+        if error.errno == errno.ENOENT and action == "open":
             return ShardMissing(message)
-        if error.errno in _UNREADABLE and doing in {"open", "read"}:
+        if error.errno in _UNREADABLE and action in {"open", "read"}:
             return ShardUnreadable(message)
         return StoreFailed(message)
 
@@ -301,8 +303,8 @@ class PendingFile:
         self._final = shard_path(str(store.path), blob_id, index)
         self._temporary = temporary_path(str(store.path), blob_id, index)
         self._position = SHARD_HEADER_BYTES
-        self._pushed = 0
-        self._named = False
+        self._written_back = 0
+        self._renamed = False
         self._descriptor = -1
 
     def open(self) -> None:
@@ -316,7 +318,7 @@ class PendingFile:
             self.open()
             self._position += _write_all(self._descriptor, buffers, self._position)
             hit("shards.appended")
-            self._push()
+            self._write_back()
         except OSError as error:
             raise self._store.failure("write", self._name, error) from error
 
@@ -331,13 +333,13 @@ class PendingFile:
             os.fdatasync(self._descriptor)
             hit("shards.synced")
             self._close()
-            self._name_it()
+            self._rename_into_place()
             hit("shards.published")
         except OSError as error:
             raise self._store.failure("publish", self._name, error) from error
 
-    def _name_it(self) -> None:
-        self._named = True
+    def _rename_into_place(self) -> None:
+        self._renamed = True
         self._store.publish(self._temporary, self._final, replacing=self._replacing)
 
     def prepare(self, header: bytes, buffers: Sequence[Buffer]) -> WholeShard:
@@ -350,32 +352,34 @@ class PendingFile:
         return os.fsencode(self._temporary), os.fsencode(leaf), os.fsencode(name), (header, *buffers)
 
     def settle(self, failed: int, error_number: int) -> None:
-        """Handle the outcome of a native write, in which `failed` is the `Step` at which it stopped.
+        """Handle the outcome of a native write, in which `failed` is the `PublishStep` at which it stopped.
 
         Raises `ShardFailure` if the shard is not durable.
         """
-        self._named = failed in {Step.DONE, Step.SYNC_NAME}
-        if failed == Step.DONE:
+        self._renamed = failed in {PublishStep.DONE, PublishStep.SYNC_NAME}
+        if failed == PublishStep.DONE:
             return
         try:
-            if failed != Step.NAME:
+            if failed != PublishStep.NAME:
                 raise OSError(error_number, os.strerror(error_number))
             # The data is durable, but the name is taken or the directory has been removed.
-            self._name_it()
+            self._rename_into_place()
         except OSError as error:
-            raise self._store.failure("create" if failed == Step.CREATE else "publish", self._name, error) from error
+            raise self._store.failure(
+                "create" if failed == PublishStep.CREATE else "publish", self._name, error
+            ) from error
 
-    def _push(self) -> None:
-        if self._position - self._pushed >= WRITEBACK_BYTES:
+    def _write_back(self) -> None:
+        if self._position - self._written_back >= WRITEBACK_BYTES:
             # Concurrent writers each had enough space when they began, but together they may run out.
             self._store.require_room(0)
-            _start_writeback(self._descriptor, self._pushed, self._position - self._pushed)
-            self._pushed = self._position
+            _start_writeback(self._descriptor, self._written_back, self._position - self._written_back)
+            self._written_back = self._position
 
     def discard(self) -> None:
         self.abandon()
         # If this writer never reached the rename, a file with the final name may belong to a repair.
-        if self._named and not self._replacing:
+        if self._renamed and not self._replacing:
             _unlink_if_possible(self._final)
 
     def abandon(self) -> None:
@@ -388,10 +392,10 @@ class PendingFile:
             os.close(descriptor)
 
 
-def publish_together(
+def publish_batch(
     pending: Mapping[int, PendingShard], headers: Mapping[int, bytes], frames: Mapping[int, Sequence[Buffer]]
 ) -> dict[int, ShardFailure] | None:
-    """Publish several small shards in one native call. See `PublishTogether` for the result."""
+    """Publish several small shards in one native call. See `BatchPublisher` for the result."""
     native = native_publish()
     files = {index: shard for index, shard in pending.items() if isinstance(shard, PendingFile)}
     if native is None or len(files) < len(pending) or any(len(parts) >= MAX_BUFFERS for parts in frames.values()):

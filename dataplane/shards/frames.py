@@ -17,8 +17,8 @@ from uuid import UUID
 
 import xxhash
 
-from dataplane.contracts.values import Profile
-from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stripes
+from dataplane.contracts.values import ErasureProfile
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 
 MAGIC = b"ANVILSHD"
 VERSION = 1
@@ -61,7 +61,7 @@ class ShardHeader:
 
     blob_id: UUID
     index: int
-    stripes: Stripes
+    stripes: StripeLayout
 
 
 def pack_header(header: ShardHeader) -> bytes:
@@ -92,7 +92,7 @@ def unpack_header(data: bytes | memoryview) -> ShardHeader:
         raise BadFrame(f"unsupported shard format version {version}; this node supports version {VERSION}")
     if xxhash.xxh3_128_digest(data[: _HEADER.size]) != data[_HEADER.size : SHARD_HEADER_BYTES]:
         raise BadFrame("the shard header does not match its checksum")
-    stripes = Stripes(plain_bytes, segment_bytes, Profile(k, m), bool(flags & _FLAG_SEALED))
+    stripes = StripeLayout(plain_bytes, segment_bytes, ErasureProfile(k, m), bool(flags & _FLAG_SEALED))
     return ShardHeader(UUID(bytes=blob_id), index, stripes)
 
 

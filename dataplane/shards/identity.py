@@ -29,7 +29,7 @@ class NotAStore(ValueError):
     """The directory has no store identity, or one that this release cannot read."""
 
 
-class NotBlank(ValueError):
+class DirectoryNotEmptyError(ValueError):
     """The directory is not empty. The message names an entry that it contains."""
 
 
@@ -70,13 +70,13 @@ def prepare_store(path: Path) -> StoreIdentity:
     return read_identity(path)
 
 
-def make_store_anew(path: Path, store_id: str) -> None:
+def recreate_store(path: Path, store_id: str) -> None:
     """Initialize an empty directory as the store `store_id`, to replace a lost drive. This is idempotent.
 
-    Raises `NotBlank` if the directory is not empty, `NotAStore` if it holds another store, or OSError.
+    Raises `DirectoryNotEmptyError` if the directory is not empty, `NotAStore` if it holds another store, or OSError.
     """
     if not (path / IDENTITY_FILE).exists():
-        _require_blank(path)
+        _require_empty(path)
         make_directories(path)
         hit("stores.directories_made")
         _write_identity(path, StoreIdentity(store_id))
@@ -86,14 +86,14 @@ def make_store_anew(path: Path, store_id: str) -> None:
         raise NotAStore(f"{path} is the store {found.id} already, not {store_id}")
 
 
-def _require_blank(path: Path) -> None:
-    """Raise `NotBlank` unless the directory is empty, apart from the leftovers of an earlier attempt."""
+def _require_empty(path: Path) -> None:
+    """Raise `DirectoryNotEmptyError` unless the directory is empty, apart from the leftovers of an earlier attempt."""
     for entry in path.iterdir():
         ours = entry.name in {SHARDS_DIRECTORY, TEMPORARY_DIRECTORY}
         if ours and not any(file for _, _, files in os.walk(entry) for file in files):
             continue
         if entry.name != LOST_AND_FOUND and not entry.name.startswith(f"{IDENTITY_FILE}."):
-            raise NotBlank(f"{path} is not empty: it holds {entry.name!r}")
+            raise DirectoryNotEmptyError(f"{path} is not empty: it holds {entry.name!r}")
 
 
 def _write_identity(path: Path, identity: StoreIdentity) -> None:

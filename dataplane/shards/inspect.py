@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from dataplane.contracts.values import BlobRecord
-from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
+from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.transport.base import (
     Extent,
@@ -27,7 +27,7 @@ from dataplane.transport.base import (
 PIECE_BYTES = 1 << 20
 """The size of one read. It is exceeded only if a single frame is larger."""
 
-Pace = Callable[[int], Awaitable[None]]
+ThrottleCallback = Callable[[int], Awaitable[None]]
 """A rate-limiting callback, which is awaited with the number of bytes before they are read."""
 
 
@@ -58,7 +58,7 @@ class ShardSource(Protocol):
 
 
 async def inspect_shard(
-    transport: ShardTransport, blob: BlobRecord, index: int, *, full: bool, pace: Pace | None = None
+    transport: ShardTransport, blob: BlobRecord, index: int, *, full: bool, pace: ThrottleCallback | None = None
 ) -> ShardFinding:
     """Check the length and header of shard `index` on its recorded store and, if `full` is set, every frame."""
     source = _TransportSource(transport, blob, index)
@@ -69,10 +69,10 @@ async def inspect_shard(
 
 
 async def inspect_source(
-    source: ShardSource, blob: BlobRecord, index: int, *, full: bool, pace: Pace | None = None
+    source: ShardSource, blob: BlobRecord, index: int, *, full: bool, pace: ThrottleCallback | None = None
 ) -> ShardFinding:
     """Check a shard like `inspect_shard`, but read it from `source`."""
-    stripes = Stripes.of(blob)
+    stripes = StripeLayout.of(blob)
     bytes_read = 0
     try:
         length = await source.length()
@@ -85,13 +85,13 @@ async def inspect_source(
             bytes_read += len(data)
             _verify(piece, data, blob, index, stripes)
     except ShardFailure as failure:
-        return ShardFinding(state_of(failure), bytes_read, str(failure))
+        return ShardFinding(failure_state(failure), bytes_read, str(failure))
     except BadFrame as error:
         return ShardFinding(ShardState.CORRUPT, bytes_read, str(error))
     return ShardFinding(ShardState.GOOD, bytes_read)
 
 
-def state_of(failure: ShardFailure) -> ShardState:
+def failure_state(failure: ShardFailure) -> ShardState:
     """Return the shard state that a read failure indicates."""
     if isinstance(failure, ShardMissing):
         return ShardState.MISSING
@@ -106,7 +106,7 @@ class _Piece:
     segments: range
 
 
-def _pieces(stripes: Stripes) -> Iterator[_Piece]:
+def _pieces(stripes: StripeLayout) -> Iterator[_Piece]:
     step = max(1, PIECE_BYTES // stripes.full_frame_bytes)
     start = 0
     for first in range(0, stripes.segments, step):
@@ -118,7 +118,7 @@ def _pieces(stripes: Stripes) -> Iterator[_Piece]:
         yield _Piece((0, SHARD_HEADER_BYTES), range(0))
 
 
-def _verify(piece: _Piece, data: bytes | memoryview, blob: BlobRecord, index: int, stripes: Stripes) -> None:
+def _verify(piece: _Piece, data: bytes | memoryview, blob: BlobRecord, index: int, stripes: StripeLayout) -> None:
     """Verify the header and frames in a piece of a shard. Raises `BadFrame`."""
     start, _ = piece.extent
     if start == 0:

@@ -16,13 +16,13 @@ WholeShard = tuple[bytes, bytes, bytes, tuple[Buffer, ...]]
 """A shard for a native write, as (temporary path, directory, file name, contents)."""
 
 NativePublish = Callable[[tuple[WholeShard, ...]], tuple[tuple[int, int], ...] | None]
-"""The type of `publish` in publish.c, which returns the failed `Step` and its errno for each shard.
+"""The type of `publish` in publish.c, which returns the failed `PublishStep` and its errno for each shard.
 
 It returns None without writing anything if the kernel cannot sync several files at once.
 """
 
 
-class Step(enum.IntEnum):
+class PublishStep(enum.IntEnum):
     DONE = 0
     CREATE = 1
     WRITE = 2

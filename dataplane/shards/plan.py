@@ -5,10 +5,10 @@ from __future__ import annotations
 import enum
 from collections.abc import Collection, Iterable, Sequence
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 
 
-class Verdict(enum.Enum):
+class QuorumDecision(enum.Enum):
     WAIT = "wait"
     """The outcome is not decided yet."""
     COMMIT = "commit"
@@ -20,7 +20,7 @@ class Verdict(enum.Enum):
 class WritePlan:
     """Tracks which shards of a blob write are durable and which have failed."""
 
-    def __init__(self, profile: Profile) -> None:
+    def __init__(self, profile: ErasureProfile) -> None:
         self.profile = profile
         self._durable: set[int] = set()
         self._failed: set[int] = set()
@@ -35,31 +35,31 @@ class WritePlan:
 
     def ack(self, index: int) -> None:
         """Record that shard `index` is durable under its final name."""
-        self._known(index)
+        self._check_index(index)
         if index in self._failed:
             raise ValueError(f"shard {index} failed before; it cannot be durable now")
         self._durable.add(index)
 
     def fail(self, index: int) -> None:
         """Record that shard `index` will not become durable in this write."""
-        self._known(index)
+        self._check_index(index)
         self._durable.discard(index)
         self._failed.add(index)
 
     @property
-    def verdict(self) -> Verdict:
+    def verdict(self) -> QuorumDecision:
         quorum = self.profile.write_quorum
         if len(self._durable) >= quorum:
-            return Verdict.COMMIT
+            return QuorumDecision.COMMIT
         if self.profile.shards - len(self._failed) < quorum:
-            return Verdict.ABORT
-        return Verdict.WAIT
+            return QuorumDecision.ABORT
+        return QuorumDecision.WAIT
 
     def owed(self) -> tuple[int, ...]:
         """Return the indexes of the shards that are not durable yet."""
         return tuple(i for i in range(self.profile.shards) if i not in self._durable)
 
-    def _known(self, index: int) -> None:
+    def _check_index(self, index: int) -> None:
         if not 0 <= index < self.profile.shards:
             raise ValueError(f"{self.profile} has no shard {index}")
 
@@ -68,16 +68,16 @@ class ReadPlan:
     """Selects the k shards for a read, and replacements for those that fail.
 
     `order` lists the existing shards, cheapest first. Data shards are preferred because they need no decoding, but
-    local parity is still cheaper than a remote (`far`) data shard. Suspect (`doubted`) shards come last.
+    local parity is still cheaper than a remote (`remote`) data shard. Suspect (`suspect`) shards come last.
     """
 
     def __init__(
-        self, profile: Profile, order: Sequence[int], doubted: Iterable[int] = (), far: Collection[int] = ()
+        self, profile: ErasureProfile, order: Sequence[int], suspect: Iterable[int] = (), remote: Collection[int] = ()
     ) -> None:
         self.profile = profile
-        self._order = sorted(order, key=lambda index: (index in far, index >= profile.k))
+        self._order = sorted(order, key=lambda index: (index in remote, index >= profile.k))
         self._failed: set[int] = set()
-        self._doubted = set(doubted)
+        self._suspect = set(suspect)
 
     @property
     def failed(self) -> frozenset[int]:
@@ -89,25 +89,25 @@ class ReadPlan:
         return sum(i not in self._failed for i in self._order)
 
     @property
-    def hopeless(self) -> bool:
+    def is_unrecoverable(self) -> bool:
         return self.left < self.profile.k
 
     def fail(self, index: int) -> None:
         """Exclude shard `index` from the rest of this read, because it is missing or entirely unusable."""
         self._failed.add(index)
 
-    def doubt(self, index: int) -> None:
+    def mark_suspect(self, index: int) -> None:
         """Use shard `index` only as a last resort, because it was late or had a corrupt fragment."""
-        self._doubted.add(index)
+        self._suspect.add(index)
 
-    def wanted(self, have: Iterable[int] = (), asked: Iterable[int] = ()) -> list[int]:
+    def wanted(self, have: Iterable[int] = (), requested: Iterable[int] = ()) -> list[int]:
         """Return the shards to read next to reach k.
 
-        `have` are the shards that are verified or still pending. Shards in `asked` are not returned again.
+        `have` are the shards that are verified or still pending. Shards in `requested` are not returned again.
         """
         good = set(have)
-        done = good | self._failed | set(asked)
+        done = good | self._failed | set(requested)
         candidates = [i for i in self._order if i not in done]
-        if self._doubted:
-            candidates.sort(key=self._doubted.__contains__)
+        if self._suspect:
+            candidates.sort(key=self._suspect.__contains__)
         return candidates[: max(0, self.profile.k - len(good))]

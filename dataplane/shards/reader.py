@@ -21,12 +21,12 @@ from typing import TypeVar
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
-from dataplane.crypto.keys import BrokenSeal
+from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import SegmentRange, Stripes
+from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged
-from dataplane.shards.fragments import FragmentReader, OnDamage, Patience, TooFewFragmentsError
-from dataplane.shards.spans import SPAN_SEGMENTS, OwnFiles, SpanReader, span_reader
+from dataplane.shards.fragments import FragmentReader, FragmentTimeouts, OnDamage, TooFewFragmentsError
+from dataplane.shards.spans import SPAN_SEGMENTS, LocalShardLocator, SpanReader, span_reader
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
 
@@ -49,7 +49,7 @@ class ReadSettings:
 
     Admission control bounds the minimum that each read needs to make progress.
     """
-    patience: Patience = field(default_factory=Patience)
+    patience: FragmentTimeouts = field(default_factory=FragmentTimeouts)
     spare_core: bool = field(default_factory=lambda: len(os.sched_getaffinity(0)) > 1)
     """Whether there is a second CPU core on which a thread can run alongside the event loop."""
 
@@ -63,7 +63,7 @@ class ShardReader:
         envelope: Envelope,
         settings: ReadSettings | None = None,
         *,
-        own_files: OwnFiles | None = None,
+        own_files: LocalShardLocator | None = None,
         on_damage: OnDamage | None = None,
     ) -> None:
         """Create the reader.
@@ -86,37 +86,37 @@ class ShardReader:
 
         Close the iterator with `aclose` if it is not read to the end. Raises `ObjectDamaged` or `EncryptionKeyMissing`.
         """
-        ranges = Stripes.of(blob).cover(start, stop)
+        ranges = StripeLayout.of(blob).cover(start, stop)
         if not ranges:
             return
         spans = self._span_reader(blob)
         if spans is not None:
-            came = 0
+            yielded = 0
             async with aclosing(self._fast_path(spans, ranges)) as pieces:
                 async for piece in pieces:
-                    came += 1
+                    yielded += 1
                     yield piece
                     del piece
-            ranges = ranges[came:]
+            ranges = ranges[yielded:]
             if not ranges:
                 return
-        blob_reading = _BlobReading(self, blob)
+        segment_reader = _SegmentReader(self, blob)
         try:
             if len(ranges) == 1:
-                yield _cut(await blob_reading.segment(ranges[0].index), ranges[0])
+                yield _slice(await segment_reader.segment(ranges[0].index), ranges[0])
                 return
             singly = [(wanted,) for wanted in ranges]
-            async with aclosing(self._read_ahead(blob_reading.segments, singly, blob.segment_bytes)) as found:
+            async with aclosing(self._read_ahead(segment_reader.segments, singly, blob.segment_bytes)) as found:
                 async for (wanted,), segment in found:
-                    yield _cut(segment, wanted)
+                    yield _slice(segment, wanted)
         finally:
-            await blob_reading.close()
+            await segment_reader.close()
 
     def _span_reader(self, blob: BlobRecord) -> SpanReader | None:
         try:
             return span_reader(self.own_files, self.envelope, blob)
-        except BrokenSeal as error:
-            raise _does_not_open(blob, error) from error
+        except DecryptionError as error:
+            raise _decryption_error(blob, error) from error
 
     async def _fast_path(
         self, spans: SpanReader, ranges: Sequence[SegmentRange]
@@ -127,31 +127,31 @@ class ShardReader:
         read, a thread decrypts while the loop sends. Several long reads occupy the cores without that. From the first
         uncached segment onward, the rest is read ahead in the drive's threads.
         """
-        came, is_long = 0, len(ranges) >= LONG_SEGMENTS
+        yielded, is_long = 0, len(ranges) >= LONG_SEGMENTS
         self._long_reads += is_long
         try:
             if is_long and self._long_reads == 1 and self.settings.spare_core:
-                async with aclosing(self._in_spans(partial(self._beside, spans), ranges, spans)) as pieces:
+                async with aclosing(self._in_spans(partial(self._read_in_thread, spans), ranges, spans)) as pieces:
                     async for piece in pieces:
                         yield piece
-                        came += 1
+                        yielded += 1
                         if self._long_reads > 1:
                             break
-            while came < len(ranges) and (cached := spans.at_once(ranges[came : came + 1])) is not None:
+            while yielded < len(ranges) and (cached := spans.read_cached(ranges[yielded : yielded + 1])) is not None:
                 yield cached
                 del cached  # Free the buffer for reuse while it is still in the CPU cache.
-                came += 1
-                if came < len(ranges):
+                yielded += 1
+                if yielded < len(ranges):
                     await asyncio.sleep(0)  # Yield to the loop, since sending to a fast client never blocks.
-            if came < len(ranges) and spans.one_drive:
-                async with aclosing(self._in_spans(spans.read, ranges[came:], spans)) as pieces:
+            if yielded < len(ranges) and spans.one_drive:
+                async with aclosing(self._in_spans(spans.read, ranges[yielded:], spans)) as pieces:
                     async for piece in pieces:
                         yield piece
         finally:
             self._long_reads -= is_long
 
-    def _beside(self, spans: SpanReader, span: Sequence[SegmentRange]) -> Awaitable[bytes | None]:
-        return asyncio.get_running_loop().run_in_executor(self._threads, copy_context().run, spans.at_once, span)
+    def _read_in_thread(self, spans: SpanReader, span: Sequence[SegmentRange]) -> Awaitable[bytes | None]:
+        return asyncio.get_running_loop().run_in_executor(self._threads, copy_context().run, spans.read_cached, span)
 
     async def _in_spans(
         self,
@@ -213,27 +213,27 @@ class ShardReader:
             await asyncio.gather(*(task for _, task in ahead), return_exceptions=True)
 
 
-def _cut(segment: bytes, wanted: SegmentRange) -> bytes | memoryview:
+def _slice(segment: bytes, wanted: SegmentRange) -> bytes | memoryview:
     if wanted.start == 0 and wanted.stop >= len(segment):
         return segment
     return memoryview(segment)[wanted.start : wanted.stop]
 
 
-class _BlobReading:
+class _SegmentReader:
     """Fetches, decodes and decrypts the segments for one read of a blob."""
 
     def __init__(self, owner: ShardReader, blob: BlobRecord) -> None:
         self._blob = blob
-        self._stripes = Stripes.of(blob)
+        self._stripes = StripeLayout.of(blob)
         self._codec = codec_for(blob.profile)
         self._cipher: SegmentCipher | None = None
         if blob.encryption is not None:
             try:
                 self._cipher = owner.envelope.cipher(blob.encryption, blob.id.bytes)
-            except BrokenSeal as error:
-                raise _does_not_open(blob, error) from error
+            except DecryptionError as error:
+                raise _decryption_error(blob, error) from error
         self._fragments = FragmentReader(
-            owner.transport, blob, patience=owner.settings.patience, on_damage=owner.on_damage
+            owner.transport, blob, timeouts=owner.settings.patience, on_damage=owner.on_damage
         )
 
     async def close(self) -> None:
@@ -260,12 +260,12 @@ class _BlobReading:
             return coded
         try:
             return self._cipher.open(index, coded, last=self._stripes.is_last(index))
-        except BrokenSeal as error:
+        except DecryptionError as error:
             # All frames were intact, so the row's key or sizes must be wrong.
-            raise _does_not_open(self._blob, error) from error
+            raise _decryption_error(self._blob, error) from error
 
 
-def _does_not_open(blob: BlobRecord, error: BrokenSeal) -> ObjectDamaged:
+def _decryption_error(blob: BlobRecord, error: DecryptionError) -> ObjectDamaged:
     metrics.BLOB_READS_DAMAGED.inc()
     logger.error("Decryption failed", extra={"blob": str(blob.id), "reason": str(error)})
     return ObjectDamaged(str(blob.id), 0, blob.profile.k)

@@ -11,18 +11,18 @@ from dataclasses import dataclass, field
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import Stripes
-from dataplane.shards.fragments import FragmentReader, OnDamage, Patience, TooFewFragmentsError
+from dataplane.erasure.stripes import StripeLayout
+from dataplane.shards.fragments import FragmentReader, FragmentTimeouts, OnDamage, TooFewFragmentsError
 from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
-from dataplane.shards.inspect import Pace
+from dataplane.shards.inspect import ThrottleCallback
 from dataplane.transport.base import Buffer, ShardFailure, ShardTransport, WriteGroup
 
-PATIENCE = Patience(hedge_seconds=5.0, least_hedge_seconds=5.0, give_up_seconds=30.0)
+BACKGROUND_TIMEOUTS = FragmentTimeouts(hedge_seconds=5.0, min_hedge_seconds=5.0, give_up_seconds=30.0)
 """The timeouts for background reads. No client is waiting, so slow drives get more time before hedging."""
 
 
 @dataclass(slots=True)
-class Rebuilt:
+class RebuildResult:
     """The outcome of rebuilding shards."""
 
     failures: dict[int, ShardFailure] = field(default_factory=dict)
@@ -37,9 +37,9 @@ async def rebuild_shards(
     targets: Mapping[int, int],
     *,
     bad: Collection[int] = (),
-    pace: Pace | None = None,
+    pace: ThrottleCallback | None = None,
     on_damage: OnDamage | None = None,
-) -> Rebuilt:
+) -> RebuildResult:
     """Rebuild the shards `targets` (index -> store number) from the shards on `blob.stores`.
 
     `bad` shards are read last, and only their intact frames are used. `pace` is awaited with the bytes of each segment,
@@ -47,32 +47,32 @@ async def rebuild_shards(
 
     Raises `TooFewFragmentsError` if a segment cannot be recovered, in which case nothing has changed.
     """
-    writing = ShardsInWriting(transport, blob, targets, replacing=True)
-    fragments = FragmentReader(transport, blob, patience=PATIENCE, doubted=bad, on_damage=on_damage)
+    writer = ShardSetWriter(transport, blob, targets, replacing=True)
+    fragments = FragmentReader(transport, blob, timeouts=BACKGROUND_TIMEOUTS, suspect=bad, on_damage=on_damage)
     codec = codec_for(blob.profile)
-    stripes = writing.stripes
+    stripes = writer.stripes
     try:
         for segment in range(stripes.segments):
             if pace is not None:
-                await pace(stripes.frame_bytes(segment) * (blob.profile.k + len(writing.groups)))
+                await pace(stripes.frame_bytes(segment) * (blob.profile.k + len(writer.groups)))
             good = await fragments.take(segment)
-            writing.rebuilt.bytes_read += stripes.frame_bytes(segment) * len(good)
-            wanted = writing.left()
+            writer.rebuilt.bytes_read += stripes.frame_bytes(segment) * len(good)
+            wanted = writer.left()
             coded = codec.reconstruct(good, stripes.coded_bytes(segment), wanted)
-            await writing.append(segment, dict(zip(wanted, coded, strict=True)))
-            if not writing.groups:
+            await writer.append(segment, dict(zip(wanted, coded, strict=True)))
+            if not writer.groups:
                 break
         if stripes.segments == 0:
-            await writing.publish_empty()
+            await writer.publish_empty()
     except BaseException:
-        await writing.discard()
+        await writer.discard()
         raise
     finally:
         await fragments.close()
-    return writing.rebuilt
+    return writer.rebuilt
 
 
-class ShardsInWriting:
+class ShardSetWriter:
     """Writes the shards `targets` of a blob, and drops those that fail.
 
     With `replacing`, the shards may already exist, and each old file remains until the new one is complete.
@@ -81,8 +81,8 @@ class ShardsInWriting:
     def __init__(
         self, transport: ShardTransport, blob: BlobRecord, targets: Mapping[int, int], *, replacing: bool
     ) -> None:
-        self.stripes = Stripes.of(blob)
-        self.rebuilt = Rebuilt()
+        self.stripes = StripeLayout.of(blob)
+        self.rebuilt = RebuildResult()
         self.groups: list[WriteGroup] = transport.write_groups(
             blob.shards_id, targets, self.stripes.shard_bytes, replacing=replacing
         )
@@ -121,4 +121,4 @@ class ShardsInWriting:
         self.groups = [group for group in self.groups if not self.rebuilt.failures.keys() >= set(group.indexes)]
 
 
-__all__ = ["PATIENCE", "Rebuilt", "ShardsInWriting", "TooFewFragmentsError", "rebuild_shards"]
+__all__ = ["BACKGROUND_TIMEOUTS", "RebuildResult", "ShardSetWriter", "TooFewFragmentsError", "rebuild_shards"]

@@ -10,13 +10,13 @@ from collections.abc import Callable
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.fragments import FragmentReader, OnDamage
-from dataplane.shards.inspect import Pace
-from dataplane.shards.rebuild import PATIENCE, Rebuilt, ShardsInWriting
+from dataplane.shards.inspect import ThrottleCallback
+from dataplane.shards.rebuild import BACKGROUND_TIMEOUTS, RebuildResult, ShardSetWriter
 from dataplane.transport.base import ShardTransport
 
-Proof = Callable[[int, bytes], None]
+SegmentVerifier = Callable[[int, bytes], None]
 """A callback that receives each decoded, still encrypted segment in order, and raises if it is not authentic."""
 
 
@@ -25,33 +25,34 @@ async def recode_shards(
     old: BlobRecord,
     new: BlobRecord,
     *,
-    prove: Proof,
-    pace: Pace,
+    verify: SegmentVerifier,
+    pace: ThrottleCallback,
     on_damage: OnDamage | None = None,
-) -> Rebuilt:
+) -> RebuildResult:
     """Write all shards of `new` from those of `old`. `pace` is awaited with the bytes read and written per segment.
 
-    On failure, no new shards remain. Raises the first `ShardFailure`, `TooFewFragmentsError` or any error from `prove`.
+    On failure, no new shards remain. Raises the first `ShardFailure`, `TooFewFragmentsError` or any error from
+    `verify`.
     """
-    before, after = Stripes.of(old), Stripes.of(new)
+    before, after = StripeLayout.of(old), StripeLayout.of(new)
     decoder, encoder = codec_for(old.profile), codec_for(new.profile)
-    writing = ShardsInWriting(transport, new, dict(enumerate(new.stores)), replacing=False)
-    fragments = FragmentReader(transport, old, patience=PATIENCE, on_damage=on_damage)
+    writer = ShardSetWriter(transport, new, dict(enumerate(new.stores)), replacing=False)
+    fragments = FragmentReader(transport, old, timeouts=BACKGROUND_TIMEOUTS, on_damage=on_damage)
     try:
         for segment in range(before.segments):
             await pace(before.frame_bytes(segment) * old.profile.k + after.frame_bytes(segment) * new.profile.shards)
             good = await fragments.take(segment)
-            writing.rebuilt.bytes_read += before.frame_bytes(segment) * len(good)
+            writer.rebuilt.bytes_read += before.frame_bytes(segment) * len(good)
             coded = decoder.decode(good, before.coded_bytes(segment))
-            prove(segment, coded)
-            await writing.append(segment, dict(enumerate(encoder.encode(coded))))
-            writing.require_all()
+            verify(segment, coded)
+            await writer.append(segment, dict(enumerate(encoder.encode(coded))))
+            writer.require_all()
         if before.segments == 0:
-            await writing.publish_empty()
-            writing.require_all()
+            await writer.publish_empty()
+            writer.require_all()
     except BaseException:
-        await writing.discard()
+        await writer.discard()
         raise
     finally:
         await fragments.close()
-    return writing.rebuilt
+    return writer.rebuilt

@@ -6,14 +6,16 @@ The caller must verify the copy before relying on it.
 from __future__ import annotations
 
 from dataplane.contracts.values import BlobRecord
-from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
-from dataplane.shards.inspect import PIECE_BYTES, Pace
+from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
+from dataplane.shards.inspect import PIECE_BYTES, ThrottleCallback
 from dataplane.transport.base import ShardFailure, ShardTransport, StoreFailed
 
 
-async def copy_shard(transport: ShardTransport, blob: BlobRecord, index: int, target: int, *, pace: Pace) -> int:
+async def copy_shard(
+    transport: ShardTransport, blob: BlobRecord, index: int, target: int, *, pace: ThrottleCallback
+) -> int:
     """Copy shard `index` of `blob` to the store `target` and return its length in bytes. Raises `ShardFailure`."""
-    length = Stripes.of(blob).shard_bytes
+    length = StripeLayout.of(blob).shard_bytes
     readers = transport.read_groups(blob.shards_id, {index: blob.stores[index]})
     writers = transport.write_groups(blob.shards_id, {index: target}, length, replacing=True)
     if not readers or not writers:

@@ -14,22 +14,22 @@ from uuid import UUID
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope
-from dataplane.erasure.stripes import SegmentRange, Stripes
+from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.frames import ShardHeader, pack_header
 from dataplane.shards.native_read import NativeRead, native_read
 from dataplane.telemetry import metrics, tracing
 from dataplane.transport.base import StoreFailed
-from dataplane.transport.local import NearShards
+from dataplane.transport.local import LocalShards
 
 SPAN_SEGMENTS = 2
 """The number of segments per native call in a long read. It balances thread handoffs against memory use."""
 
 
-class OwnFiles(Protocol):
+class LocalShardLocator(Protocol):
     """Locates the shard files on this node."""
 
-    def near_shards(self, blob_id: UUID, stores: Sequence[int]) -> NearShards | None:
+    def local_shards(self, blob_id: UUID, stores: Sequence[int]) -> LocalShards | None:
         """Return the files of shards 0, 1, ... on `stores`, or None unless all are on responsive local drives."""
         ...
 
@@ -37,12 +37,12 @@ class OwnFiles(Protocol):
 class SpanReader:
     """Performs one read of a blob through the native fast path."""
 
-    def __init__(self, native: NativeRead, near: NearShards, blob: BlobRecord, data_key: bytes) -> None:
+    def __init__(self, native: NativeRead, near: LocalShards, blob: BlobRecord, data_key: bytes) -> None:
         self._native = native
-        self._near = near
+        self._local = near
         self._blob = blob
         self._key = data_key
-        self._stripes = Stripes.of(blob)
+        self._stripes = StripeLayout.of(blob)
         shards = range(blob.profile.k)
         self._headers = b"".join([pack_header(ShardHeader(blob.shards_id, i, self._stripes)) for i in shards])
 
@@ -56,20 +56,20 @@ class SpanReader:
 
         Shards on several drives are read by the general path, in parallel and with hedging.
         """
-        return self._near.one_drive
+        return self._local.one_drive
 
-    def at_once(self, span: Sequence[SegmentRange]) -> bytes | None:
+    def read_cached(self, span: Sequence[SegmentRange]) -> bytes | None:
         """Read a span from the page cache without waiting for a drive, or return None."""
-        with tracing.tracer.step("read cached shards", drive=self._near.lane.name):
-            return self._read(span, at_once=True)
+        with tracing.tracer.step("read cached shards", drive=self._local.lane.name):
+            return self._read(span, cached_only=True)
 
     async def read(self, span: Sequence[SegmentRange]) -> bytes | None:
         """Read the requested bytes of consecutive segments in a thread of their drive. Return None on failure."""
-        with contextlib.suppress(StoreFailed), tracing.tracer.step("read shards", drive=self._near.lane.name):
-            return await self._near.lane.read(lambda: self._read(span, at_once=False))
+        with contextlib.suppress(StoreFailed), tracing.tracer.step("read shards", drive=self._local.lane.name):
+            return await self._local.lane.read(lambda: self._read(span, cached_only=False))
         return None
 
-    def _read(self, span: Sequence[SegmentRange], *, at_once: bool) -> bytes | None:
+    def _read(self, span: Sequence[SegmentRange], *, cached_only: bool) -> bytes | None:
         try:
             hit("shards.read")
             hit("shards.native")
@@ -78,7 +78,7 @@ class SpanReader:
         stripes, first, last, count = self._stripes, span[0].index, span[-1].index, len(span)
         segment_bytes = self._blob.segment_bytes
         found = self._native(
-            self._near.paths,
+            self._local.paths,
             self._headers,
             self._key,
             self._blob.id.bytes,
@@ -89,19 +89,19 @@ class SpanReader:
             stripes.plain_bytes(last),
             span[0].start,
             (count - 1) * segment_bytes + span[-1].stop,
-            at_once,
+            cached_only,
         )
         if found is not None:
             metrics.SHARD_FRAMES_GOOD.inc(count * self._blob.profile.k)
         return found
 
 
-def span_reader(own: OwnFiles | None, envelope: Envelope, blob: BlobRecord) -> SpanReader | None:
+def span_reader(locator: LocalShardLocator | None, envelope: Envelope, blob: BlobRecord) -> SpanReader | None:
     """Return a fast-path reader for the blob, or None if it has none. Raises the errors of `Envelope.data_key`."""
     native = native_read()
-    if own is None or blob.encryption is None or isinstance(native, str):
+    if locator is None or blob.encryption is None or isinstance(native, str):
         return None
-    near = own.near_shards(blob.shards_id, blob.stores[: blob.profile.k])
-    if near is None:
+    local = locator.local_shards(blob.shards_id, blob.stores[: blob.profile.k])
+    if local is None:
         return None
-    return SpanReader(native, near, blob, envelope.data_key(blob.encryption, blob.id.bytes))
+    return SpanReader(native, local, blob, envelope.data_key(blob.encryption, blob.id.bytes))

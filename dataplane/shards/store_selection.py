@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dataplane.contracts.values import Profile, StoreRecord
+from dataplane.contracts.values import ErasureProfile, StoreRecord
 from dataplane.erasure.profile import candidate_profiles
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import domain_count, fullest_cell
 from dataplane.transport.base import ShardTransport
@@ -18,9 +18,9 @@ class WriteSettings:
     """The settings for writing blobs."""
 
     segment_bytes: int = 1 << 20
-    wanted_profile: Profile | None = None
+    wanted_profile: ErasureProfile | None = None
     """The region's configured erasure coding profile, or None to choose one from the profile ladder."""
-    floor_profile: Profile | None = None
+    floor_profile: ErasureProfile | None = None
     """The minimum profile. Writes that would tolerate fewer lost shards are rejected."""
     max_bytes_in_flight: int = 48 << 20
     """The process-wide memory limit for segments being written, including their encrypted and encoded copies."""
@@ -29,8 +29,8 @@ class WriteSettings:
 
 
 async def choose_stores(
-    transport: ShardTransport, size: int | None, settings: WriteSettings, wanted: Profile | None = None
-) -> tuple[list[StoreRecord], Profile]:
+    transport: ShardTransport, size: int | None, settings: WriteSettings, wanted: ErasureProfile | None = None
+) -> tuple[list[StoreRecord], ErasureProfile]:
     """Return the eligible stores and the profile for a blob of `size` bytes, which is None if unknown.
 
     The result is the best profile for which enough stores are available and have space. The bucket's profile `wanted`
@@ -38,19 +38,19 @@ async def choose_stores(
     requested. Raises `StorageFull` or `QuorumNotReached`.
     """
     live = await transport.writable(0)
-    profiles = fitting_profiles(live, floor=settings.floor_profile, wanted=wanted or settings.wanted_profile)
+    profiles = supported_profiles(live, floor=settings.floor_profile, wanted=wanted or settings.wanted_profile)
     for profile in profiles:
-        roomy = await transport.writable(shard_bytes(size, profile, settings))
-        if domain_count(roomy) >= profile.shards:
-            return roomy, profile
+        with_space = await transport.writable(shard_bytes(size, profile, settings))
+        if domain_count(with_space) >= profile.shards:
+            return with_space, profile
     if profiles:
         raise StorageFull(settings.segment_bytes if size is None else size)
-    raise _too_few(live, settings.floor_profile)
+    raise _too_few_stores(live, settings.floor_profile)
 
 
-def fitting_profiles(
-    stores: Sequence[StoreRecord], *, floor: Profile | None = None, wanted: Profile | None = None
-) -> list[Profile]:
+def supported_profiles(
+    stores: Sequence[StoreRecord], *, floor: ErasureProfile | None = None, wanted: ErasureProfile | None = None
+) -> list[ErasureProfile]:
     """Return the profiles that these stores can support, best first.
 
     If the nodes span several cells, profiles that survive the loss of any one cell come first. With two cells of three
@@ -65,10 +65,10 @@ def fitting_profiles(
     return sorted(fitting, key=lambda profile: profile != wanted and fullest_cell(stores, profile.shards) > profile.m)
 
 
-def better_profiles(present: Profile, fitting: Sequence[Profile], domains: int) -> list[Profile]:
+def better_profiles(present: ErasureProfile, fitting: Sequence[ErasureProfile], domains: int) -> list[ErasureProfile]:
     """Return the profiles to which a blob may be re-encoded from `present`, best first, or [] to leave it as is.
 
-    `fitting` is the result of `fitting_profiles` for a new blob. Re-encoding never reduces parity. If there are
+    `fitting` is the result of `supported_profiles` for a new blob. Re-encoding never reduces parity. If there are
     currently too few failure domains for `present`, the blob waits for them to return.
     """
     if present in fitting:
@@ -78,13 +78,13 @@ def better_profiles(present: Profile, fitting: Sequence[Profile], domains: int) 
     return [profile for profile in fitting if profile.m > present.m or (profile.m, profile) == (present.m, fitting[0])]
 
 
-def shard_bytes(size: int | None, profile: Profile, settings: WriteSettings) -> int:
+def shard_bytes(size: int | None, profile: ErasureProfile, settings: WriteSettings) -> int:
     """Return the length of each shard file of a blob. If `size` is None, assume one segment."""
     plain = settings.segment_bytes if size is None else size
-    return Stripes(plain, settings.segment_bytes, profile, sealed=True).shard_bytes
+    return StripeLayout(plain, settings.segment_bytes, profile, sealed=True).shard_bytes
 
 
-def _too_few(stores: Sequence[StoreRecord], floor: Profile | None) -> QuorumNotReached:
+def _too_few_stores(stores: Sequence[StoreRecord], floor: ErasureProfile | None) -> QuorumNotReached:
     if floor is None:
         return QuorumNotReached(0, 1, "no store of this node is available; the log has the reason for each")
     return QuorumNotReached(

@@ -25,7 +25,7 @@ def read_mark(store: Path) -> float | None:
         return None
 
 
-def raise_mark(store: Path, ended: float) -> None:
+def advance_mark(store: Path, ended: float) -> None:
     """Durably record a sweep's end time, unless the existing mark is at least as recent. Raises OSError."""
     known = read_mark(store)
     if known is not None and known >= ended:

@@ -24,7 +24,7 @@ _BRANCH = re.compile(r"[0-9a-f]{2}")
 _NAME = re.compile(r"([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})\.(0|[1-9][0-9]?)")
 
 
-NAMES_LISTED = 16_384
+MAX_LISTED_NAMES = 16_384
 """The maximum number of names per batch, which take about 2 MiB."""
 
 
@@ -56,7 +56,7 @@ class StoreWalk:
             found += [f"{branch}/{twig}" for twig in self._branches(f"{self._root}/{branch}")]
         return found
 
-    def names(self, leaf: str, after: str, limit: int = NAMES_LISTED) -> list[str]:
+    def names(self, leaf: str, after: str, limit: int = MAX_LISTED_NAMES) -> list[str]:
         """Return the next `limit` names of a leaf in order, including non-shard names, or [] if the leaf is gone."""
         try:
             with os.scandir(f"{self._root}/{leaf}") as entries:
@@ -100,7 +100,7 @@ class StoreWalk:
         yield from sorted(names)
 
 
-def in_bunches(names: Sequence[str], size: int) -> Iterator[Sequence[str]]:
+def batched(names: Sequence[str], size: int) -> Iterator[Sequence[str]]:
     for start in range(0, len(names), size):
         yield names[start : start + size]
 

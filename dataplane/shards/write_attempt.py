@@ -10,19 +10,19 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from dataplane.contracts.values import BlobRecord, Encryption, Profile, StoreRecord
+from dataplane.contracts.values import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
-from dataplane.shards.plan import Verdict, WritePlan
+from dataplane.shards.plan import QuorumDecision, WritePlan
 from dataplane.shards.store_selection import WriteSettings, shard_bytes
 from dataplane.telemetry import metrics
-from dataplane.transport.base import Buffer, Failures, ShardFailure, ShardTransport, StoreHasNoRoom, WriteGroup
+from dataplane.transport.base import Buffer, ShardFailure, ShardFailures, ShardTransport, StoreFull, WriteGroup
 
 logger = logging.getLogger(__name__)
 
@@ -30,7 +30,7 @@ Frames = Mapping[int, Sequence[Buffer]]
 Headers = Mapping[int, bytes] | None
 
 
-class PlacedBlob:
+class WriteAttempt:
     """The shards of a blob that is being written. Only one task may use it at a time."""
 
     def __init__(
@@ -39,16 +39,19 @@ class PlacedBlob:
         envelope: Envelope | None,
         settings: WriteSettings,
         *,
-        profile: Profile,
+        profile: ErasureProfile,
         stores: Sequence[StoreRecord],
         size: int | None,
-        leave: Callable[[asyncio.Task[Failures]], None],
+        on_straggler: Callable[[asyncio.Task[ShardFailures]], None],
     ) -> None:
-        """Choose the blob's id, key and stores. `leave` takes ownership of writes that are still running at quorum."""
+        """Choose the blob's id, key and stores.
+
+        `on_straggler` takes ownership of writes that are still running at quorum.
+        """
         self.plan = WritePlan(profile)
         self._transport = transport
         self._settings = settings
-        self._leave = leave
+        self._on_straggler = on_straggler
         self.blob_id = new_blob_id()
         self._profile = profile
         self._codec = codec_for(profile)
@@ -58,7 +61,7 @@ class PlacedBlob:
             self._encryption, self._cipher = envelope.create(self.blob_id.bytes)
         self._seeds = [shard_seed(self.blob_id, index) for index in range(profile.shards)]
         self._expected_bytes = shard_bytes(size, profile, settings)
-        self._ranking = ranked(self.blob_id.bytes, stores)
+        self._ranking = rank_stores(self.blob_id.bytes, stores)
         self._stores = dict(enumerate(spread(self._ranking, profile.shards)))
         self._tried = list(self._stores.values())
         self._groups: list[WriteGroup] = self._grouped(self._stores)
@@ -103,10 +106,10 @@ class PlacedBlob:
             await group.discard()
 
     def _require_quorum(self) -> None:
-        if self.plan.verdict is not Verdict.ABORT:
+        if self.plan.verdict is not QuorumDecision.ABORT:
             return
         failures = [self._failures[shard] for shard in self.plan.failed if shard in self._failures]
-        if failures and all(isinstance(failure, StoreHasNoRoom) for failure in failures):
+        if failures and all(isinstance(failure, StoreFull) for failure in failures):
             raise StorageFull(self._expected_bytes)
         reason = "; ".join(sorted({str(failure) for failure in failures})) or "stores are too slow"
         quorum = self._profile.write_quorum
@@ -116,7 +119,7 @@ class PlacedBlob:
         numbers = {index: store.number for index, store in stores.items()}
         return self._transport.write_groups(self.blob_id, numbers, self._expected_bytes)
 
-    def _replace(self, failures: Failures) -> dict[int, StoreRecord]:
+    def _replace(self, failures: ShardFailures) -> dict[int, StoreRecord]:
         """Assign untried stores to the failed shards, as far as any remain, and return the new assignments."""
         stores = spread(self._ranking, len(failures), self._tried)
         replaced = dict(zip(failures, stores, strict=False))
@@ -132,12 +135,12 @@ class PlacedBlob:
         }
 
     def _headers(self, size: int) -> dict[int, bytes]:
-        stripes = Stripes(size, self._settings.segment_bytes, self._profile, self._cipher is not None)
+        stripes = StripeLayout(size, self._settings.segment_bytes, self._profile, self._cipher is not None)
         return {shard: pack_header(ShardHeader(self.blob_id, shard, stripes)) for shard in range(self._profile.shards)}
 
     async def _send_to(
         self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers
-    ) -> tuple[Failures, set[int]]:
+    ) -> tuple[ShardFailures, set[int]]:
         """Send the frames to the groups, and return the failures and the late shards by index."""
         late: set[int] = set()
         if len(groups) == 1:
@@ -161,7 +164,9 @@ class PlacedBlob:
         failures: dict[int, ShardFailure] = {}
         try:
             while waiting:
-                grace = self._settings.straggler_grace_seconds if self._enough(group_of, waiting, failures) else None
+                grace = (
+                    self._settings.straggler_grace_seconds if self._has_quorum(group_of, waiting, failures) else None
+                )
                 done, waiting = await asyncio.wait(waiting, timeout=grace, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     break
@@ -180,14 +185,14 @@ class PlacedBlob:
                 await group_of[task].discard()
             else:
                 # The write may still succeed, but the shard needs repair until that is confirmed.
-                self._leave(task)
+                self._on_straggler(task)
         return failures, late
 
-    def _enough(
+    def _has_quorum(
         self,
-        group_of: Mapping[asyncio.Task[Failures], WriteGroup],
-        waiting: Collection[asyncio.Task[Failures]],
-        failures: Failures,
+        group_of: Mapping[asyncio.Task[ShardFailures], WriteGroup],
+        waiting: Collection[asyncio.Task[ShardFailures]],
+        failures: ShardFailures,
     ) -> bool:
         """Return whether the quorum is met without the groups that have not responded yet."""
         lost = set(self.plan.failed) | set(failures)

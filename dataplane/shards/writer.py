@@ -12,15 +12,15 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass, replace
 
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
-from dataplane.crypto.object_keys import ObjectKey
+from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.errors import DomainError
 from dataplane.runtime.budget import ByteBudget
 from dataplane.shards.store_selection import WriteSettings, choose_stores
-from dataplane.shards.write_attempt import PlacedBlob
+from dataplane.shards.write_attempt import WriteAttempt
 from dataplane.telemetry import metrics
-from dataplane.transport.base import Failures, ShardTransport
+from dataplane.transport.base import ShardFailures, ShardTransport
 
 MAX_PLACEMENTS = 3
 """The maximum number of placements tried for the first segment. Each retry uses the remaining stores."""
@@ -50,10 +50,10 @@ class ShardWriter:
         self.envelope = envelope
         self.settings = settings or WriteSettings()
         self.memory = ByteBudget("segments to be written", self.settings.max_bytes_in_flight)
-        self._stragglers: set[asyncio.Task[Failures]] = set()
+        self._stragglers: set[asyncio.Task[ShardFailures]] = set()
 
     def begin(
-        self, size: int | None = None, key: ObjectKey | None = None, profile: Profile | None = None
+        self, size: int | None = None, key: ObjectCipher | None = None, profile: ErasureProfile | None = None
     ) -> BlobWriter:
         """Return a writer for one blob of `size` bytes, if known. No I/O happens before the first segment.
 
@@ -67,7 +67,7 @@ class ShardWriter:
         if self._stragglers:
             await asyncio.wait(self._stragglers)
 
-    def leave(self, task: asyncio.Task[Failures]) -> None:
+    def leave(self, task: asyncio.Task[ShardFailures]) -> None:
         """Hold a reference to a straggling shard write until it finishes."""
         self._stragglers.add(task)
         task.add_done_callback(self._stragglers.discard)
@@ -76,12 +76,14 @@ class ShardWriter:
 class BlobWriter:
     """Writes one blob. Only one task may use it at a time."""
 
-    def __init__(self, owner: ShardWriter, size: int | None, key: ObjectKey | None, profile: Profile | None) -> None:
+    def __init__(
+        self, owner: ShardWriter, size: int | None, key: ObjectCipher | None, profile: ErasureProfile | None
+    ) -> None:
         self._owner = owner
         self._key = key
         self._profile = profile
-        self._announced_size = size
-        self._placement: PlacedBlob | None = None
+        self._declared_size = size
+        self._placement: WriteAttempt | None = None
         self._sending: asyncio.Task[None] | None = None
         self._size = 0
         self._segments = 0
@@ -101,7 +103,7 @@ class BlobWriter:
             raise ValueError(f"a segment of {len(segment)} bytes cannot follow here")
         if not last and len(segment) != settings.segment_bytes:
             raise ValueError(f"only the last segment may have {len(segment)} bytes")
-        await self._arrived()
+        await self._wait_for_send()
         taken = await self._owner.memory.take(len(segment) * COPIES_OF_A_SEGMENT)
         index, self._segments = self._segments, self._segments + 1
         self._size += len(segment)
@@ -116,7 +118,7 @@ class BlobWriter:
 
     async def finish(self, content_hash: bytes = b"") -> WrittenBlob:
         """Wait until the blob is durable at quorum and return it. Raises `QuorumNotReached` or `StorageFull`."""
-        await self._arrived()
+        await self._wait_for_send()
         if not self._ended and self._segments:
             raise ValueError("the last segment has not been written")
         if self._placement is None:
@@ -140,7 +142,7 @@ class BlobWriter:
             await self._placement.discard()
             metrics.BLOB_WRITES_REFUSED.inc()
 
-    async def _arrived(self) -> None:
+    async def _wait_for_send(self) -> None:
         if self._sending is not None:
             task, self._sending = self._sending, None
             try:
@@ -171,15 +173,15 @@ class BlobWriter:
             return segment
         return self._key.transform(self._placement.blob_id, index * self._owner.settings.segment_bytes)(segment)
 
-    async def _place(self) -> PlacedBlob:
+    async def _place(self) -> WriteAttempt:
         owner, settings = self._owner, self._owner.settings
-        stores, profile = await choose_stores(owner.transport, self._announced_size, settings, self._profile)
-        return PlacedBlob(
+        stores, profile = await choose_stores(owner.transport, self._declared_size, settings, self._profile)
+        return WriteAttempt(
             owner.transport,
             owner.envelope,
             settings,
             profile=profile,
             stores=stores,
-            size=self._announced_size,
-            leave=owner.leave,
+            size=self._declared_size,
+            on_straggler=owner.leave,
         )

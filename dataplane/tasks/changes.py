@@ -14,7 +14,7 @@ from dataplane.tasks.waiting import pause
 
 logger = logging.getLogger(__name__)
 
-LOOK_EVERY_SECONDS = 1.0
+POLL_SECONDS = 1.0
 
 SNAPSHOT = "SELECT concat(pg_current_snapshot(), ' ', pg_postmaster_start_time())"
 """The query for a fingerprint of all databases on a server.
@@ -23,7 +23,7 @@ It includes the server's start time, because a promoted standby may reuse transa
 """
 
 
-class Changes:
+class CommitWatcher:
     """Tracks whether the databases have changed. Without a current snapshot, it assumes that they always have."""
 
     def __init__(self) -> None:
@@ -58,4 +58,4 @@ class Changes:
                 if self._snapshot is not None:
                     logger.warning("Cannot read whether the databases have changed", extra={"reason": repr(error)})
                 self.show(None)
-            await pause(stop, LOOK_EVERY_SECONDS)
+            await pause(stop, POLL_SECONDS)

@@ -12,15 +12,15 @@ from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 
-EVERY_SECONDS = 1.0
+INTERVAL_SECONDS = 1.0
 IDLE_SECONDS = 60.0
 """The interval for advancing the cursor while no bucket has a configuration. Nothing else is written then."""
 
 
-class JournalTasks:
+class JournalTaskProducer:
     def __init__(
         self,
         name: str,
@@ -42,8 +42,8 @@ class JournalTasks:
         self._clock = clock
         self._idle_until = 0.0
 
-    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
-        leased = keeper.periodic(self._name, self.run, EVERY_SECONDS)
+    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
+        leased = keeper.periodic(self._name, self.run, INTERVAL_SECONDS)
 
         async def run() -> None:
             if not await self._rows.is_due():
@@ -53,7 +53,7 @@ class JournalTasks:
                 await leased.run()
                 self._idle_until = now + IDLE_SECONDS
 
-        return PeriodicJob(self._name, run, EVERY_SECONDS, REST_SECONDS)
+        return PeriodicJob(self._name, run, INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS)
 
     async def run(self, lease: HeldLease) -> None:
         """Process all events recorded before this call."""

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-RENEW_SHARE = 1 / 3
+RENEW_FRACTION = 1 / 3
 """The fraction of the TTL after which a lease is renewed. Two more attempts fit in before it expires."""
 
-MARGIN_SHARE = 0.1
+MARGIN_FRACTION = 0.1
 """The fraction of the TTL by which the holder stops work before the lease expires."""
 
 
@@ -24,23 +24,23 @@ class HeldLease:
     holder: str
     token: int
     ttl_seconds: float
-    asked_at: float
+    requested_at: float
     """The holder's monotonic time in seconds, read before the request was sent to the database."""
 
     @property
     def renew_at(self) -> float:
-        return self.asked_at + self.ttl_seconds * RENEW_SHARE
+        return self.requested_at + self.ttl_seconds * RENEW_FRACTION
 
     @property
     def stop_at(self) -> float:
         """The monotonic time from which no more work may be done under this lease."""
-        return self.asked_at + self.ttl_seconds * (1 - MARGIN_SHARE)
+        return self.requested_at + self.ttl_seconds * (1 - MARGIN_FRACTION)
 
     def usable(self, now: float) -> bool:
         return now < self.stop_at
 
-    def renewed(self, asked_at: float) -> HeldLease:
-        """Return the lease after a successful renewal that was requested at `asked_at`."""
-        if asked_at < self.asked_at:
+    def renewed(self, requested_at: float) -> HeldLease:
+        """Return the lease after a successful renewal that was requested at `requested_at`."""
+        if requested_at < self.requested_at:
             raise ValueError(f"the lease {self.name!r} cannot be renewed before it was taken")
-        return replace(self, asked_at=asked_at)
+        return replace(self, requested_at=requested_at)

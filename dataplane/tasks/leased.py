@@ -19,7 +19,7 @@ from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
-__all__ = ["LeaseKeeper", "LeaseLostError", "LeaseRows"]
+__all__ = ["LeaseLostError", "LeaseManager", "LeaseRows"]
 
 
 class LeaseRows(Protocol):
@@ -34,7 +34,7 @@ class LeaseRows(Protocol):
     async def release(self, name: str, holder: str, token: int) -> None: ...
 
 
-class LeaseKeeper:
+class LeaseManager:
     """The lease manager for one process."""
 
     def __init__(self, rows: LeaseRows, holder: str, *, ttl_seconds: float = 30.0, clock: Clock = SYSTEM_CLOCK) -> None:
@@ -50,29 +50,29 @@ class LeaseKeeper:
         `work` receives the lease and must pass its token with every write (`lease_guard`). This method renews the
         lease, and cancels the work and raises `LeaseLostError` if it is lost. Errors from `work` propagate.
         """
-        asked_at = self._clock.monotonic()
+        requested_at = self._clock.monotonic()
         token = await self._rows.acquire(name, self._holder, self._ttl_seconds)
         if token is None:
             return False
-        lease = HeldLease(name, self._holder, token, self._ttl_seconds, asked_at)
+        lease = HeldLease(name, self._holder, token, self._ttl_seconds, requested_at)
         if not lease.usable(self._clock.monotonic()):
             # Another write locked the row for so long that too little of the lease remains.
             await self._rows.release(name, self._holder, token)
             return False
-        working = asyncio.ensure_future(work(lease))
-        keeping = asyncio.ensure_future(self._keep(lease))
+        work_task = asyncio.ensure_future(work(lease))
+        renew_task = asyncio.ensure_future(self._renew_until_lost(lease))
         try:
-            await asyncio.wait({working, keeping}, return_when=asyncio.FIRST_COMPLETED)
-            if not working.done():
+            await asyncio.wait({work_task, renew_task}, return_when=asyncio.FIRST_COMPLETED)
+            if not work_task.done():
                 raise LeaseLostError(f"the lease {name!r} was lost")
-            await working
+            await work_task
         except LeaseLostError:
             metrics.LEASES_LOST.inc()
             raise
         finally:
-            for task in (working, keeping):
+            for task in (work_task, renew_task):
                 task.cancel()
-            await asyncio.gather(working, keeping, return_exceptions=True)
+            await asyncio.gather(work_task, renew_task, return_exceptions=True)
             # If the database is unavailable, the lease expires by itself.
             with contextlib.suppress(Exception):
                 await self._rows.release(name, self._holder, token)
@@ -103,20 +103,20 @@ class LeaseKeeper:
 
         return PeriodicJob(name, run, every_seconds, rest_seconds)
 
-    async def _keep(self, lease: HeldLease) -> None:
+    async def _renew_until_lost(self, lease: HeldLease) -> None:
         """Renew the lease repeatedly, and return when it is lost."""
         while lease.usable(now := self._clock.monotonic()):
             due = lease.renew_at if now < lease.renew_at else now + self._ttl_seconds / 10
             await asyncio.sleep(max(0.0, min(due, lease.stop_at) - now))
-            asked_at = self._clock.monotonic()
-            if asked_at < lease.renew_at:
+            requested_at = self._clock.monotonic()
+            if requested_at < lease.renew_at:
                 continue
             try:
-                async with asyncio.timeout(max(0.0, lease.stop_at - asked_at)):
+                async with asyncio.timeout(max(0.0, lease.stop_at - requested_at)):
                     renewed = await self._rows.renew(lease.name, lease.holder, lease.token, self._ttl_seconds)
             except Exception as error:
                 logger.warning("Lease renewal failed", extra={"lease": lease.name, "reason": repr(error)})
                 continue
             if not renewed:
                 return
-            lease = lease.renewed(asked_at)
+            lease = lease.renewed(requested_at)

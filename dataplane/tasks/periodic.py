@@ -8,9 +8,9 @@ import logging
 import psycopg
 
 from dataplane.errors import MetadataUnavailable, Unavailable
-from dataplane.tasks.changes import Changes
+from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.registry import PeriodicJob
-from dataplane.tasks.waiting import end, first_of, pause
+from dataplane.tasks.waiting import cancel_and_wait, pause, wait_for_first
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
@@ -18,7 +18,7 @@ logger = logging.getLogger(__name__)
 PERIODIC_GRACE_SECONDS = 2.0
 
 
-async def run_periodically(job: PeriodicJob, stop: asyncio.Event, changes: Changes | None = None) -> None:
+async def run_periodically(job: PeriodicJob, stop: asyncio.Event, changes: CommitWatcher | None = None) -> None:
     """Run `job` now and then every `every_seconds`, or every `rest_seconds` while the databases are unchanged.
 
     Failures are logged and do not end the loop. When `stop` is set, a running job gets a short grace period and is then
@@ -28,24 +28,24 @@ async def run_periodically(job: PeriodicJob, stop: asyncio.Event, changes: Chang
         seen = 0 if changes is None else changes.count
         running = asyncio.ensure_future(job.run())
         try:
-            await first_of(stop, {running}, None)
+            await wait_for_first(stop, {running}, None)
             if not running.done():
                 await asyncio.wait({running}, timeout=PERIODIC_GRACE_SECONDS)
         finally:
-            await end(running)
+            await cancel_and_wait(running)
         if not running.cancelled():
             _record_run(job, running.exception())
         has_failed = running.cancelled() or running.exception() is not None
         await pause(stop, job.every_seconds)
         if changes is not None and job.rest_seconds > job.every_seconds and not has_failed:
-            await rest(stop, changes, seen, job.rest_seconds - job.every_seconds)
+            await wait_for_change(stop, changes, seen, job.rest_seconds - job.every_seconds)
 
 
-async def rest(stop: asyncio.Event, changes: Changes, seen: int, seconds: float) -> None:
+async def wait_for_change(stop: asyncio.Event, changes: CommitWatcher, seen: int, seconds: float) -> None:
     """Wait until `stop` is set, the databases have changed since `seen`, or `seconds` have passed."""
     changing = asyncio.ensure_future(changes.after(seen))
     try:
-        await first_of(stop, {changing}, seconds)
+        await wait_for_first(stop, {changing}, seconds)
     finally:
         changing.cancel()
 
@@ -55,22 +55,22 @@ def _record_run(job: PeriodicJob, error: BaseException | None) -> None:
     if error is None:
         metrics.JOB_LAST_DONE.labels(job.name).set_to_current_time()
     else:
-        say_failure(logger, "Periodic job failed", error, job=job.name)
+        log_failure(logger, "Periodic job failed", error, job=job.name)
 
 
-def say_failure(log: logging.Logger, what: str, error: BaseException, **about: object) -> None:
+def log_failure(log: logging.Logger, what: str, error: BaseException, **fields: object) -> None:
     """Log a failure, with a traceback only if it may be a bug and not an unavailable dependency."""
-    if _is_without_database(error):
-        log.warning("%s: no database", what, extra={**about, "error": str(_first(error)).strip()})
+    if _is_database_outage(error):
+        log.warning("%s: no database", what, extra={**fields, "error": str(_first(error)).strip()})
     elif isinstance(error, Unavailable):
-        log.warning(what, extra={**about, "error": str(error)})
+        log.warning(what, extra={**fields, "error": str(error)})
     else:
-        log.error(what, exc_info=error, extra=about)
+        log.error(what, exc_info=error, extra=fields)
 
 
-def _is_without_database(error: BaseException) -> bool:
+def _is_database_outage(error: BaseException) -> bool:
     if isinstance(error, BaseExceptionGroup):
-        return all(map(_is_without_database, error.exceptions))
+        return all(map(_is_database_outage, error.exceptions))
     return isinstance(error, MetadataUnavailable) or isinstance(error.__cause__, psycopg.OperationalError)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Any, Protocol
 
-from dataplane.tasks.registry import Payload
+from dataplane.tasks.registry import TaskPayload
 
 
 class ClaimedTask(Protocol):
@@ -16,7 +16,7 @@ class ClaimedTask(Protocol):
     def kind(self) -> str: ...
 
     @property
-    def payload(self) -> Payload: ...
+    def payload(self) -> TaskPayload: ...
 
     @property
     def tries(self) -> int:
@@ -45,7 +45,7 @@ class TaskCount(Protocol):
 class TaskQueue(Protocol):
     """A queue of background tasks.
 
-    Claims are fenced: if the worker has lost a task, `complete`, `fail` and `give_back` change nothing and return
+    Claims are fenced: if the worker has lost a task, `complete`, `fail` and `release` change nothing and return
     False.
     """
 
@@ -77,7 +77,7 @@ class TaskQueue(Protocol):
         """
         ...
 
-    async def give_back(self, task: Any, reason: str | None = None, seconds: float = 0.0) -> bool:
+    async def release(self, task: Any, reason: str | None = None, seconds: float = 0.0) -> bool:
         """Make the task due in `seconds` without counting the attempt: it was postponed, or its worker is stopping."""
         ...
 

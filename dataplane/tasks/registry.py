@@ -8,11 +8,11 @@ from typing import Any
 
 from dataplane.tasks.rules import RetryPolicy
 
-Payload = Mapping[str, Any]
+TaskPayload = Mapping[str, Any]
 
-REST_SECONDS = 30.0
+IDLE_INTERVAL_SECONDS = 30.0
 """The `PeriodicJob.rest_seconds` of jobs whose work can become due with time, without a database change."""
-UNCHANGED_REST_SECONDS = 120.0
+LONG_IDLE_INTERVAL_SECONDS = 120.0
 """The `PeriodicJob.rest_seconds` of jobs that get new work only from a database change."""
 
 
@@ -24,7 +24,7 @@ class FailedWithPriority(Exception):
         self.priority = priority
 
 
-class Postponed(Exception):
+class TaskPostponed(Exception):
     """Delays a task by at least `seconds` without counting as a failure."""
 
     def __init__(self, reason: str, seconds: float) -> None:
@@ -37,18 +37,18 @@ def _always() -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class TaskKind:
+class TaskDefinition:
     """A kind of task and its limits.
 
     `run` must re-read all state and be idempotent, because a task may run twice, even concurrently.
     """
 
     name: str
-    run: Callable[[Payload], Awaitable[None]]
+    run: Callable[[TaskPayload], Awaitable[None]]
     """The function that performs a task.
 
-    Any exception is a failure, except `Postponed`, which only delays the task. `FailedWithPriority` also changes its
-    priority.
+    Any exception is a failure, except `TaskPostponed`, which only delays the task. `FailedWithPriority` also changes
+    its priority.
     """
     retry: RetryPolicy = field(default_factory=RetryPolicy)
     concurrency: int = 4
@@ -89,20 +89,20 @@ class PeriodicJob:
             raise ValueError(f"periodic job {self.name!r}: the period must be more than 0")
 
 
-class Registry:
+class TaskRegistry:
     """The task kinds of a process, indexed by name."""
 
-    def __init__(self, kinds: Iterable[TaskKind]) -> None:
-        self._kinds: dict[str, TaskKind] = {}
+    def __init__(self, kinds: Iterable[TaskDefinition]) -> None:
+        self._kinds: dict[str, TaskDefinition] = {}
         for kind in kinds:
             if kind.name in self._kinds:
                 raise ValueError(f"the task kind {kind.name!r} is registered twice")
             self._kinds[kind.name] = kind
 
-    def __iter__(self) -> Iterator[TaskKind]:
+    def __iter__(self) -> Iterator[TaskDefinition]:
         return iter(self._kinds.values())
 
-    def __getitem__(self, name: str) -> TaskKind:
+    def __getitem__(self, name: str) -> TaskDefinition:
         return self._kinds[name]
 
     def __len__(self) -> int:

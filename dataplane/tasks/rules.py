@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from dataplane.runtime.backoff import Backoff
 
-HOPELESS_ATTEMPTS = 10
+MAX_PERMANENT_ERROR_ATTEMPTS = 10
 """The maximum number of attempts for a task whose error a retry cannot fix."""
 
 
@@ -20,47 +20,47 @@ class RetryPolicy:
     backoff: Backoff = field(default_factory=Backoff)
     max_attempts: int | None = 10
 
-    def after_failure(self, attempts: int, chance: float, *, hopeless: bool = False) -> float | None:
+    def after_failure(self, attempts: int, jitter: float, *, permanent: bool = False) -> float | None:
         """Return the seconds until the next attempt, or None if the task is dead and needs an operator.
 
-        `hopeless` means that the cause is a bug or an invalid payload, which waiting does not fix.
+        `permanent` means that the cause is a bug or an invalid payload, which waiting does not fix.
         """
         if self.max_attempts is not None and attempts >= self.max_attempts:
             return None
-        if hopeless and attempts >= HOPELESS_ATTEMPTS:
+        if permanent and attempts >= MAX_PERMANENT_ERROR_ATTEMPTS:
             return None
-        return self.backoff.delay_seconds(attempts, chance)
+        return self.backoff.delay_seconds(attempts, jitter)
 
 
 @dataclass(frozen=True, slots=True)
-class Hold:
+class TaskLease:
     """A worker's conservative view of its lease on a task.
 
     The database's clock is authoritative. The worker counts on its monotonic clock from before it sent the request, and
     stops a margin before expiry.
     """
 
-    asked_at: float
+    requested_at: float
     lease_seconds: float
 
     @property
     def renew_at(self) -> float:
         """The time of the first renewal attempt. Two more attempts fit in before the lease expires."""
-        return self.asked_at + self.lease_seconds / 3
+        return self.requested_at + self.lease_seconds / 3
 
     @property
     def stop_at(self) -> float:
         """The time by which work must have stopped, because another worker may soon claim the task."""
-        return self.asked_at + self.lease_seconds * 0.9
+        return self.requested_at + self.lease_seconds * 0.9
 
-    def next_look(self, now: float) -> float:
+    def next_renewal(self, now: float) -> float:
         """Return the time of the next renewal: as planned or soon after a failed one, and never after `stop_at`."""
         planned = self.renew_at if now < self.renew_at else now + self.lease_seconds / 10
         return min(planned, self.stop_at)
 
 
 @dataclass(slots=True)
-class Pacing:
+class PollInterval:
     """The polling interval of a queue. It is zero while tasks are found, and grows while the queue is empty."""
 
     shortest_seconds: float = 0.1

@@ -13,7 +13,7 @@ async def pause(stop: asyncio.Event, seconds: float) -> None:
             await stop.wait()
 
 
-async def first_of(
+async def wait_for_first(
     stop: asyncio.Event,
     running: set[asyncio.Task[None]],
     timeout_seconds: float | None,
@@ -28,7 +28,7 @@ async def first_of(
             waiting.cancel()
 
 
-async def end(*tasks: asyncio.Future[Any]) -> None:
+async def cancel_and_wait(*tasks: asyncio.Future[Any]) -> None:
     """Cancel the tasks and wait until they have finished, so that they can write nothing afterwards."""
     for task in tasks:
         task.cancel()

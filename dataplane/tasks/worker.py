@@ -13,32 +13,32 @@ import random
 from collections.abc import Callable, Iterable, Sequence
 
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.tasks.changes import Changes
-from dataplane.tasks.periodic import rest, run_periodically, say_failure
+from dataplane.tasks.changes import CommitWatcher
+from dataplane.tasks.periodic import log_failure, run_periodically, wait_for_change
 from dataplane.tasks.queue import ClaimedTask, TaskQueue
 from dataplane.tasks.registry import (
-    UNCHANGED_REST_SECONDS,
+    LONG_IDLE_INTERVAL_SECONDS,
     FailedWithPriority,
     PeriodicJob,
-    Postponed,
-    Registry,
-    TaskKind,
+    TaskDefinition,
+    TaskPostponed,
+    TaskRegistry,
 )
-from dataplane.tasks.rules import Hold, Pacing
-from dataplane.tasks.waiting import end, first_of, pause
+from dataplane.tasks.rules import PollInterval, TaskLease
+from dataplane.tasks.waiting import cancel_and_wait, pause, wait_for_first
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
 UNREACHABLE_WAIT_SECONDS = 5.0
-UNWANTED_WAIT_SECONDS = 1.0
+PAUSED_WAIT_SECONDS = 1.0
 MEASURE_EVERY_SECONDS = 15.0
 MEASURE_IDLE_FACTOR = 100.0
 STOP_GRACE_SECONDS = 10.0
-GIVE_BACK_SECONDS = 2.0
+RELEASE_TIMEOUT_SECONDS = 2.0
 MAX_ERROR_CHARACTERS = 2000
 
-HOPELESS = (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError)
+PERMANENT_ERRORS = (ArithmeticError, AssertionError, AttributeError, LookupError, TypeError, ValueError)
 """The exceptions that indicate a bug or an invalid payload, as opposed to a temporary outage."""
 
 
@@ -48,20 +48,20 @@ class TaskWorker:
     def __init__(
         self,
         queue: TaskQueue,
-        registry: Registry,
+        registry: TaskRegistry,
         *,
         clock: Clock = SYSTEM_CLOCK,
-        chance: Callable[[], float] = random.random,
-        pacing: Callable[[], Pacing] = Pacing,
-        changes: Changes | None = None,
+        jitter: Callable[[], float] = random.random,
+        pacing: Callable[[], PollInterval] = PollInterval,
+        changes: CommitWatcher | None = None,
     ) -> None:
         """Create the worker. `changes` tracks the queue's database, so that an empty queue is rarely polled."""
         self._queue = queue
         self._registry = registry
         self._clock = clock
-        self._chance = chance
+        self._jitter = jitter
         self._pacing = pacing
-        self._changes = changes or Changes()
+        self._changes = changes or CommitWatcher()
         self._wakes = {kind.name: asyncio.Event() for kind in registry}
 
     async def run(self, stop: asyncio.Event) -> None:
@@ -73,9 +73,9 @@ class TaskWorker:
             group.create_task(self._measure(stop))
             group.create_task(self._wake_kinds(stop))
             for kind in self._registry:
-                group.create_task(self._work_off(kind, stop))
+                group.create_task(self._run_kind(kind, stop))
 
-    async def _work_off(self, kind: TaskKind, stop: asyncio.Event) -> None:
+    async def _run_kind(self, kind: TaskDefinition, stop: asyncio.Event) -> None:
         running: set[asyncio.Task[None]] = set()
         pacing = self._pacing()
         wake = self._wakes[kind.name]
@@ -83,18 +83,18 @@ class TaskWorker:
             while not stop.is_set():
                 wait_seconds = None
                 wake.clear()
-                room = kind.concurrency - len(running)
+                free_slots = kind.concurrency - len(running)
                 if not kind.wanted():
-                    wait_seconds = UNWANTED_WAIT_SECONDS
-                elif room:
-                    hold = Hold(self._clock.monotonic(), kind.lease_seconds)
-                    claimed = await self._claim(kind, room)
+                    wait_seconds = PAUSED_WAIT_SECONDS
+                elif free_slots:
+                    lease = TaskLease(self._clock.monotonic(), kind.lease_seconds)
+                    claimed = await self._claim(kind, free_slots)
                     wait_seconds = UNREACHABLE_WAIT_SECONDS if claimed is None else pacing.after(len(claimed))
-                    running.update(asyncio.create_task(self._attempt(kind, task, hold)) for task in claimed or ())
+                    running.update(asyncio.create_task(self._attempt(kind, task, lease)) for task in claimed or ())
                 if wait_seconds is not None and pacing.idle:
-                    await first_of(stop, running, None, wake)
+                    await wait_for_first(stop, running, None, wake)
                 else:
-                    await first_of(stop, running, wait_seconds)
+                    await wait_for_first(stop, running, wait_seconds)
                 running = {task for task in running if not task.done()}
             if running:
                 await asyncio.wait(running, timeout=STOP_GRACE_SECONDS)
@@ -119,43 +119,43 @@ class TaskWorker:
                 is_empty = not found
             await pause(stop, wait_seconds)
             if is_empty:
-                await rest(stop, self._changes, seen, UNCHANGED_REST_SECONDS)
+                await wait_for_change(stop, self._changes, seen, LONG_IDLE_INTERVAL_SECONDS)
 
-    async def _claim(self, kind: TaskKind, limit: int) -> Sequence[ClaimedTask] | None:
+    async def _claim(self, kind: TaskDefinition, limit: int) -> Sequence[ClaimedTask] | None:
         """Claim up to `limit` tasks of a kind. Return None if the queue is unavailable."""
         try:
             return await self._queue.claim(kind.name, limit, kind.lease_seconds, kind.settle_seconds, kind.total)
         except Exception as error:
-            say_failure(logger, "Cannot claim tasks", error, kind=kind.name)
+            log_failure(logger, "Cannot claim tasks", error, kind=kind.name)
             return None
 
-    async def _attempt(self, kind: TaskKind, task: ClaimedTask, hold: Hold) -> None:
+    async def _attempt(self, kind: TaskDefinition, task: ClaimedTask, lease: TaskLease) -> None:
         began = self._clock.monotonic()
         try:
-            outcome = await self._run(kind, task, hold)
+            outcome = await self._run(kind, task, lease)
         except Exception as error:
             # The task becomes available again when its lease expires.
-            say_failure(logger, "Cannot record a task's result", error, kind=kind.name, task=task.id)
+            log_failure(logger, "Cannot record a task's result", error, kind=kind.name, task=task.id)
             return
         metrics.TASK_RUNS.labels(kind.name, outcome).inc()
         metrics.TASK_SECONDS.labels(kind.name).observe(self._clock.monotonic() - began)
 
-    async def _run(self, kind: TaskKind, task: ClaimedTask, hold: Hold) -> str:
+    async def _run(self, kind: TaskDefinition, task: ClaimedTask, lease: TaskLease) -> str:
         """Run a task while its lease is held, record the result and return the outcome label for the metrics."""
-        most = kind.retry.max_attempts
-        if most is not None and task.tries > most:
+        max_attempts = kind.retry.max_attempts
+        if max_attempts is not None and task.tries > max_attempts:
             # The last attempt left no result: the task may be what crashes its workers.
             return await self._fail(kind, task, f"no result after {task.tries - 1} attempts: the worker exited or hung")
         working = asyncio.ensure_future(kind.run(task.payload))
-        keeping = asyncio.ensure_future(self._keep(kind, task, hold))
+        renewing = asyncio.ensure_future(self._renew_lease(kind, task, lease))
         try:
-            await asyncio.wait({working, keeping}, timeout=kind.longest_seconds, return_when=asyncio.FIRST_COMPLETED)
-            is_done, is_lost = working.done(), keeping.done()
+            await asyncio.wait({working, renewing}, timeout=kind.longest_seconds, return_when=asyncio.FIRST_COMPLETED)
+            is_done, is_lost = working.done(), renewing.done()
         except asyncio.CancelledError:
-            await end(working, keeping)
-            await self._give_back(kind, task)
+            await cancel_and_wait(working, renewing)
+            await self._release(kind, task)
             raise
-        await end(working, keeping)
+        await cancel_and_wait(working, renewing)
         if not is_done and is_lost:
             logger.warning("Task lease lost while the task ran", extra={"kind": kind.name, "task": task.id})
             return "lost"
@@ -163,28 +163,28 @@ class TaskWorker:
             return await self._fail(kind, task, f"timed out after {kind.longest_seconds:g} s")
         if working.cancelled():
             return await self._fail(kind, task, "cancelled")
-        if isinstance(error := working.exception(), Postponed):
-            return "postponed" if await self._queue.give_back(task, str(error), error.seconds) else "lost"
+        if isinstance(error := working.exception(), TaskPostponed):
+            return "postponed" if await self._queue.release(task, str(error), error.seconds) else "lost"
         if error is not None:
-            if hopeless := isinstance(error, HOPELESS):
+            if permanent := isinstance(error, PERMANENT_ERRORS):
                 logger.error(
                     "Task failed with a non-retryable error", exc_info=error, extra={"kind": kind.name, "task": task.id}
                 )
             priority = error.priority if isinstance(error, FailedWithPriority) else None
             return await self._fail(
-                kind, task, f"{type(error).__name__}: {error}", hopeless=hopeless, priority=priority
+                kind, task, f"{type(error).__name__}: {error}", permanent=permanent, priority=priority
             )
         return "done" if await self._queue.complete(task) else "lost"
 
-    async def _keep(self, kind: TaskKind, task: ClaimedTask, hold: Hold) -> None:
+    async def _renew_lease(self, kind: TaskDefinition, task: ClaimedTask, lease: TaskLease) -> None:
         """Renew a task's lease repeatedly, and return when it is lost."""
-        while (now := self._clock.monotonic()) < hold.stop_at:
-            await asyncio.sleep(hold.next_look(now) - now)
-            asked_at = self._clock.monotonic()
-            if asked_at >= hold.stop_at:
+        while (now := self._clock.monotonic()) < lease.stop_at:
+            await asyncio.sleep(lease.next_renewal(now) - now)
+            requested_at = self._clock.monotonic()
+            if requested_at >= lease.stop_at:
                 return
             try:
-                async with asyncio.timeout(hold.stop_at - asked_at):
+                async with asyncio.timeout(lease.stop_at - requested_at):
                     held = await self._queue.renew([task], kind.lease_seconds)
             except Exception as error:
                 reason = repr(error)
@@ -194,18 +194,18 @@ class TaskWorker:
                 continue
             if task.id not in held:
                 return
-            hold = Hold(asked_at, kind.lease_seconds)
+            lease = TaskLease(requested_at, kind.lease_seconds)
 
     async def _fail(
         self,
-        kind: TaskKind,
+        kind: TaskDefinition,
         task: ClaimedTask,
         reason: str,
         *,
-        hopeless: bool = False,
+        permanent: bool = False,
         priority: int | None = None,
     ) -> str:
-        retry_seconds = kind.retry.after_failure(task.tries, self._chance(), hopeless=hopeless)
+        retry_seconds = kind.retry.after_failure(task.tries, self._jitter(), permanent=permanent)
         if not await self._queue.fail(task, reason[:MAX_ERROR_CHARACTERS], retry_seconds, priority=priority):
             return "lost"
         logger.log(
@@ -221,11 +221,11 @@ class TaskWorker:
         )
         return "dead" if retry_seconds is None else "failed"
 
-    async def _give_back(self, kind: TaskKind, task: ClaimedTask) -> None:
+    async def _release(self, kind: TaskDefinition, task: ClaimedTask) -> None:
         """Return a task to the queue, so that it does not have to wait for its lease to expire."""
         try:
-            async with asyncio.timeout(GIVE_BACK_SECONDS):
-                await self._queue.give_back(task)
+            async with asyncio.timeout(RELEASE_TIMEOUT_SECONDS):
+                await self._queue.release(task)
         except Exception as error:
             reason = repr(error)
             logger.warning("Cannot release a task", extra={"kind": kind.name, "task": task.id, "reason": reason})
@@ -238,7 +238,7 @@ class TaskWorker:
             try:
                 counts = {(each.kind, each.state): each for each in await self._queue.counts()}
             except Exception as error:
-                say_failure(logger, "Cannot count the tasks", error)
+                log_failure(logger, "Cannot count the tasks", error)
             else:
                 # Reset the series that no longer have tasks to 0.
                 for kind, state in seen | counts.keys():
@@ -251,18 +251,18 @@ class TaskWorker:
             # Counting a long queue is slow and every process does it, so wait in proportion to the time it took.
             await pause(stop, max(MEASURE_EVERY_SECONDS, MEASURE_IDLE_FACTOR * (self._clock.monotonic() - began)))
             if is_empty:
-                await rest(stop, self._changes, changed, UNCHANGED_REST_SECONDS)
+                await wait_for_change(stop, self._changes, changed, LONG_IDLE_INTERVAL_SECONDS)
 
 
 async def run_tasks(
     queue: TaskQueue,
-    registry: Registry,
+    registry: TaskRegistry,
     periodic: Iterable[PeriodicJob],
     stop: asyncio.Event,
-    changes: Changes | None = None,
+    changes: CommitWatcher | None = None,
 ) -> None:
     """Run the task worker and all periodic jobs until `stop` is set. Without `changes`, they never slow down."""
-    changes = changes or Changes()
+    changes = changes or CommitWatcher()
     async with asyncio.TaskGroup() as group:
         group.create_task(TaskWorker(queue, registry, changes=changes).run(stop))
         for job in periodic:

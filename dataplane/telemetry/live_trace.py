@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-WAITING_LIMIT: Final = 200
+MAX_BUFFERED: Final = 200
 """The maximum number of requests that a process buffers for a watcher.
 
 Buffers are flushed every half second. Requests over the limit are only counted.
@@ -14,7 +14,7 @@ Buffers are flushed every half second. Requests over the limit are only counted.
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class TraceFilter:
     """The filter of a live trace. An empty or zero field matches every request."""
 
     method: str = ""
@@ -38,30 +38,30 @@ class Wanted:
 
 
 @dataclass(slots=True)
-class Waiting:
+class TraceBuffer:
     """The requests buffered for one watcher."""
 
     lines: list[Mapping[str, Any]] = field(default_factory=list)
     left_out: int = 0
 
 
-class Trace:
+class LiveTrace:
     """The active trace filters and their buffers in one worker."""
 
     def __init__(self) -> None:
-        self.watched: Mapping[int, Wanted] = {}
-        self._waiting: dict[int, Waiting] = {}
+        self.watched: Mapping[int, TraceFilter] = {}
+        self._waiting: dict[int, TraceBuffer] = {}
 
     def note(self, line: Mapping[str, Any]) -> None:
-        for watcher, wanted in self.watched.items():
-            if not wanted.matches(line):
+        for watcher, trace_filter in self.watched.items():
+            if not trace_filter.matches(line):
                 continue
-            waiting = self._waiting.setdefault(watcher, Waiting())
-            if len(waiting.lines) < WAITING_LIMIT:
-                waiting.lines.append(line)
+            buffer = self._waiting.setdefault(watcher, TraceBuffer())
+            if len(buffer.lines) < MAX_BUFFERED:
+                buffer.lines.append(line)
             else:
-                waiting.left_out += 1
+                buffer.left_out += 1
 
-    def take(self) -> Mapping[int, Waiting]:
+    def take(self) -> Mapping[int, TraceBuffer]:
         taken, self._waiting = self._waiting, {}
         return taken

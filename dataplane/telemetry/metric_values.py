@@ -1,8 +1,8 @@
 """Buffers metric increments and writes them to their file a few times per second.
 
 In multiprocess mode, prometheus_client writes every increment to a memory-mapped file, under a lock and after checking
-the process id. That costs a tenth of a small request. Here increments are appended to a list, which `keep_writing` sums
-and flushes.
+the process id. That costs a tenth of a small request. Here increments are appended to a list, which
+`flush_periodically` sums and flushes.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Any
 
 from prometheus_client import values
 
-WRITE_EVERY_SECONDS = 0.2
+FLUSH_INTERVAL_SECONDS = 0.2
 
 _unwritten: list[tuple[Any, float]] | None = None
 """The buffered (value, amount) pairs. It is None while no writer runs, and increments are then written directly."""
@@ -26,11 +26,11 @@ _wake: Callable[[], None] | None = None
 
 def defer_increments() -> None:
     """Buffer the increments of metrics that are created after this call. Do nothing outside multiprocess mode."""
-    written_at_once: Any = values.ValueClass
-    if not written_at_once._multiprocess:
+    unbuffered: Any = values.ValueClass
+    if not unbuffered._multiprocess:
         return
 
-    class DeferredValue(written_at_once):  # type: ignore[misc]
+    class DeferredValue(unbuffered):  # type: ignore[misc]
         def inc(self, amount: float) -> None:
             if _unwritten is None:
                 super().inc(amount)
@@ -45,27 +45,27 @@ def defer_increments() -> None:
 
     def value(kind: str, *arguments: Any, **options: Any) -> Any:
         """Create a metric value. Gauges are not buffered, because they are mostly set and the last write wins."""
-        return (written_at_once if kind == "gauge" else DeferredValue)(kind, *arguments, **options)
+        return (unbuffered if kind == "gauge" else DeferredValue)(kind, *arguments, **options)
 
     value._multiprocess = True  # type: ignore[attr-defined]
     values.ValueClass = value
 
 
-async def keep_writing() -> None:
+async def flush_periodically() -> None:
     """Flush buffered increments periodically until cancelled, and once more on cancellation."""
     global _unwritten  # noqa: PLW0603 - one process, one file
     events = _unwritten = []
     try:
         while True:
-            await asyncio.sleep(WRITE_EVERY_SECONDS)
-            _write(events)
-            await _counted(events)
+            await asyncio.sleep(FLUSH_INTERVAL_SECONDS)
+            _flush(events)
+            await _wait_for_increments(events)
     finally:
         _unwritten = None
-        _write(events)
+        _flush(events)
 
 
-async def _counted(events: list[tuple[Any, float]]) -> None:
+async def _wait_for_increments(events: list[tuple[Any, float]]) -> None:
     """Wait until `events` is not empty. Any thread may append to it."""
     global _wake  # noqa: PLW0603 - one process, one file
     loop, woken = asyncio.get_running_loop(), asyncio.Event()
@@ -83,13 +83,13 @@ async def _counted(events: list[tuple[Any, float]]) -> None:
         _wake = None
 
 
-def counting(counter: Any) -> Callable[[float], None]:
+def fast_inc(counter: Any) -> Callable[[float], None]:
     """Return a faster `counter.inc` that skips validation, for counters updated on every request."""
     add: Callable[[float], None] = counter._value.inc
     return add
 
 
-def observing(histogram: Any) -> Callable[[float], None]:
+def fast_observe(histogram: Any) -> Callable[[float], None]:
     """Return a faster `histogram.observe` that skips validation, for histograms updated on every request."""
     bounds, add = histogram._upper_bounds, histogram._sum.inc
     buckets = [bucket.inc for bucket in histogram._buckets]
@@ -101,7 +101,7 @@ def observing(histogram: Any) -> Callable[[float], None]:
     return observe
 
 
-def _write(events: list[tuple[Any, float]]) -> None:
+def _flush(events: list[tuple[Any, float]]) -> None:
     """Sum and write the buffered increments. Other threads may append to the list concurrently."""
     count = len(events)
     sums: defaultdict[Any, float] = defaultdict(float)

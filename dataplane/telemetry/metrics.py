@@ -20,7 +20,7 @@ GaugeMode = Literal["livesum", "livemax", "livemin", "livemostrecent"]
 LATENCY_BUCKETS_SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 120.0)
 
 
-class Definition(NamedTuple):
+class MetricDefinition(NamedTuple):
     """A metric's entry in docs/reference/metrics.md. Dashboards and alerts are tested against these names."""
 
     name: str
@@ -29,29 +29,29 @@ class Definition(NamedTuple):
     meaning: str
 
 
-DEFINITIONS: list[Definition] = []
+DEFINITIONS: list[MetricDefinition] = []
 
 
 def _counter(name: str, meaning: str, labels: tuple[str, ...] = ()) -> Counter:
-    DEFINITIONS.append(Definition(name, "counter", labels, meaning))
+    DEFINITIONS.append(MetricDefinition(name, "counter", labels, meaning))
     return Counter(name, meaning, labels)
 
 
-def counted(counter: Counter) -> int:
+def counter_total(counter: Counter) -> int:
     """Return the counter's total in this process, across all labels."""
     totals = (sample for metric in counter.collect() for sample in metric.samples if sample.name.endswith("_total"))
     return round(sum(sample.value for sample in totals))
 
 
 def _gauge(name: str, meaning: str, labels: tuple[str, ...] = (), *, mode: GaugeMode = "livesum") -> Gauge:
-    DEFINITIONS.append(Definition(name, "gauge", labels, meaning))
+    DEFINITIONS.append(MetricDefinition(name, "gauge", labels, meaning))
     return Gauge(name, meaning, labels, multiprocess_mode=mode)
 
 
 def _histogram(
     name: str, meaning: str, labels: tuple[str, ...] = (), *, buckets: tuple[float, ...] = LATENCY_BUCKETS_SECONDS
 ) -> Histogram:
-    DEFINITIONS.append(Definition(name, "histogram", labels, meaning))
+    DEFINITIONS.append(MetricDefinition(name, "histogram", labels, meaning))
     return Histogram(name, meaning, labels, buckets=buckets)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
-Attributes = Mapping[str, str | int]
+SpanAttributes = Mapping[str, str | int]
 
 PARENT = "trace"
 """The field of a peer message that carries the parent span.
@@ -15,7 +15,7 @@ PARENT = "trace"
 Only a request's first message counts, and older releases ignore it.
 """
 
-_NOTHING = nullcontext()
+_NO_SPAN = nullcontext()
 
 
 class Tracer:
@@ -29,23 +29,23 @@ class Tracer:
 
         `traceparent` is the caller's W3C trace context. "" starts a new trace, and None disables spans.
         """
-        return _NOTHING
+        return _NO_SPAN
 
     def is_traced(self) -> bool:
         """Return whether the request is sampled and still running. Check this before computing costly attributes."""
         return False
 
-    def describe(self, name: str, attributes: Attributes, *, failed: bool) -> None:
+    def describe(self, name: str, attributes: SpanAttributes, *, failed: bool) -> None:
         """Update the name, attributes and status of the request's span."""
 
     def step(self, name: str, *, drive: str = "", peer: str = "") -> AbstractContextManager[object]:
         """Open a child span for work on a local drive, or on the peer with the given id."""
-        return _NOTHING
+        return _NO_SPAN
 
     def await_result(self, name: str, future: asyncio.Future[Any]) -> None:
         """Start a child span that ends when `future` completes."""
 
-    def past(self, name: str, seconds: float, attributes: Attributes) -> None:
+    def past(self, name: str, seconds: float, attributes: SpanAttributes) -> None:
         """Record a child span that lasted `seconds` and ends now."""
 
     def parent(self) -> Mapping[str, str]:

@@ -17,7 +17,7 @@ LATENCY_SECONDS: Final = tuple(0.0005 * 2 ** (step / 2) for step in range(36))
 
 Stored rows depend on them, so bins may be appended but never changed.
 """
-OWNERS_LIMIT: Final = 10_000
+MAX_TRACKED_BUCKETS: Final = 10_000
 """The maximum number of buckets that a process counts separately between flushes.
 
 Requests to further buckets are attributed only to their tenants.
@@ -38,7 +38,7 @@ def node_subject(node_id: str) -> str:
     return f"node/{node_id}"
 
 
-class Tally:
+class RequestTotals:
     """The totals of a set of requests."""
 
     __slots__ = ("client_errors", "latencies", "received_bytes", "requests", "sent_bytes", "server_errors")
@@ -49,7 +49,7 @@ class Tally:
         self.latencies = [0] * (len(LATENCY_SECONDS) + 1)
         """The number of requests per latency bin. The last bin has no upper bound."""
 
-    def add(self, other: Tally) -> None:
+    def add(self, other: RequestTotals) -> None:
         self.requests += other.requests
         self.client_errors += other.client_errors
         self.server_errors += other.server_errors
@@ -65,13 +65,13 @@ class _Owner(NamedTuple):
     tenant_id: int
 
 
-class Traffic:
+class TrafficCounter:
     """Accumulates the request counts of one process until `take` collects them. It is not thread-safe."""
 
-    def __init__(self, begun: Callable[[], None]) -> None:
-        """Create the counter. `begun` is called on the first request after each `take`."""
-        self._begun = begun
-        self._tallies: dict[int, tuple[_Owner, Tally]] = {}
+    def __init__(self, on_first_request: Callable[[], None]) -> None:
+        """Create the counter. `on_first_request` is called on the first request after each `take`."""
+        self._on_first_request = on_first_request
+        self._tallies: dict[int, tuple[_Owner, RequestTotals]] = {}
         """The tallies, keyed by bucket id, or by negated tenant id for requests without a bucket."""
         self.watcher: Callable[[Mapping[str, Any]], None] | None = None
         """A callback that receives each request's access log record while a live trace is active."""
@@ -102,18 +102,18 @@ class Traffic:
             else:  # 5xx, or `cut`
                 tally.server_errors += 1
 
-    def _open(self, bucket: BucketRecord | None, tenant_id: int) -> Tally:
+    def _open(self, bucket: BucketRecord | None, tenant_id: int) -> RequestTotals:
         if not self._tallies:
-            self._begun()
+            self._on_first_request()
         owner = _Owner(0, tenant_id) if bucket is None else _Owner(bucket.id, bucket.tenant_id)
-        if owner.bucket_id and len(self._tallies) >= OWNERS_LIMIT:
+        if owner.bucket_id and len(self._tallies) >= MAX_TRACKED_BUCKETS:
             owner = _Owner(0, owner.tenant_id)
-        return self._tallies.setdefault(owner.bucket_id or -owner.tenant_id, (owner, Tally()))[1]
+        return self._tallies.setdefault(owner.bucket_id or -owner.tenant_id, (owner, RequestTotals()))[1]
 
-    def take(self, node_id: str) -> dict[str, Tally]:
+    def take(self, node_id: str) -> dict[str, RequestTotals]:
         """Return and reset the counts, keyed by subject: the region, the node, tenants and buckets."""
         tallies, self._tallies = self._tallies, {}
-        sums: dict[str, Tally] = {}
+        sums: dict[str, RequestTotals] = {}
         for owner, tally in tallies.values():
             subjects = [REGION, node_subject(node_id)]
             if owner.tenant_id:
@@ -121,7 +121,7 @@ class Traffic:
             if owner.bucket_id:
                 subjects.append(bucket_subject(owner.bucket_id))
             for subject in subjects:
-                sums.setdefault(subject, Tally()).add(tally)
+                sums.setdefault(subject, RequestTotals()).add(tally)
         return sums
 
 

@@ -42,7 +42,7 @@ class StoreFailed(ShardFailure):
     """The store is missing or read-only, had an I/O error, or did not respond in time."""
 
 
-class StoreHasNoRoom(ShardFailure):
+class StoreFull(ShardFailure):
     """The store has too little free space for the write."""
 
 
@@ -97,7 +97,7 @@ class OpenShard(Protocol):
     def close(self) -> None: ...
 
 
-PublishTogether = Callable[
+BatchPublisher = Callable[
     [Mapping[int, PendingShard], Mapping[int, bytes], Mapping[int, Sequence[Buffer]]], dict[int, ShardFailure] | None
 ]
 """A function that writes and publishes several still empty shards of one drive in a single call.
@@ -129,7 +129,7 @@ class StoreFiles(Protocol):
         """
         ...
 
-    def together(self) -> PublishTogether | None:
+    def together(self) -> BatchPublisher | None:
         """Return the function that publishes shards of all stores on this drive in one call, or None if unavailable."""
         ...
 
@@ -154,7 +154,7 @@ class StoreFiles(Protocol):
         ...
 
 
-Failures = Mapping[int, ShardFailure]
+ShardFailures = Mapping[int, ShardFailure]
 """The failures of an operation, by shard index."""
 
 
@@ -166,7 +166,7 @@ class WriteGroup(Protocol):
 
     async def append(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes] | None = None
-    ) -> Failures:
+    ) -> ShardFailures:
         """Append one frame to each shard and return the failures. With `headers`, also publish the shards.
 
         A shard that has failed is discarded, and its later frames are ignored.
@@ -178,7 +178,7 @@ class WriteGroup(Protocol):
         ...
 
 
-Found = Sequence[bytes | memoryview] | ShardFailure
+ShardReadResult = Sequence[bytes | memoryview] | ShardFailure
 """The result of reading a shard: the data of each extent, or a failure."""
 
 
@@ -199,11 +199,11 @@ class ReadGroup(Protocol):
         ...
 
     @property
-    def usual_seconds(self) -> float:
+    def latency_seconds(self) -> float:
         """The recent response time of the drive or peer, or 0 if it is unknown."""
         ...
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, Found]: ...
+    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, ShardReadResult]: ...
 
     def close(self) -> None: ...
 
@@ -238,6 +238,6 @@ class ShardTransport(Protocol):
         """
         ...
 
-    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> Failures:
+    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
         """Delete shards and return the failures. Shards that do not exist count as deleted."""
         ...

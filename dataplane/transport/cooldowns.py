@@ -6,10 +6,10 @@ from collections.abc import Hashable
 
 from dataplane.runtime.backoff import Backoff
 
-FIRST_SECONDS = 1.0
-MOST_SECONDS = 30.0
+INITIAL_SECONDS = 1.0
+MAX_SECONDS = 30.0
 """The maximum cooldown, which bounds how long a recovered resource stays unused."""
-_BACKOFF = Backoff(first_seconds=FIRST_SECONDS, factor=2.0, max_seconds=MOST_SECONDS)
+_BACKOFF = Backoff(first_seconds=INITIAL_SECONDS, factor=2.0, max_seconds=MAX_SECONDS)
 
 
 class Cooldowns:
@@ -21,10 +21,10 @@ class Cooldowns:
 
     def fail(self, name: Hashable, now: float) -> None:
         """Start a cooldown that is twice as long as the last one. Failures during a cooldown are ignored."""
-        until, lasted = self._failed.get(name, (now, 0.0))
+        until, previous = self._failed.get(name, (now, 0.0))
         if until <= now:
-            lasting = _BACKOFF.next_seconds(lasted)
-            self._failed[name] = (now + lasting, lasting)
+            duration = _BACKOFF.next_seconds(previous)
+            self._failed[name] = (now + duration, duration)
 
     def work(self, name: Hashable) -> None:
         self._failed.pop(name, None)

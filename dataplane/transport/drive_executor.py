@@ -15,7 +15,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TypeVar
 
 from dataplane.transport.base import StoreFailed
-from dataplane.transport.latency import AnswerTimes
+from dataplane.transport.latency import LatencyEstimator
 
 Result = TypeVar("Result")
 
@@ -23,7 +23,7 @@ HANGS_AFTER_SECONDS = 1.0
 WRITES_HANG_AFTER_SECONDS = 10.0
 
 
-class Lane:
+class DriveExecutor:
     """The worker threads of one drive. Reads have their own pool, so that they do not queue behind fsyncs."""
 
     def __init__(
@@ -38,7 +38,7 @@ class Lane:
         self._max_jobs = max_waiting_jobs
         self._jobs = 0
         self._jobs_lock = threading.Lock()
-        self.reads = AnswerTimes()
+        self.reads = LatencyEstimator()
         self._reading: dict[int, float] = {}
         """The start time of the running job of each busy read thread, by thread id."""
         self._writing: dict[int, float] = {}
@@ -64,10 +64,10 @@ class Lane:
     async def read(self, job: Callable[[], Result]) -> Result:
         """Run `job` in a read thread. Raises `StoreFailed` if the queue is full or the job times out."""
         with self.reads.waiting():
-            return await self._run(self._read, lambda: self._watched(job, self._reading))
+            return await self._run(self._read, lambda: self._timed(job, self._reading))
 
     @staticmethod
-    def _watched(job: Callable[[], Result], began_at: dict[int, float]) -> Result:
+    def _timed(job: Callable[[], Result], began_at: dict[int, float]) -> Result:
         thread = threading.get_ident()
         began_at[thread] = time.monotonic()
         try:
@@ -76,11 +76,11 @@ class Lane:
             del began_at[thread]
 
     async def write(self, job: Callable[[], Result]) -> Result:
-        return await self._run(self._write, lambda: self._watched_write(job))
+        return await self._run(self._write, lambda: self._timed_write(job))
 
-    def _watched_write(self, job: Callable[[], Result]) -> Result:
+    def _timed_write(self, job: Callable[[], Result]) -> Result:
         try:
-            return self._watched(job, self._writing)
+            return self._timed(job, self._writing)
         finally:
             self._written_at = time.monotonic()
 
@@ -119,13 +119,13 @@ class Lane:
                 raise StoreFailed(f"the queue of {self.name}'s drive is full")
             self._jobs += 1
         future = pool.submit(job)
-        future.add_done_callback(self._leave)
+        future.add_done_callback(self._on_job_done)
         try:
             async with asyncio.timeout(self._timeout_seconds):
                 return await asyncio.wrap_future(future)
         except TimeoutError:
             raise StoreFailed(f"the drive of {self.name} did not answer in {self._timeout_seconds} s") from None
 
-    def _leave(self, _future: Future[Result]) -> None:
+    def _on_job_done(self, _future: Future[Result]) -> None:
         with self._jobs_lock:
             self._jobs -= 1

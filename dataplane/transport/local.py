@@ -24,23 +24,23 @@ from dataplane.telemetry import tracing
 from dataplane.transport.base import (
     Buffer,
     Extent,
-    Failures,
     OpenShard,
     PendingShard,
     ReadGroup,
     ShardFailure,
+    ShardFailures,
     ShardName,
     StoreFailed,
     StoreFiles,
     StoreSpace,
     WriteGroup,
 )
-from dataplane.transport.drive_executor import Lane
-from dataplane.transport.probes import Look, StoreProbes
+from dataplane.transport.drive_executor import DriveExecutor
+from dataplane.transport.probes import SpaceProbe, StoreProbes
 
 Result = TypeVar("Result")
 
-SIDE_BY_SIDE_BYTES = 1 << 20
+PARALLEL_WRITE_BYTES = 1 << 20
 """The maximum size of shards that are written in parallel to one idle drive."""
 CACHED_BYTES = 2 << 20
 """The maximum number of bytes copied from the page cache on the event loop, which takes half a millisecond."""
@@ -63,11 +63,11 @@ class LocalLimits:
 
 
 @dataclass(frozen=True, slots=True)
-class NearShards:
+class LocalShards:
     """Shard files on responsive drives of this node."""
 
     paths: tuple[bytes, ...]
-    lane: Lane
+    lane: DriveExecutor
     """The lane of the first shard's drive."""
     one_drive: bool
 
@@ -85,15 +85,15 @@ class LocalTransport:
         self._limits = limits or LocalLimits()
         self._records = {record.number: record for record, _ in stores}
         self._files = {record.number: files for record, files in stores}
-        self._written_off: set[int] = set()
-        self._lanes: dict[int, Lane] = {}
-        lane_of_device: dict[int, Lane] = {}
+        self._removed: set[int] = set()
+        self._lanes: dict[int, DriveExecutor] = {}
+        executor_of_device: dict[int, DriveExecutor] = {}
         for number, device in _devices(self._files, self._limits.probe_wait_seconds).items():
-            if device not in lane_of_device:
-                lane_of_device[device] = self._new_lane(number)
-            self._lanes[number] = lane_of_device[device]
+            if device not in executor_of_device:
+                executor_of_device[device] = self._new_executor(number)
+            self._lanes[number] = executor_of_device[device]
         self._probes = StoreProbes(
-            {number: self._look(number) for number in self._files},
+            {number: self._space_probe(number) for number in self._files},
             fresh_seconds=self._limits.probe_seconds,
             wait_seconds=self._limits.probe_wait_seconds,
             clock=clock,
@@ -104,8 +104,8 @@ class LocalTransport:
         """The numbers of all local stores, including failed ones."""
         return self._files.keys()
 
-    def _new_lane(self, number: int) -> Lane:
-        return Lane(
+    def _new_executor(self, number: int) -> DriveExecutor:
+        return DriveExecutor(
             f"store-{number}",
             read_threads=self._limits.read_threads,
             write_threads=self._limits.write_threads,
@@ -116,15 +116,15 @@ class LocalTransport:
     def close(self) -> None:
         """Stop the threads, blocking until their submitted jobs have finished."""
         self._probes.close()
-        for lane in set(self._lanes.values()):
-            lane.close()
+        for executor in set(self._lanes.values()):
+            executor.close()
 
-    def _look(self, number: int) -> Look:
+    def _space_probe(self, number: int) -> SpaceProbe:
         return lambda: self._lanes[number].read(self._files[number].space)
 
     async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
         if fresh:
-            self._probes.look_again()
+            self._probes.invalidate()
         spaces = await self.spaces()
         working = [
             record
@@ -136,12 +136,12 @@ class LocalTransport:
         # If all drives stall together, waiting for them is better than rejecting the write.
         return [record for record in working if not self._lanes[record.number].writes_hang] or working
 
-    def obey(self, conditions: Mapping[int, StoreCondition]) -> None:
+    def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None:
         """Apply the store states from the control plane. Failed deletes on removed stores are then ignored."""
         self._records = {
             number: replace(
                 record,
-                read_only=not condition.takes_shards,
+                read_only=not condition.accepts_shards,
                 weight=condition.record.weight,
                 cell=condition.record.cell,
             )
@@ -149,9 +149,7 @@ class LocalTransport:
             else record
             for number, record in self._records.items()
         }
-        self._written_off = {
-            number for number, condition in conditions.items() if condition.state is StoreState.REMOVED
-        }
+        self._removed = {number for number, condition in conditions.items() if condition.state is StoreState.REMOVED}
 
     async def spaces(self) -> Mapping[int, StoreSpace | ShardFailure]:
         """Return each store's space or failure, cached for at most `probe_seconds`."""
@@ -168,31 +166,31 @@ class LocalTransport:
             return store.create(blob_id, index, expected_bytes, replacing=replacing, whole=whole)
 
         bundles = [
-            (lane, bundle)
-            for lane, indexes in self._by_lane(stores)
-            for bundle in ([[i] for i in indexes] if _side_by_side(lane, expected_bytes) else [indexes])
+            (executor, bundle)
+            for executor, indexes in self._by_executor(stores)
+            for bundle in ([[i] for i in indexes] if _should_write_in_parallel(executor, expected_bytes) else [indexes])
         ]
         return [
-            _LocalWriteGroup(lane, {i: self._files[stores[i]] for i in indexes}, create, self._probes.look_again)
-            for lane, indexes in bundles
+            _LocalWriteGroup(executor, {i: self._files[stores[i]] for i in indexes}, create, self._probes.invalidate)
+            for executor, indexes in bundles
         ]
 
     def read_groups(self, blob_id: UUID, stores: Mapping[int, int]) -> list[ReadGroup]:
         known = {index: number for index, number in stores.items() if number in self._files}
         return [
-            _LocalReadGroup(lane, blob_id, {i: self._files[known[i]] for i in indexes})
-            for lane, indexes in self._by_lane(known)
+            _LocalReadGroup(executor, blob_id, {i: self._files[known[i]] for i in indexes})
+            for executor, indexes in self._by_executor(known)
         ]
 
-    def near_shards(self, blob_id: UUID, stores: Sequence[int]) -> NearShards | None:
+    def local_shards(self, blob_id: UUID, stores: Sequence[int]) -> LocalShards | None:
         """Return the files of shards 0, 1, ... on `stores`, or None unless all are on responsive local drives."""
         if any(number not in self._files for number in stores):
             return None
-        lanes = {self._lanes[number] for number in stores}
-        if any(lane.hangs for lane in lanes):
+        executors = {self._lanes[number] for number in stores}
+        if any(executor.hangs for executor in executors):
             return None
         paths = tuple([os.fsencode(self._files[number].path_of(blob_id, index)) for index, number in enumerate(stores)])
-        return NearShards(paths, self._lanes[stores[0]], len(lanes) == 1)
+        return LocalShards(paths, self._lanes[stores[0]], len(executors) == 1)
 
     def cached(self, blob_id: UUID, stores: Mapping[int, int], extents: Sequence[Extent]) -> dict[int, bytes] | None:
         """Return the joined extents of each shard in `stores` (index -> store number) without blocking.
@@ -212,28 +210,28 @@ class LocalTransport:
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
         found: dict[ShardName, int | ShardFailure] = {}
-        lanes: dict[Lane, list[ShardName]] = defaultdict(list)
+        executors: dict[DriveExecutor, list[ShardName]] = defaultdict(list)
         for name in names:
             if name[2] in self._files:
-                lanes[self._lanes[name[2]]].append(name)
+                executors[self._lanes[name[2]]].append(name)
             else:
                 found[name] = StoreFailed(f"store {name[2]} is not known to this node")
 
-        async def one_lane(lane: Lane, asked: Sequence[ShardName]) -> None:
+        async def on_one_drive(executor: DriveExecutor, requested: Sequence[ShardName]) -> None:
             def job() -> dict[ShardName, int | ShardFailure]:
-                return {name: _length(self._files[name[2]], name) for name in asked}
+                return {name: _length(self._files[name[2]], name) for name in requested}
 
             try:
-                found.update(await lane.read(job))
+                found.update(await executor.read(job))
             except StoreFailed as failure:
-                found.update(dict.fromkeys(asked, failure))
+                found.update(dict.fromkeys(requested, failure))
 
         async with asyncio.TaskGroup() as group:
-            for lane, asked in lanes.items():
-                group.create_task(one_lane(lane, asked))
+            for executor, requested in executors.items():
+                group.create_task(on_one_drive(executor, requested))
         return [found[name] for name in names]
 
-    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> Failures:
+    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
         failures: dict[int, ShardFailure] = {
             index: StoreFailed(f"store {number} is not known to this node")
             for index, number in stores.items()
@@ -241,26 +239,26 @@ class LocalTransport:
         }
         known = {index: number for index, number in stores.items() if number in self._files}
 
-        async def one_lane(lane: Lane, indexes: Sequence[int]) -> None:
+        async def on_one_drive(executor: DriveExecutor, indexes: Sequence[int]) -> None:
             def job() -> dict[int, ShardFailure]:
                 files = {i: self._files[known[i]] for i in indexes}
                 return _each(files, lambda index, store: store.delete(blob_id, index))[1]
 
             try:
-                failures.update(await lane.write(job))
+                failures.update(await executor.write(job))
             except StoreFailed as failure:
                 failures.update(dict.fromkeys(indexes, failure))
 
         async with asyncio.TaskGroup() as group:
-            for lane, indexes in self._by_lane(known):
-                group.create_task(one_lane(lane, indexes))
-        return {index: failure for index, failure in failures.items() if stores[index] not in self._written_off}
+            for executor, indexes in self._by_executor(known):
+                group.create_task(on_one_drive(executor, indexes))
+        return {index: failure for index, failure in failures.items() if stores[index] not in self._removed}
 
-    def _by_lane(self, stores: Mapping[int, int]) -> list[tuple[Lane, list[int]]]:
-        lanes: dict[Lane, list[int]] = defaultdict(list)
+    def _by_executor(self, stores: Mapping[int, int]) -> list[tuple[DriveExecutor, list[int]]]:
+        executors: dict[DriveExecutor, list[int]] = defaultdict(list)
         for index, number in stores.items():
-            lanes[self._lanes[number]].append(index)
-        return list(lanes.items())
+            executors[self._lanes[number]].append(index)
+        return list(executors.items())
 
 
 def _devices(stores: Mapping[int, StoreFiles], wait_seconds: float) -> dict[int, int]:
@@ -270,12 +268,12 @@ def _devices(stores: Mapping[int, StoreFiles], wait_seconds: float) -> dict[int,
     return {number: call.result() if call.done() else -1 - number for number, call in calls.items()}
 
 
-def _side_by_side(lane: Lane, expected_bytes: int) -> bool:
+def _should_write_in_parallel(executor: DriveExecutor, expected_bytes: int) -> bool:
     """Return whether the shards for one drive should each get a thread, so that their fsyncs overlap.
 
     This helps only for small shards on an idle drive.
     """
-    return expected_bytes <= SIDE_BY_SIDE_BYTES and not lane.busy
+    return expected_bytes <= PARALLEL_WRITE_BYTES and not executor.busy
 
 
 def _length(store: StoreFiles, name: ShardName) -> int | ShardFailure:
@@ -307,12 +305,12 @@ class _LocalWriteGroup:
 
     def __init__(
         self,
-        lane: Lane,
+        executor: DriveExecutor,
         stores: Mapping[int, StoreFiles],
         create: Callable[[int, StoreFiles, bool], PendingShard],
         on_failure: Callable[[], None],
     ) -> None:
-        self._lane = lane
+        self._executor = executor
         self._stores = stores
         self._create = create
         self._on_failure = on_failure
@@ -326,16 +324,16 @@ class _LocalWriteGroup:
 
     async def append(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes] | None = None
-    ) -> Failures:
-        failures: Failures
+    ) -> ShardFailures:
+        failures: ShardFailures
         try:
-            with tracing.tracer.step("write shards", drive=self._lane.name):
-                failures = await self._lane.write(lambda: self._append(frames, headers))
+            with tracing.tracer.step("write shards", drive=self._executor.name):
+                failures = await self._executor.write(lambda: self._append(frames, headers))
         except StoreFailed as failure:
             # The job may still be running. Shards that it publishes must stay, because the blob may have been committed
             # and repaired under the same names by then. The rest are removed when the job ends.
             self._discarded = True
-            self._lane.later(self._abandon)
+            self._executor.later(self._abandon)
             failures = dict.fromkeys(self.indexes, failure)
         if failures:
             self._on_failure()
@@ -343,7 +341,7 @@ class _LocalWriteGroup:
 
     async def discard(self) -> None:
         self._discarded = True
-        self._lane.later(self._discard)
+        self._executor.later(self._discard)
 
     def _append(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes] | None
@@ -372,13 +370,13 @@ class _LocalWriteGroup:
         Their fsyncs overlap if possible, because for a large body they take longer than everything else.
         """
         assert self._pending is not None
-        if whole and (together := next(iter(self._stores.values())).together()) is not None:
-            found = together(self._pending, headers, frames)
+        if whole and (publish_all := next(iter(self._stores.values())).together()) is not None:
+            found = publish_all(self._pending, headers, frames)
             if found is not None:
                 return found
         write = _publish(headers, frames)
         parts = [partial(_each, {index: shard}, write) for index, shard in self._pending.items()]
-        return {index: failure for _, failures in self._lane.share(parts) for index, failure in failures.items()}
+        return {index: failure for _, failures in self._executor.share(parts) for index, failure in failures.items()}
 
     def _abandon(self) -> None:
         with self._lock:
@@ -405,8 +403,8 @@ def _publish(
 class _LocalReadGroup:
     """Reads the shards of one blob on one drive, opening each on first use. Reads may run concurrently."""
 
-    def __init__(self, lane: Lane, blob_id: UUID, stores: Mapping[int, StoreFiles]) -> None:
-        self._lane = lane
+    def __init__(self, executor: DriveExecutor, blob_id: UUID, stores: Mapping[int, StoreFiles]) -> None:
+        self._executor = executor
         self._blob_id = blob_id
         self._stores = stores
         self._lock = threading.Lock()
@@ -424,16 +422,16 @@ class _LocalReadGroup:
 
     @property
     def suspect(self) -> bool:
-        return self._lane.hangs
+        return self._executor.hangs
 
     @property
-    def usual_seconds(self) -> float:
-        return self._lane.reads.usual_seconds
+    def latency_seconds(self) -> float:
+        return self._executor.reads.latency_seconds
 
     async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, list[bytes] | ShardFailure]:
         try:
-            with tracing.tracer.step("read shards", drive=self._lane.name):
-                return await self._lane.read(lambda: self._read(indexes, extents))
+            with tracing.tracer.step("read shards", drive=self._executor.name):
+                return await self._executor.read(lambda: self._read(indexes, extents))
         except StoreFailed as failure:
             return dict.fromkeys(indexes, failure)
 

@@ -16,19 +16,21 @@ from dataplane.transport.base import ShardFailure, StoreFailed, StoreSpace
 
 logger = logging.getLogger(__name__)
 
-Look = Callable[[], Awaitable[StoreSpace]]
+SpaceProbe = Callable[[], Awaitable[StoreSpace]]
 
 
 class StoreProbes:
-    """Probes stores and caches the results. `looks` maps store numbers to probes, which raise `ShardFailure`."""
+    """Probes stores and caches the results. `probes` maps store numbers to probes, which raise `ShardFailure`."""
 
-    def __init__(self, looks: Mapping[int, Look], *, fresh_seconds: float, wait_seconds: float, clock: Clock) -> None:
-        self._looks = looks
+    def __init__(
+        self, probes: Mapping[int, SpaceProbe], *, fresh_seconds: float, wait_seconds: float, clock: Clock
+    ) -> None:
+        self._probes = probes
         self._fresh_seconds = fresh_seconds
         self._wait_seconds = wait_seconds
         self._clock = clock
-        self._known: dict[int, StoreSpace | ShardFailure] = {}
-        self._looked_at = -math.inf
+        self._results: dict[int, StoreSpace | ShardFailure] = {}
+        self._probed_at = -math.inf
         self._running: dict[int, asyncio.Task[None]] = {}
         self._late: set[int] = set()
 
@@ -36,16 +38,16 @@ class StoreProbes:
         for task in self._running.values():
             task.cancel()
 
-    def look_again(self) -> None:
+    def invalidate(self) -> None:
         """Invalidate the cached results, for example after an operation has failed."""
-        self._looked_at = -math.inf
+        self._probed_at = -math.inf
 
     def known(self) -> Mapping[int, StoreSpace | ShardFailure]:
         """Return the cached results without waiting, and refresh them in the background if they are stale."""
-        if self._clock.monotonic() - self._looked_at >= self._fresh_seconds:
-            self._looked_at = self._clock.monotonic()
+        if self._clock.monotonic() - self._probed_at >= self._fresh_seconds:
+            self._probed_at = self._clock.monotonic()
             self._begin()
-        return self._known
+        return self._results
 
     async def spaces(self) -> Mapping[int, StoreSpace | ShardFailure]:
         """Return each store's space or failure, waiting a limited time for running probes."""
@@ -56,28 +58,28 @@ class StoreProbes:
             for number, task in awaited.items():
                 if not task.done():
                     self._late.add(number)
-                    self._learn(number, StoreFailed(f"store {number} timed out after {self._wait_seconds} s"))
-        return self._known
+                    self._record(number, StoreFailed(f"store {number} timed out after {self._wait_seconds} s"))
+        return self._results
 
     def _begin(self) -> None:
-        for number, look in self._looks.items():
+        for number, probe in self._probes.items():
             if number not in self._running:
-                self._running[number] = asyncio.create_task(self._probe(number, look))
+                self._running[number] = asyncio.create_task(self._probe(number, probe))
 
-    async def _probe(self, number: int, look: Look) -> None:
+    async def _probe(self, number: int, probe: SpaceProbe) -> None:
         try:
-            found: StoreSpace | ShardFailure = await look()
+            found: StoreSpace | ShardFailure = await probe()
         except ShardFailure as failure:
             found = failure
         finally:
             del self._running[number]
             self._late.discard(number)
-        self._learn(number, found)
+        self._record(number, found)
 
-    def _learn(self, number: int, found: StoreSpace | ShardFailure) -> None:
-        failed_before = isinstance(self._known.get(number), ShardFailure)
+    def _record(self, number: int, found: StoreSpace | ShardFailure) -> None:
+        failed_before = isinstance(self._results.get(number), ShardFailure)
         if isinstance(found, ShardFailure) and not failed_before:
             logger.error("Store health check failed", extra={"store": number, "reason": str(found)})
         elif isinstance(found, StoreSpace) and failed_before:
             logger.info("Store is healthy again", extra={"store": number})
-        self._known[number] = found
+        self._results[number] = found

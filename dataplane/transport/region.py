@@ -1,8 +1,8 @@
 """The shard transport for a whole region, which accesses local stores directly and others through their nodes.
 
-`obey` supplies the stores and their states, and `know_peers` the live nodes. A store whose node is down is unavailable,
-which implies nothing about its shards. After a peer or store fails, writers avoid it briefly, and readers try a failed
-peer last.
+`apply_store_states` supplies the stores and their states, and `set_peers` the live nodes. A store whose node is down is
+unavailable, which implies nothing about its shards. After a peer or store fails, writers avoid it briefly, and readers
+try a failed peer last.
 """
 
 from __future__ import annotations
@@ -20,20 +20,20 @@ from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.transport.base import (
     Buffer,
     Extent,
-    Failures,
-    Found,
     ReadGroup,
     ShardFailure,
+    ShardFailures,
     ShardName,
+    ShardReadResult,
     StoreFailed,
     WriteGroup,
 )
 from dataplane.transport.cooldowns import Cooldowns
 from dataplane.transport.local import LocalTransport
-from dataplane.transport.peers.client import PeerReadGroup, PeerWriteGroup, delete_at, lengths_at
+from dataplane.transport.peers.client import PeerReadGroup, PeerWriteGroup, delete_on_peer, peer_lengths
 from dataplane.transport.peers.link import PeerLink, PeerSession
 
-FIRST_WORD_SECONDS = 10.0
+MEMBERSHIP_WAIT_SECONDS = 10.0
 """The time that a new process waits for its first membership update. Discovery itself takes five seconds."""
 
 
@@ -56,34 +56,34 @@ class RegionTransport:
         own: LocalTransport,
         session: PeerSession,
         *,
-        first_word_seconds: float = FIRST_WORD_SECONDS,
+        membership_wait_seconds: float = MEMBERSHIP_WAIT_SECONDS,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        self._own = own
+        self._local = own
         self._session = session
-        self._first_word_seconds = first_word_seconds
+        self._membership_wait_seconds = membership_wait_seconds
         self._clock = clock
         self._conditions: Mapping[int, StoreCondition] = {}
         self._links: dict[str, PeerLink] = {}
-        self._told = asyncio.Event()
+        self._membership_known = asyncio.Event()
         self._cooldowns = Cooldowns()
-        self._taking: list[StoreCondition] = []
+        self._writable_remote: list[StoreCondition] = []
         """The stores of other live nodes that accept new shards."""
 
     async def close(self) -> None:
         """Wait for background requests to finish and close the connections to peers."""
         await self._session.close()
 
-    def obey(self, conditions: Mapping[int, StoreCondition]) -> None:
+    def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None:
         """Apply the control plane's states of all stores in the region."""
-        self._own.obey(conditions)
+        self._local.apply_store_states(conditions)
         self._conditions = conditions
-        self._choose_taking()
+        self._update_writable_remote()
 
-    def know_peers(self, peers: Mapping[str, Peer]) -> None:
+    def set_peers(self, peers: Mapping[str, Peer]) -> None:
         """Set the region's live nodes, by id. Pending requests to any other node will time out shortly."""
         for node_id in self._links.keys() - peers.keys():
-            self._links.pop(node_id).hurry()
+            self._links.pop(node_id).shorten_timeouts()
         for node_id, peer in peers.items():
             if node_id == self._session.node_id or not peer.addresses:
                 continue
@@ -91,33 +91,33 @@ class RegionTransport:
                 self._links[node_id].peer = peer
             else:
                 self._cooldowns.work(node_id)
-                self._links[node_id] = PeerLink(self._session, peer, partial(self._hear, node_id))
-        self._told.set()
-        self._choose_taking()
+                self._links[node_id] = PeerLink(self._session, peer, partial(self._record_health, node_id))
+        self._membership_known.set()
+        self._update_writable_remote()
 
-    def _choose_taking(self) -> None:
+    def _update_writable_remote(self) -> None:
         """Recompute the remote stores that accept shards.
 
         Until membership is known, all nodes count as live, so that blobs are not written without redundancy.
         """
-        self._taking = [
+        self._writable_remote = [
             condition
             for number, condition in self._conditions.items()
-            if number not in self._own.numbers
-            and condition.takes_shards
+            if number not in self._local.numbers
+            and condition.accepts_shards
             and not condition.away
-            and (condition.record.node_id in self._links or not self._told.is_set())
+            and (condition.record.node_id in self._links or not self._membership_known.is_set())
         ]
 
-    async def know_who_lives(self) -> bool:
+    async def wait_for_membership(self) -> bool:
         """Wait briefly for the first membership update after startup, and return whether it has arrived."""
-        if not self._told.is_set():
+        if not self._membership_known.is_set():
             with suppress(TimeoutError):
-                async with asyncio.timeout(self._first_word_seconds):
-                    await self._told.wait()
-        return self._told.is_set()
+                async with asyncio.timeout(self._membership_wait_seconds):
+                    await self._membership_known.wait()
+        return self._membership_known.is_set()
 
-    def _hear(self, node_id: str, store: int | None, worked: bool) -> None:
+    def _record_health(self, node_id: str, store: int | None, worked: bool) -> None:
         """Record a success or failure of a store, or of the peer itself if `store` is None."""
         name: Hashable = node_id if store is None else store
         if worked:
@@ -128,7 +128,7 @@ class RegionTransport:
     def _is_cooling(self, name: Hashable) -> bool:
         return self._cooldowns.is_cooling(name, self._clock.monotonic())
 
-    def _is_doubted(self, node_id: str) -> bool:
+    def _is_suspect(self, node_id: str) -> bool:
         link = self._links.get(node_id)
         return link is None or link.peer.suspect or self._is_cooling(node_id)
 
@@ -137,93 +137,95 @@ class RegionTransport:
 
         Remote free space is as last reported, and each peer checks it again when it receives a write.
         """
-        if self._taking:
-            await self.know_who_lives()
-        own = await self._own.writable(needed_bytes, fresh=fresh)
-        roomy = [condition.record for condition in self._taking if condition.free_bytes >= needed_bytes]
+        if self._writable_remote:
+            await self.wait_for_membership()
+        own = await self._local.writable(needed_bytes, fresh=fresh)
+        with_space = [condition.record for condition in self._writable_remote if condition.free_bytes >= needed_bytes]
         found = own + [
-            record for record in roomy if not (self._is_cooling(record.number) or self._is_doubted(record.node_id))
+            record for record in with_space if not (self._is_cooling(record.number) or self._is_suspect(record.node_id))
         ]
         if len({record.node_id for record in found}) > 1:
             return found
         # Include live members that have just failed, because a failed write is better than one stored on a single node.
-        return own + roomy
+        return own + with_space
 
     def write_groups(
         self, blob_id: UUID, stores: Mapping[int, int], expected_bytes: int, *, replacing: bool = False
     ) -> list[WriteGroup]:
         split = self._split(stores)
-        groups = self._own.write_groups(blob_id, split.own, expected_bytes, replacing=replacing)
+        groups = self._local.write_groups(blob_id, split.own, expected_bytes, replacing=replacing)
         groups += [
             PeerWriteGroup(link, blob_id, shards, expected_bytes, replacing=replacing)
             for link, shards in split.at_peers
         ]
-        return [*groups, _AwayGroup(split.away)] if split.away else groups
+        return [*groups, _UnreachableGroup(split.away)] if split.away else groups
 
     def read_groups(self, blob_id: UUID, stores: Mapping[int, int]) -> list[ReadGroup]:
         split = self._split(stores)
         groups: list[ReadGroup] = [
-            PeerReadGroup(link, blob_id, shards, doubted=self._is_doubted(link.peer.node_id))
+            PeerReadGroup(link, blob_id, shards, suspect=self._is_suspect(link.peer.node_id))
             for link, shards in split.at_peers
         ]
         groups.sort(key=lambda group: group.suspect)
-        if split.away and not self._told.is_set():
+        if split.away and not self._membership_known.is_set():
             groups.append(_EarlyReadGroup(self, blob_id, {index: stores[index] for index in split.away}))
-        return [*self._own.read_groups(blob_id, split.own), *groups]
+        return [*self._local.read_groups(blob_id, split.own), *groups]
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
         split = self._split({place: number for place, (_, _, number) in enumerate(names)})
         found: dict[int, int | ShardFailure] = dict(split.away)
 
-        async def ask(link: PeerLink | None, places: Sequence[int]) -> None:
-            asked = [names[place] for place in places]
-            answers = await (self._own.lengths(asked) if link is None else lengths_at(link, asked))
-            found.update(zip(places, answers, strict=True))
+        async def fetch(link: PeerLink | None, places: Sequence[int]) -> None:
+            requested = [names[place] for place in places]
+            results = await (self._local.lengths(requested) if link is None else peer_lengths(link, requested))
+            found.update(zip(places, results, strict=True))
 
         async with asyncio.TaskGroup() as group:
             for link, places in [(None, split.own), *split.at_peers]:
-                group.create_task(ask(link, list(places)))
+                group.create_task(fetch(link, list(places)))
         return [found[place] for place in range(len(names))]
 
-    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> Failures:
+    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
         split = self._split(stores)
         failures = dict(split.away)
-        answers = [self._own.delete(blob_id, split.own)]
-        answers += [delete_at(link, blob_id, shards) for link, shards in split.at_peers]
-        for answer in await asyncio.gather(*answers):
-            failures.update(answer)
-        return {index: failure for index, failure in failures.items() if not self._is_written_off(stores[index])}
+        results = [self._local.delete(blob_id, split.own)]
+        results += [delete_on_peer(link, blob_id, shards) for link, shards in split.at_peers]
+        for result in await asyncio.gather(*results):
+            failures.update(result)
+        return {index: failure for index, failure in failures.items() if not self._is_removed(stores[index])}
 
-    def _is_written_off(self, number: int) -> bool:
+    def _is_removed(self, number: int) -> bool:
         return number in self._conditions and self._conditions[number].state is StoreState.REMOVED
 
     def _split(self, stores: Mapping[int, int]) -> _Split:
         own: dict[int, int] = {}
         at_peers: dict[str, dict[int, int]] = defaultdict(dict)
-        away: dict[int, ShardFailure] = {}
+        unreachable: dict[int, ShardFailure] = {}
         for index, number in stores.items():
             condition = self._conditions.get(number)
-            if number in self._own.numbers:
+            if number in self._local.numbers:
                 own[index] = number
             elif condition is None:
-                away[index] = StoreFailed(f"store {number} is unknown to this node")
+                unreachable[index] = StoreFailed(f"store {number} is unknown to this node")
             elif condition.record.node_id in self._links:
                 at_peers[condition.record.node_id][index] = number
             else:
-                away[index] = StoreFailed(f"store {number} is unreachable, as is its node {condition.record.node_id}")
-        return _Split(own, [(self._links[node_id], shards) for node_id, shards in at_peers.items()], away)
+                unreachable[index] = StoreFailed(
+                    f"store {number} is unreachable, as is its node {condition.record.node_id}"
+                )
+        return _Split(own, [(self._links[node_id], shards) for node_id, shards in at_peers.items()], unreachable)
 
 
-class _AwayGroup:
+class _UnreachableGroup:
     """A write group that fails its shards, because their stores became unreachable after they were chosen."""
 
-    def __init__(self, failures: Failures) -> None:
+    def __init__(self, failures: ShardFailures) -> None:
         self.indexes = tuple(failures)
         self._failures = failures
 
     async def append(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes] | None = None
-    ) -> Failures:
+    ) -> ShardFailures:
         failures, self._failures = self._failures, {}
         return failures
 
@@ -236,7 +238,7 @@ class _EarlyReadGroup:
 
     near = False
     suspect = True
-    usual_seconds = 0.0
+    latency_seconds = 0.0
 
     def __init__(self, region: RegionTransport, blob_id: UUID, stores: Mapping[int, int]) -> None:
         self.indexes = tuple(stores)
@@ -244,14 +246,14 @@ class _EarlyReadGroup:
         self._blob_id = blob_id
         self._stores = stores
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, Found]:
-        found: dict[int, Found] = {
+    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, ShardReadResult]:
+        found: dict[int, ShardReadResult] = {
             index: StoreFailed(f"store {self._stores[index]} is unreachable") for index in indexes
         }
-        if await self._region.know_who_lives():
+        if await self._region.wait_for_membership():
             groups = self._region.read_groups(self._blob_id, {index: self._stores[index] for index in indexes})
-            for answer in await asyncio.gather(*(group.read(group.indexes, extents) for group in groups)):
-                found.update(answer)
+            for result in await asyncio.gather(*(group.read(group.indexes, extents) for group in groups)):
+                found.update(result)
         return found
 
     def close(self) -> None:

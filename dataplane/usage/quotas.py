@@ -13,103 +13,105 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from types import TracebackType
 from typing import Final, Protocol
 
-from dataplane.contracts.tenant_limits import UNLIMITED, Held, Quota
+from dataplane.contracts.tenant_limits import UNLIMITED, Quota, QuotaUsage
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 
-LOOK_SECONDS: Final = 5.0
+USAGE_CACHE_SECONDS: Final = 5.0
 """The maximum age of the cached usage, which includes other workers' writes."""
-CAUTION: Final = 8
-"""A worker may use 1/`CAUTION` of the remaining quota before it must refresh the usage."""
-ACCOUNTS: Final = 10_000
+HEADROOM_DIVISOR: Final = 8
+"""A worker may use 1/`HEADROOM_DIVISOR` of the remaining quota before it must refresh the usage."""
+MAX_CACHED_ACCOUNTS: Final = 10_000
 """The number of accounts that a worker caches before it evicts the idle ones."""
 
 BucketsOf = Callable[[int], Awaitable[Sequence[int]]]
 
 
-class Usage(Protocol):
-    async def held(self, bucket_ids: Sequence[int]) -> Held: ...
+class UsageSource(Protocol):
+    async def held(self, bucket_ids: Sequence[int]) -> QuotaUsage: ...
 
 
 class _Account:
     """This worker's view of the usage of one bucket or tenant."""
 
-    def __init__(self, owner: str, look: Callable[[], Awaitable[Held]], clock: Clock) -> None:
+    def __init__(self, owner: str, fetch_usage: Callable[[], Awaitable[QuotaUsage]], clock: Clock) -> None:
         self.owner = owner
-        self._look = look
+        self._fetch_usage = fetch_usage
         self._clock = clock
         self._lock = asyncio.Lock()
-        self._looked_at = float("-inf")
-        self._held = Held(0, 0)
+        self._fetched_at = float("-inf")
+        self._cached_usage = QuotaUsage(0, 0)
         self._done_objects = self._done_bytes = 0
         """The writes completed since the last usage query began."""
-        self._begun_objects = self._begun_bytes = 0
+        self._pending_objects = self._pending_bytes = 0
         """The writes in flight."""
 
     @property
     def idle(self) -> bool:
-        return not (self._begun_objects or self._begun_bytes or self._lock.locked())
+        return not (self._pending_objects or self._pending_bytes or self._lock.locked())
 
     async def admit(self, quota: Quota, objects: int, size: int) -> None:
         """Reserve quota for a write.
 
         Raises `StorageQuotaExceeded`, but only based on usage that was queried after this call began.
         """
-        if self._clock.monotonic() - self._looked_at >= LOOK_SECONDS or not self._surely_fits(quota, objects, size):
-            await self._renew()
-        used = self._held.bytes + self._done_bytes + self._begun_bytes
+        if self._clock.monotonic() - self._fetched_at >= USAGE_CACHE_SECONDS or not self._surely_fits(
+            quota, objects, size
+        ):
+            await self._refresh()
+        used = self._cached_usage.bytes + self._done_bytes + self._pending_bytes
         if quota.bytes is not None and size and used + size > quota.bytes:
             raise StorageQuotaExceeded(self.owner, "bytes", limit=quota.bytes, used=used, asked=size)
-        used = self._held.objects + self._done_objects + self._begun_objects
+        used = self._cached_usage.objects + self._done_objects + self._pending_objects
         if quota.objects is not None and objects and used + objects > quota.objects:
             raise StorageQuotaExceeded(self.owner, "objects", limit=quota.objects, used=used, asked=objects)
-        self._begun_bytes += size
-        self._begun_objects += objects
+        self._pending_bytes += size
+        self._pending_objects += objects
 
     def settle(self, objects: int, size: int, *, written: bool) -> None:
-        self._begun_bytes -= size
-        self._begun_objects -= objects
+        self._pending_bytes -= size
+        self._pending_objects -= objects
         if written:
             self._done_bytes += size
             self._done_objects += objects
 
     def _surely_fits(self, quota: Quota, objects: int, size: int) -> bool:
-        taken = self._done_bytes + self._begun_bytes + size
-        if quota.bytes is not None and taken * CAUTION > quota.bytes - self._held.bytes:
+        taken = self._done_bytes + self._pending_bytes + size
+        if quota.bytes is not None and taken * HEADROOM_DIVISOR > quota.bytes - self._cached_usage.bytes:
             return False
-        taken = self._done_objects + self._begun_objects + objects
-        return quota.objects is None or taken * CAUTION <= quota.objects - self._held.objects
+        taken = self._done_objects + self._pending_objects + objects
+        return quota.objects is None or taken * HEADROOM_DIVISOR <= quota.objects - self._cached_usage.objects
 
-    async def _renew(self) -> None:
+    async def _refresh(self) -> None:
         """Refresh the usage. One query runs at a time and serves all callers that arrived before it began."""
-        asked_at = self._clock.monotonic()
+        requested_at = self._clock.monotonic()
         async with self._lock:
-            if self._looked_at > asked_at:
+            if self._fetched_at > requested_at:
                 return
             began_at = self._clock.monotonic()
             done_objects, done_bytes = self._done_objects, self._done_bytes
-            self._held = await self._look()
+            self._cached_usage = await self._fetch_usage()
             self._done_objects -= done_objects
             self._done_bytes -= done_bytes
-            self._looked_at = began_at
+            self._fetched_at = began_at
 
 
-class Room:
+class QuotaReservation:
     """A quota reservation, used as an async context manager around a write.
 
     The quota is reserved on entry and released if the write fails.
     """
 
-    __slots__ = ("_objects", "_size", "_wanted")
+    __slots__ = ("_limits", "_objects", "_size")
 
     def __init__(self, wanted: Sequence[tuple[_Account, Quota]], objects: int, size: int) -> None:
-        self._wanted = wanted
+        self._limits = wanted
         self._objects = objects
         self._size = size
 
-    async def __aenter__(self) -> Room:
+    async def __aenter__(self) -> QuotaReservation:
         """Reserve the quota, or raise `StorageQuotaExceeded`."""
         await self._take(self._objects, self._size)
         return self
@@ -117,18 +119,18 @@ class Room:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        for account, _ in self._wanted:
+        for account, _ in self._limits:
             account.settle(self._objects, self._size, written=error is None)
 
-    def give_back(self) -> None:
+    def release(self) -> None:
         """Release the reservation, for callers that only needed to check that quota is available."""
-        for account, _ in self._wanted:
+        for account, _ in self._limits:
             account.settle(self._objects, self._size, written=False)
         self._objects = self._size = 0
 
     def bounded(self, body: Body) -> Body:
         """Wrap a body of unknown length so that it reserves quota as its data arrives."""
-        return body if body.length is not None or not self._wanted else _GrowingBody(body, self)
+        return body if body.length is not None or not self._limits else _GrowingBody(body, self)
 
     async def grow(self, size: int) -> None:
         """Reserve `size` more bytes, or raise `StorageQuotaExceeded`."""
@@ -139,7 +141,7 @@ class Room:
         """Reserve quota in all accounts, or in none if any of them fails."""
         taken: list[_Account] = []
         try:
-            for account, quota in self._wanted:
+            for account, quota in self._limits:
                 await account.admit(quota, objects, size)
                 taken.append(account)
         except BaseException:
@@ -148,16 +150,16 @@ class Room:
             raise
 
 
-FREE: Final = Room((), 0, 0)
+NO_RESERVATION: Final = QuotaReservation((), 0, 0)
 """The no-op reservation used when no quota applies."""
 
 
 class _GrowingBody:
     length = None
 
-    def __init__(self, body: Body, room: Room) -> None:
+    def __init__(self, body: Body, reservation: QuotaReservation) -> None:
         self._body = body
-        self._room = room
+        self._reservation = reservation
 
     @property
     def digests(self) -> Sequence[Digest]:
@@ -165,46 +167,48 @@ class _GrowingBody:
 
     async def pieces(self) -> AsyncIterator[bytes]:
         async for piece in self._body.pieces():
-            await self._room.grow(len(piece))
+            await self._reservation.grow(len(piece))
             yield piece
 
     def finish(self) -> BodyDigests:
         return self._body.finish()
 
 
-class QuotaKeeper:
+class QuotaEnforcer:
     """Enforces quotas in one worker. `buckets_of` returns the IDs of a tenant's buckets in this region."""
 
-    def __init__(self, usage: Usage, buckets_of: BucketsOf, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(self, usage: UsageSource, buckets_of: BucketsOf, clock: Clock = SYSTEM_CLOCK) -> None:
         self._usage = usage
         self._buckets_of = buckets_of
         self._clock = clock
         self._accounts: dict[tuple[str, int], _Account] = {}
 
-    def room(self, bucket: BucketRecord, *, objects: int, size: int) -> Room:
+    def room(self, bucket: BucketRecord, *, objects: int, size: int) -> QuotaReservation:
         """Return a reservation for `objects` new versions with a total of `size` bytes."""
         quotas = bucket.quotas
         if quotas is None:
-            return FREE
-        wanted = []
+            return NO_RESERVATION
+        limits = []
         if quotas.bucket != UNLIMITED:
-            wanted.append((self._account("bucket", bucket.id, bucket.name, self._look_at_bucket), quotas.bucket))
+            limits.append((self._account("bucket", bucket.id, bucket.name, self._bucket_usage), quotas.bucket))
         if quotas.tenant != UNLIMITED:
-            account = self._account("tenant", bucket.tenant_id, bucket.tenant_name, self._look_at_tenant)
-            wanted.append((account, quotas.tenant))
-        return Room(wanted, objects, size)
+            account = self._account("tenant", bucket.tenant_id, bucket.tenant_name, self._tenant_usage)
+            limits.append((account, quotas.tenant))
+        return QuotaReservation(limits, objects, size)
 
-    def _account(self, kind: str, number: int, name: str, look: Callable[[int], Awaitable[Held]]) -> _Account:
+    def _account(
+        self, kind: str, number: int, name: str, fetch_usage: Callable[[int], Awaitable[QuotaUsage]]
+    ) -> _Account:
         account = self._accounts.get((kind, number))
         if account is None:
-            if len(self._accounts) >= ACCOUNTS:
-                self._accounts = {key: kept for key, kept in self._accounts.items() if not kept.idle}
-            account = _Account(f"the {kind} {name!r}", lambda: look(number), self._clock)
+            if len(self._accounts) >= MAX_CACHED_ACCOUNTS:
+                self._accounts = {key: cached for key, cached in self._accounts.items() if not cached.idle}
+            account = _Account(f"the {kind} {name!r}", lambda: fetch_usage(number), self._clock)
             self._accounts[kind, number] = account
         return account
 
-    async def _look_at_bucket(self, bucket_id: int) -> Held:
+    async def _bucket_usage(self, bucket_id: int) -> QuotaUsage:
         return await self._usage.held([bucket_id])
 
-    async def _look_at_tenant(self, tenant_id: int) -> Held:
+    async def _tenant_usage(self, tenant_id: int) -> QuotaUsage:
         return await self._usage.held(await self._buckets_of(tenant_id))

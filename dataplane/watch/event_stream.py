@@ -16,14 +16,14 @@ from dataplane.contracts.pages import ListedObject
 from dataplane.errors import AccessDenied, DomainError
 from dataplane.ports import ObjectLister
 from dataplane.watch.errors import WatchCursorExpired
-from dataplane.watch.filters import Wanted
+from dataplane.watch.filters import WatchFilter
 from dataplane.watch.watches import OpenWatch
 
 CONTENT_TYPE: Final = "text/event-stream"
 
 
 async def server_sent_events(
-    watch: OpenWatch, wanted: Wanted, objects: ObjectLister | None = None
+    watch: OpenWatch, wanted: WatchFilter, objects: ObjectLister | None = None
 ) -> AsyncGenerator[bytes, None]:
     """Yield the event stream of a watch.
 
@@ -60,13 +60,13 @@ def expired_event(error: WatchCursorExpired) -> bytes:
 
 
 def _object(listed: ListedObject) -> bytes:
-    described = {"key": listed.key, "size": listed.size, "eTag": listed.etag}
-    return _event("object", described | {"lastModified": _time(listed.last_modified)})
+    fields = {"key": listed.key, "size": listed.size, "eTag": listed.etag}
+    return _event("object", fields | {"lastModified": _time(listed.last_modified)})
 
 
 def _event(kind: str, data: dict[str, Any], token: str = "") -> bytes:
-    named = f"id: {token}\n" if token else ""
-    return f"{named}event: {kind}\ndata: {json.dumps(data, separators=(',', ':'))}\n\n".encode()
+    id_line = f"id: {token}\n" if token else ""
+    return f"{id_line}event: {kind}\ndata: {json.dumps(data, separators=(',', ':'))}\n\n".encode()
 
 
 def _time(moment: datetime) -> str:

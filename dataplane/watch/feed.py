@@ -15,29 +15,34 @@ from contextlib import aclosing
 from typing import Final, Generic, Protocol, TypeVar
 
 from dataplane.errors import DomainError
-from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped, Look, Settling
+from dataplane.metadata.journal.change_order import (
+    ChangePosition,
+    ChangesDropped,
+    SettledPositionTracker,
+    TransactionSample,
+)
 
 logger = logging.getLogger(__name__)
 
-LOOK_SECONDS: Final = 0.02
+POLL_SECONDS: Final = 0.02
 """The polling interval while changes are arriving."""
 IDLE_SECONDS: Final = 0.2
-RESTING_SECONDS: Final = 0.5
-"""The polling interval after `REST_AFTER_SECONDS` without changes. Polling is the main cost of idle watches."""
-REST_AFTER_SECONDS: Final = 10.0
-TOGETHER_SECONDS: Final = 0.5
+LONG_IDLE_SECONDS: Final = 0.5
+"""The polling interval after `LONG_IDLE_AFTER_SECONDS` without changes. Polling is the main cost of idle watches."""
+LONG_IDLE_AFTER_SECONDS: Final = 10.0
+TIMER_RESOLUTION_SECONDS: Final = 0.5
 """The granularity of idle watches' timers. They fire together, so a process with many watches can sleep in between."""
 RETRY_SECONDS: Final = 1.0
 """The delay before polling again after a database failure."""
-WAITING_LIMIT: Final = 1_000
+MAX_QUEUED: Final = 1_000
 """The maximum number of changes queued for one watch. Beyond it, the watch reads from the journal itself."""
-ALL_WAITING_LIMIT: Final = 100_000
+MAX_TOTAL_QUEUED: Final = 100_000
 """The maximum number of changes queued for all watches together, which take tens of megabytes."""
-READING_LIMIT: Final = 4
+MAX_CATCH_UP_READERS: Final = 4
 """The maximum number of watches in a process that read the journal concurrently."""
 
 
-class Event(Protocol):
+class FeedEvent(Protocol):
     """An entry in an ordered change log, such as a change to a key of a bucket."""
 
     @property
@@ -48,14 +53,14 @@ class Event(Protocol):
     def key(self) -> str: ...
 
 
-E = TypeVar("E", bound=Event)
+E = TypeVar("E", bound=FeedEvent)
 
 
-class Journal(Protocol[E]):
-    async def look(self) -> tuple[Look, str]: ...
+class ChangeSource(Protocol[E]):
+    async def look(self) -> tuple[TransactionSample, str]: ...
 
     def changes(
-        self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
+        self, after: ChangePosition, last: int, bucket_ids: Sequence[int]
     ) -> AsyncIterator[tuple[int, list[E]]]: ...
 
 
@@ -64,9 +69,12 @@ class EpochChanged(Exception):
 
 
 class Watch(Generic[E]):
-    """One client's position and pending changes. Create it with `Feed.join` and release it with `Feed.leave`."""
+    """One client's position and pending changes.
 
-    def __init__(self, feed: Feed[E], bucket_id: int, prefix: str, after: ChangePlace, epoch: str) -> None:
+    Create it with `ChangeFeed.join` and release it with `ChangeFeed.leave`.
+    """
+
+    def __init__(self, feed: ChangeFeed[E], bucket_id: int, prefix: str, after: ChangePosition, epoch: str) -> None:
         self._feed = feed
         self.epoch = epoch
         self.bucket_id = bucket_id
@@ -108,17 +116,17 @@ class Watch(Generic[E]):
         """
         loop = asyncio.get_running_loop()
         until = loop.time() + seconds
-        if seconds > TOGETHER_SECONDS:
-            until -= until % TOGETHER_SECONDS
+        if seconds > TIMER_RESOLUTION_SECONDS:
+            until -= until % TIMER_RESOLUTION_SECONDS
         self._quiet = False
-        timer = loop.call_at(until, self._stay_quiet)
+        timer = loop.call_at(until, self._on_timeout)
         try:
             await self.changed.wait()
         finally:
             timer.cancel()
         return self._quiet
 
-    def _stay_quiet(self) -> None:
+    def _on_timeout(self) -> None:
         self._quiet = not self.changed.is_set()
         self.changed.set()
 
@@ -129,14 +137,14 @@ class Watch(Generic[E]):
         if events:
             self.place = self.place._replace(number=events[-1].id)
         elif not self.behind:
-            self._stand_at(self._feed.head)
+            self._advance_to(self._feed.head)
         return events
 
-    def _stand_at(self, head: ChangePlace | None) -> None:
+    def _advance_to(self, head: ChangePosition | None) -> None:
         if head is not None and head.number >= self.place.number:
             self.place = head
 
-    async def _catch_up(self, head: ChangePlace) -> AsyncGenerator[list[E], None]:
+    async def _catch_up(self, head: ChangePosition) -> AsyncGenerator[list[E], None]:
         """Yield the changes up to `head` from the journal, while the feed queues the later ones."""
         self._feed.expect(self)
         pages = self._feed.journal.changes(self.place, head.number, [self.bucket_id])
@@ -150,10 +158,10 @@ class Watch(Generic[E]):
                 self.place = self.place._replace(number=events[-1].id)
                 yield events
             self.place = self.place._replace(number=last)
-        self._stand_at(head)
+        self._advance_to(head)
 
 
-class _Audience(Generic[E]):
+class _BucketWatches(Generic[E]):
     """The watches of one bucket, by prefix."""
 
     def __init__(self) -> None:
@@ -182,19 +190,19 @@ class _Audience(Generic[E]):
         ]
 
 
-class Feed(Generic[E]):
+class ChangeFeed(Generic[E]):
     """The journal reader that a process's watches share. It must be used from a single event loop."""
 
-    def __init__(self, journal: Journal[E]) -> None:
+    def __init__(self, journal: ChangeSource[E]) -> None:
         self.journal = journal
-        self.reading = asyncio.Semaphore(READING_LIMIT)
+        self.reading = asyncio.Semaphore(MAX_CATCH_UP_READERS)
         self.closed = False
-        self.head: ChangePlace | None = None
+        self.head: ChangePosition | None = None
         """The position up to which all changes have been dispatched, or None if it is not known yet."""
         self.epoch = ""
         """The epoch of the regional database, or "" if it is not known yet."""
         self._watches: set[Watch[E]] = set()
-        self._audiences: defaultdict[int, _Audience[E]] = defaultdict(_Audience)
+        self._by_bucket: defaultdict[int, _BucketWatches[E]] = defaultdict(_BucketWatches)
         self._expecting: set[Watch[E]] = set()
         """The watches that called `expect` after the current read began."""
         self._waiting = 0
@@ -203,17 +211,17 @@ class Feed(Generic[E]):
     def __len__(self) -> int:
         return len(self._watches)
 
-    def place_now(self, epoch: str) -> ChangePlace | None:
+    def current_position(self, epoch: str) -> ChangePosition | None:
         """Return a position that precedes all future commits, or None if the feed has none for this epoch."""
         return self.head if self.epoch == epoch else None
 
-    def join(self, bucket_id: int, prefix: str, after: ChangePlace, epoch: str) -> Watch[E]:
+    def join(self, bucket_id: int, prefix: str, after: ChangePosition, epoch: str) -> Watch[E]:
         """Register and return a watch for the changes that follow position `after` in `epoch`."""
         if self.epoch not in ("", epoch):  # The database was replaced since the last poll.
             self.epoch, self.head = "", None
         watch = Watch(self, bucket_id, prefix, after, epoch)
         self._watches.add(watch)
-        self._audiences[bucket_id].add(watch)
+        self._by_bucket[bucket_id].add(watch)
         if self._running is None:
             self._running = asyncio.create_task(self._run(), name="watch-journal")
         return watch
@@ -222,10 +230,10 @@ class Feed(Generic[E]):
         self.drop_waiting(watch)
         self._watches.discard(watch)
         self._expecting.discard(watch)
-        audience = self._audiences[watch.bucket_id]
-        audience.remove(watch)
-        if not audience:
-            del self._audiences[watch.bucket_id]
+        bucket_watches = self._by_bucket[watch.bucket_id]
+        bucket_watches.remove(watch)
+        if not bucket_watches:
+            del self._by_bucket[watch.bucket_id]
         if not self._watches:
             self._stop()
 
@@ -251,19 +259,19 @@ class Feed(Generic[E]):
         self.head, self.epoch = None, ""
 
     async def _run(self) -> None:
-        settling, failed = Settling(), False
+        tracker, failed = SettledPositionTracker(), False
         loop = asyncio.get_running_loop()
         changed_at = loop.time()
         while True:
             try:
-                look, epoch = await self.journal.look()
+                sample, epoch = await self.journal.look()
                 if epoch != self.epoch:
-                    settling = Settling()
+                    tracker = SettledPositionTracker()
                     self.epoch, self.head = epoch, None
                     self._wake_all()
-                settling.take(look)
-                if settling.head is not None:
-                    await self._read(settling.head)
+                tracker.take(sample)
+                if tracker.head is not None:
+                    await self._read(tracker.head)
                 failed = False
             except Exception as error:
                 if not isinstance(error, DomainError):
@@ -273,26 +281,26 @@ class Feed(Generic[E]):
                 failed = True
             if failed:
                 delay = RETRY_SECONDS
-            elif settling.restless:
-                delay, changed_at = LOOK_SECONDS, loop.time()
+            elif tracker.has_unsettled:
+                delay, changed_at = POLL_SECONDS, loop.time()
             else:
-                delay = IDLE_SECONDS if loop.time() - changed_at < REST_AFTER_SECONDS else RESTING_SECONDS
+                delay = IDLE_SECONDS if loop.time() - changed_at < LONG_IDLE_AFTER_SECONDS else LONG_IDLE_SECONDS
             await asyncio.sleep(delay)
 
-    async def _read(self, until: ChangePlace) -> None:
+    async def _read(self, until: ChangePosition) -> None:
         if self.head is None:
             self.head = until
             self._wake_all()
             return
         if self.head.number < until.number:
-            asked = frozenset(self._audiences)
+            bucket_ids = frozenset(self._by_bucket)
             self._expecting.clear()
             try:
-                async for last, events in self.journal.changes(self.head, until.number, list(asked)):
+                async for last, events in self.journal.changes(self.head, until.number, list(bucket_ids)):
                     if self.head is None:  # `join` has reset the feed.
                         return
-                    self._give(events)
-                    self._send_back_latecomers(asked)
+                    self._dispatch(events)
+                    self._mark_new_watches_behind(bucket_ids)
                     self.head = self.head._replace(number=last)
             except ChangesDropped:  # After a long outage, each watch must check for itself what it has missed.
                 for watch in self._watches:
@@ -300,10 +308,10 @@ class Feed(Generic[E]):
         if self.epoch:
             self.head = until
 
-    def _send_back_latecomers(self, asked: Collection[int]) -> None:
+    def _mark_new_watches_behind(self, bucket_ids: Collection[int]) -> None:
         """Make watches catch up from the journal if the current read does not include their bucket."""
         for watch in self._expecting:
-            if watch.bucket_id not in asked:
+            if watch.bucket_id not in bucket_ids:
                 self._fall_behind(watch)
         self._expecting.clear()
 
@@ -311,12 +319,12 @@ class Feed(Generic[E]):
         for watch in self._watches:
             watch.changed.set()
 
-    def _give(self, events: Sequence[E]) -> None:
+    def _dispatch(self, events: Sequence[E]) -> None:
         for event in events:
-            for watch in self._audiences[event.bucket_id].of(event.key):
+            for watch in self._by_bucket[event.bucket_id].of(event.key):
                 if watch.behind:
                     continue
-                if len(watch.waiting) >= WAITING_LIMIT or self._waiting >= ALL_WAITING_LIMIT:
+                if len(watch.waiting) >= MAX_QUEUED or self._waiting >= MAX_TOTAL_QUEUED:
                     self._fall_behind(watch)
                     continue
                 watch.waiting.append(event)

@@ -12,19 +12,19 @@ from dataplane.contracts.pages import ListedObject
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.tasks.kinds import JournalEvent
-from dataplane.notifications.messages import EVENT_OF, bucket_event_record, event_record
-from dataplane.notifications.subscriptions import covers
+from dataplane.notifications.messages import EVENT_NAMES, bucket_event_record, event_record
+from dataplane.notifications.subscriptions import event_matches
 from dataplane.ports import ObjectLister
 
 EVERY_EVENT: Final = ("s3:*",)
 BUCKET_CREATED: Final = "s3:BucketCreated:*"
 BUCKET_REMOVED: Final = "s3:BucketRemoved:*"
 """MinIO's names for the events of buckets themselves. Only a watch on all buckets has them."""
-_EVENTS_BEGIN: Final = "s3:"
+_EVENT_PREFIX: Final = "s3:"
 
 
 class WatchQuery(NamedTuple):
-    """The fields of `Wanted` other than the bucket."""
+    """The fields of `WatchFilter` other than the bucket."""
 
     events: Sequence[str]
     prefix: str
@@ -37,17 +37,17 @@ def require_events(names: Sequence[str], *more: str) -> None:
     Unknown names beside known ones are accepted, because MinIO's clients ask for reads by default.
     """
     for name in names:
-        if not name.startswith(_EVENTS_BEGIN):
+        if not name.startswith(_EVENT_PREFIX):
             raise InvalidArgument("events", name, "Events have names like s3:ObjectCreated:* or s3:ObjectTagging:Put")
-    known = (*EVENT_OF.values(), *more)
-    if not any(covers(name, event) for name in names for event in known):
+    known = (*EVENT_NAMES.values(), *more)
+    if not any(event_matches(name, event) for name in names for event in known):
         families = ", ".join(dict.fromkeys(re.sub(r"(?<=\w{3}):.*", ":*", event) for event in known))
         reason = f"These events are never sent (reads are in the access log). Ask for one of {families}"
         raise InvalidArgument("events", ", ".join(names), reason)
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class WatchFilter:
     """The changes of one bucket that a client asked for. Check `events` with `require_events` first."""
 
     bucket: BucketRecord
@@ -58,16 +58,16 @@ class Wanted:
 
     def includes(self, name: str) -> bool:
         """Return whether the client asked for events of this name."""
-        return any(covers(each, name) for each in self.events)
+        return any(event_matches(each, name) for each in self.events)
 
     def name_of(self, event: JournalEvent) -> str:
         """Return S3's name of the event, or "" if it is not wanted."""
-        name = EVENT_OF.get(event.kind, "")
+        name = EVENT_NAMES.get(event.kind, "")
         return name if event.key.endswith(self.suffix) and self.includes(name) else ""
 
     def record(self, event: JournalEvent) -> dict[str, Any]:
         """Return the event in notification format, with a URL-encoded key, but with `s3:` before its name."""
-        return event_record(event, self.bucket, "") | {"eventName": EVENT_OF[event.kind]}
+        return event_record(event, self.bucket, "") | {"eventName": EVENT_NAMES[event.kind]}
 
     def minio_record(self, event: JournalEvent) -> dict[str, Any]:
         """Return the event for MinIO's listen request, whose clients do not decode the key."""

@@ -11,22 +11,22 @@ from typing import Final, Protocol
 from dataplane.contracts.pages import ListedObject
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied
-from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped
+from dataplane.metadata.journal.change_order import ChangePosition, ChangesDropped
 from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.ports import ObjectLister
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.telemetry import metrics
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded
-from dataplane.watch.feed import EpochChanged, Feed, Journal, Watch
-from dataplane.watch.filters import Wanted, require_events
-from dataplane.watch.token import TokenSigner
+from dataplane.watch.feed import ChangeFeed, ChangeSource, EpochChanged, Watch
+from dataplane.watch.filters import WatchFilter, require_events
+from dataplane.watch.token import WatchTokenSigner
 
-QUIET_SECONDS: Final = 20.0
+HEARTBEAT_SECONDS: Final = 20.0
 """The time without changes after which a watch reports its position."""
-PERMISSION_SECONDS: Final = 30.0
+REAUTHORIZE_SECONDS: Final = 30.0
 """The interval between permission checks.
 
-An idle watch may take `QUIET_SECONDS` longer to notice a revocation, which is still within a minute.
+An idle watch may take `HEARTBEAT_SECONDS` longer to notice a revocation, which is still within a minute.
 """
 TENANT_SHARE: Final = 2
 """One tenant may use 1/`TENANT_SHARE` of a process's watch limit."""
@@ -34,12 +34,12 @@ MAX_TENANT_WATCHES: Final = 16
 """The maximum number of all-bucket watches per tenant and process. Each lists the buckets once a second."""
 _NO_BUCKET: Final = 0
 
-StillAllowed = Callable[[], Awaitable[bool]]
-Shown = Callable[[Collection[str]], Awaitable[Collection[str]]]
+PermissionCheck = Callable[[], Awaitable[bool]]
+VisibilityFilter = Callable[[Collection[str]], Awaitable[Collection[str]]]
 """A function that returns those of the given keys that the caller may see."""
 
 
-class KeptJournal(Journal[JournalEvent], Protocol):
+class RetainedJournal(ChangeSource[JournalEvent], Protocol):
     async def kept_since(self) -> datetime:
         """Return the time after which all changes are retained and are not about to be dropped."""
         ...
@@ -50,76 +50,76 @@ class OpenWatch:
 
     def __init__(
         self,
-        watches: Watches,
+        watches: WatchManager,
         watch: Watch[JournalEvent],
-        wanted: Wanted,
-        still_allowed: StillAllowed,
-        shown: Shown | None,
+        wanted: WatchFilter,
+        still_allowed: PermissionCheck,
+        shown: VisibilityFilter | None,
     ) -> None:
         self._watches = watches
         self._watch = watch
-        self._wanted = wanted
+        self._filter = wanted
         self._still_allowed = still_allowed
-        self._shown = shown
+        self._visible_keys = shown
         self._checked_at = watches.clock.monotonic()
 
     @property
     def token(self) -> str:
-        return self._watches.write_token(self._wanted.bucket, self._watch.epoch, self._watch.place)
+        return self._watches.write_token(self._filter.bucket, self._watch.epoch, self._watch.place)
 
     def token_after(self, event: JournalEvent) -> str:
         """Return the token that resumes after `event`, which must be in the most recent batch."""
         place = self._watch.place._replace(number=event.id)
-        return self._watches.write_token(self._wanted.bucket, self._watch.epoch, place)
+        return self._watches.write_token(self._filter.bucket, self._watch.epoch, place)
 
     async def existing(self, objects: ObjectLister) -> AsyncGenerator[list[ListedObject], None]:
         """Yield the existing objects in pages. Raises `AccessDenied` as `news` does: a slow reader can take long."""
-        async for listed in self._wanted.existing(objects):
+        async for listed in self._filter.existing(objects):
             await self._check_permission()
             yield listed
 
     async def _check_permission(self) -> None:
         now = self._watches.clock.monotonic()
-        if now - self._checked_at >= PERMISSION_SECONDS:
+        if now - self._checked_at >= REAUTHORIZE_SECONDS:
             if not await self._still_allowed():
                 raise AccessDenied("The permission to list this prefix was withdrawn.")
             self._checked_at = now
 
-    async def news(self, quiet_seconds: float = QUIET_SECONDS) -> AsyncGenerator[list[JournalEvent], None]:
+    async def news(self, quiet_seconds: float = HEARTBEAT_SECONDS) -> AsyncGenerator[list[JournalEvent], None]:
         """Yield batches of matching changes in order.
 
         After `quiet_seconds` without a match, an empty list signals that `token` has advanced. The generator ends when
         the node stops. Raises `WatchCursorExpired`, `MetadataUnavailable`, or `AccessDenied` once the caller may no
         longer list the prefix.
         """
-        clock, wanted = self._watches.clock, self._wanted
-        told_at = clock.monotonic()
+        clock, watch_filter = self._watches.clock, self._filter
+        sent_at = clock.monotonic()
         try:
             async with aclosing(self._watch.follow(quiet_seconds)) as changes:
                 async for events in changes:
                     now = clock.monotonic()
                     await self._check_permission()
-                    told = [event for event in events if wanted.name_of(event)]
-                    if told and self._shown is not None:
-                        shown = await self._shown({event.key for event in told})
-                        told = [event for event in told if event.key in shown]
-                    if told or not events or now - told_at >= quiet_seconds:
-                        told_at = now
-                        yield told
+                    matching = [event for event in events if watch_filter.name_of(event)]
+                    if matching and self._visible_keys is not None:
+                        shown = await self._visible_keys({event.key for event in matching})
+                        matching = [event for event in matching if event.key in shown]
+                    if matching or not events or now - sent_at >= quiet_seconds:
+                        sent_at = now
+                        yield matching
         except (ChangesDropped, EpochChanged) as error:
-            raise await self._watches.expired(self._wanted.bucket, error) from None
+            raise await self._watches.expired(self._filter.bucket, error) from None
 
 
-class Watches:
+class WatchManager:
     """Manages the watches of one process.
 
     `secret` must be the same on all nodes of the region. `limit` is the maximum number of open watches.
     """
 
-    def __init__(self, journal: KeptJournal, secret: str, *, limit: int, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(self, journal: RetainedJournal, secret: str, *, limit: int, clock: Clock = SYSTEM_CLOCK) -> None:
         self.journal = journal
-        self._signer = TokenSigner(secret)
-        self._feed = Feed(journal)
+        self._signer = WatchTokenSigner(secret)
+        self._feed = ChangeFeed(journal)
         self._limit = limit
         self._by_tenant: Counter[int] = Counter()
         self._heads: Counter[int] = Counter()
@@ -132,12 +132,17 @@ class Watches:
 
     @asynccontextmanager
     async def open(
-        self, wanted: Wanted, *, token: str = "", still_allowed: StillAllowed, shown: Shown | None = None
+        self,
+        wanted: WatchFilter,
+        *,
+        token: str = "",
+        still_allowed: PermissionCheck,
+        shown: VisibilityFilter | None = None,
     ) -> AsyncIterator[OpenWatch]:
         """Open a watch on the changes after `token`, or from now on if there is no token.
 
         The caller must already be authorized to list the prefix. `still_allowed` rechecks this every
-        `PERMISSION_SECONDS`. If the caller may list only some keys, `shown` filters the keys of all changes.
+        `REAUTHORIZE_SECONDS`. If the caller may list only some keys, `shown` filters the keys of all changes.
 
         Raises `InvalidArgument`, `TooManyWatches`, `WatchTokenInvalid`, `WatchCursorExpired`, `WatchEnded` or
         `MetadataUnavailable`.
@@ -149,10 +154,10 @@ class Watches:
         with self.place(bucket):
             place, epoch = await self._now()
             if token:
-                named = self._signer.read(token, epoch, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
-                if named is None:
+                decoded = self._signer.read(token, epoch, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
+                if decoded is None:
                     raise await self.expired(bucket, EpochChanged())
-                place = named
+                place = decoded
             watch = self._feed.join(bucket.id, wanted.prefix, place, epoch)
             try:
                 yield OpenWatch(self, watch, wanted, still_allowed, shown)
@@ -180,21 +185,21 @@ class Watches:
         finally:
             self._heads[tenant_id] -= 1
 
-    async def _now(self) -> tuple[ChangePlace, str]:
-        look, epoch = await self.journal.look()
-        return self._feed.place_now(epoch) or ChangePlace(0, look.horizon_xid, look.now), epoch
+    async def _now(self) -> tuple[ChangePosition, str]:
+        sample, epoch = await self.journal.look()
+        return self._feed.current_position(epoch) or ChangePosition(0, sample.horizon_xid, sample.now), epoch
 
     def close(self) -> None:
         """End all watches. Clients resume on another node with their last token."""
         self._feed.close()
 
-    def write_token(self, bucket: BucketRecord, epoch: str, place: ChangePlace) -> str:
+    def write_token(self, bucket: BucketRecord, epoch: str, place: ChangePosition) -> str:
         return self._signer.write(epoch, place, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
 
     async def expired(self, bucket: BucketRecord, cause: ChangesDropped | EpochChanged) -> WatchCursorExpired:
         """Build the error for an expired token, including a token for the oldest retained position."""
         _, epoch = await self.journal.look()
-        oldest = self.write_token(bucket, epoch, ChangePlace(0, 0, await self.journal.kept_since()))
+        oldest = self.write_token(bucket, epoch, ChangePosition(0, 0, await self.journal.kept_since()))
         if isinstance(cause, EpochChanged):
             return WatchCursorExpired(oldest, "the database was restored or failed over since")
         return WatchCursorExpired(oldest, "they are older than JOURNAL_RETENTION_SECONDS or JOURNAL_MAX_BYTES keeps")

@@ -10,7 +10,7 @@ from django.core.management.base import BaseCommand, DjangoHelpFormatter
 
 from anvil_cli.arguments import parser
 from anvil_site.configuration.options import OPTIONS
-from control.management.command_names import spelled
+from control.management.command_names import cli_name
 from docs.generator.markdown import code, page, table
 
 OWN_APPS = ("anvil_site", "control", "dataplane")
@@ -65,7 +65,7 @@ def commands_page() -> str:
     blocks = list(_for_users())
     for name, command in own_commands():
         blocks.append(f"## {name}")
-        blocks.append(f"`manage.py {name}` = `{spelled(name)}`\n\n{command.help}")
+        blocks.append(f"`manage.py {name}` = `{cli_name(name)}`\n\n{command.help}")
         if name == "anvil_serve":
             blocks.append("Takes every [option of the node](options.md) as a flag.")
         rows = list(_arguments(command, name))

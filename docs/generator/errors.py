@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from anvil.client.errors import error_of_status
+from anvil.client.errors import error_from_status
 from control.api.problems import STATUS_OF
 from dataplane import errors
 from dataplane.native.error_map import STATUSES as GRPC_STATUSES
@@ -94,7 +94,7 @@ def errors_page() -> str:
             found.__name__,
             code(GRPC_STATUSES[found].name),
             str(_rest_status(found)),
-            error_of_status(GRPC_STATUSES[found].name, "", {"anvil-error": found.__name__}).__class__.__name__,
+            error_from_status(GRPC_STATUSES[found].name, "", {"anvil-error": found.__name__}).__class__.__name__,
         )
         for found in _domain_errors()
     ]

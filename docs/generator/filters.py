@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from dataplane.search.model.filters import MAX_CONDITIONS, MAX_DEPTH, MAX_VALUES, Operator
+from dataplane.search.model.filters import MAX_CONDITIONS, MAX_DEPTH, MAX_VALUES, FilterOperator
 from docs.generator.markdown import code, page, table
 
-MEANINGS: Final[Mapping[Operator, str]] = {
-    Operator.EQ: 'is equal; `{"team": "blue"}` is the short form',
-    Operator.NE: "is another, or there is none",
-    Operator.GT: "is greater: as a number than a number, as text than a text",
-    Operator.GTE: "is greater or equal",
-    Operator.LT: "is less",
-    Operator.LTE: "is less or equal",
-    Operator.IN: f"is in a list of up to {MAX_VALUES}",
-    Operator.NIN: "is in none of a list",
-    Operator.EXISTS: "is there (`true`) or not (`false`)",
-    Operator.STARTS_WITH: "begins with a text",
+MEANINGS: Final[Mapping[FilterOperator, str]] = {
+    FilterOperator.EQ: 'is equal; `{"team": "blue"}` is the short form',
+    FilterOperator.NE: "is another, or there is none",
+    FilterOperator.GT: "is greater: as a number than a number, as text than a text",
+    FilterOperator.GTE: "is greater or equal",
+    FilterOperator.LT: "is less",
+    FilterOperator.LTE: "is less or equal",
+    FilterOperator.IN: f"is in a list of up to {MAX_VALUES}",
+    FilterOperator.NIN: "is in none of a list",
+    FilterOperator.EXISTS: "is there (`true`) or not (`false`)",
+    FilterOperator.STARTS_WITH: "begins with a text",
 }
 FIELDS: Final = (
     (
@@ -36,7 +36,9 @@ def filters_page() -> str:
         "Search filters",
         "For [searches of objects](../extensions/search.md) and [of vectors](../extensions/vectors.md): "
         '`{"team": "blue", "size": {"$gt": 1024}}`',
-        table(("operator", "holds where the value"), [(code(operator), MEANINGS[operator]) for operator in Operator]),
+        table(
+            ("operator", "holds where the value"), [(code(operator), MEANINGS[operator]) for operator in FilterOperator]
+        ),
         f"All members of an object must hold; `$and` and `$or` take lists of filters, {MAX_DEPTH} levels deep. Up to "
         f"{MAX_CONDITIONS} conditions are compared. `--where` of `anvil search` takes `=`, `!=`, `<`, `<=`, `>`, "
         "`>=` and `^=` (begins with).",

@@ -161,7 +161,7 @@ def _backup() -> list[tuple[str, str]]:
         (
             f"`{manifest.BLOBS}/XXXXXX/BLOB`",
             "a blob, shared by all backups, below the first digits of its id: the id (16 bytes), its encrypted "
-            f"segments, and the SHA-256 of all that ({blob_files.EXTRA_BYTES - 16} bytes)",
+            f"segments, and the SHA-256 of all that ({blob_files.OVERHEAD_BYTES - 16} bytes)",
         ),
         (
             f"`{manifest.BLOBS}/XXXXXX/BLOB{stored_blobs.DAMAGE_MARK}`",

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from control.iam.dispatcher import WEB_IDENTITY
-from control.iam.resource_types import Subject
+from control.iam.resource_types import IamResourceType
 from control.iam.table import IAM, STS
 from control.services.iam.aws_policies import AWS_POLICIES
-from dataplane.access.actions import MEANINGS
-from dataplane.access.policy.catalog import ABSENT_KEYS, EVALUATED_KEYS, WITH_TAG
+from dataplane.access.actions import DESCRIPTIONS
+from dataplane.access.policy.catalog import ABSENT_KEYS, EVALUATED_KEYS, TAG_SUFFIXED_KEYS
 from dataplane.access.policy.catalog import ACTIONS as S3_ACTIONS
 from docs.generator.markdown import code, page, table
 
@@ -18,7 +18,7 @@ _NOBODYS_RIGHT = "none: the role's trust policy decides"
 
 def _condition_keys() -> Iterator[tuple[str, str]]:
     for key, actions in EVALUATED_KEYS.items():
-        name = f"{key}/TAG" if key.lower() in WITH_TAG else key
+        name = f"{key}/TAG" if key.lower() in TAG_SUFFIXED_KEYS else key
         where = "any action" if actions.issuperset(S3_ACTIONS) else ", ".join(map(code, sorted(actions)))
         yield code(name), where or "actions of IAM and STS"
 
@@ -26,7 +26,7 @@ def _condition_keys() -> Iterator[tuple[str, str]]:
 def identity_page() -> str:
     iam = [(name, code(f"iam:{name}"), row.subject.value or "account") for name, row in sorted(IAM.items())]
     sts = [
-        (name, "none" if row.free and row.subject is Subject.ACCOUNT else code(f"sts:{name}"))
+        (name, "none" if row.free and row.subject is IamResourceType.ACCOUNT else code(f"sts:{name}"))
         for name, row in STS.items()
     ]
     sts.append((WEB_IDENTITY, _NOBODYS_RIGHT))
@@ -40,7 +40,7 @@ def identity_page() -> str:
         "## Grants",
         "Actions of [grants](../security/access.md#grants); `bucket:*`, `object:*` and `relation:*` are all of a kind, "
         "`*` is everything. [Which operation needs which](s3-compatibility.md).",
-        table(("action", "allows to"), [(code(action), meaning) for action, meaning in MEANINGS.items()]),
+        table(("action", "allows to"), [(code(action), meaning) for action, meaning in DESCRIPTIONS.items()]),
         "## Condition keys",
         "In policies, with all operators but `BinaryEquals`, also `...IfExists`, `ForAllValues:` and `ForAnyValue:`.",
         table(("key", "in requests with"), _condition_keys()),

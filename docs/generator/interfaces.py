@@ -17,8 +17,8 @@ from django.contrib.admin import ModelAdmin
 
 from anvil_cli import COMMANDS
 from anvil_site.settings.admin_site import _NAVIGATION as NAVIGATION
-from control.api.openapi import noun_of
-from control.management.command_names import spelled
+from control.api.openapi import resource_name
+from control.management.command_names import cli_name
 from docs.generator.commands import own_commands
 from docs.generator.markdown import code, page, table
 
@@ -130,7 +130,7 @@ def command_verbs() -> dict[str, list[str]]:
     """By noun; commands of one word have none."""
     found: dict[str, list[str]] = {name: [] for name in COMMANDS}
     for name, _ in own_commands():
-        words = spelled(name).split()[1:]
+        words = cli_name(name).split()[1:]
         words = words[1:] if words[0] == "admin" else words
         found.setdefault(words[0], []).extend(words[1:])
     return found
@@ -141,7 +141,7 @@ def rest_verbs(document: Mapping[str, Any]) -> dict[str, list[str]]:
     found: dict[str, list[str]] = {}
     for path, operations in document["paths"].items():
         own = path.removeprefix("/api/v1/").strip("/")
-        noun = noun_of(own)
+        noun = resource_name(own)
         more = own.removeprefix(noun).strip("/").split("/")
         action = more[-1] if not more[-1].startswith("{") else ""
         for method, operation in operations.items():

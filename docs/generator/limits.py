@@ -2,34 +2,34 @@
 
 from __future__ import annotations
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.node.processes.http_servers import MOST_CONNECTIONS as MOST_CONSOLE_CONNECTIONS
+from anvil_site.node.processes.http_servers import MAX_CONNECTIONS as MOST_CONSOLE_CONNECTIONS
 from anvil_site.node.processes.sockets import BACKLOG
 from anvil_site.observability.logs import QUEUE_LIMIT_LINES
 from control.directory.orm_threads import WAITING_LIMIT
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.relations.fact_rows import MAX_FACTS
-from control.relations.reachability import MAX_BELOW
+from control.relations.reachability import MAX_REACHABLE
 from control.services.accounts.remotes import REMOTES_PER_TENANT_LIMIT
 from control.services.accounts.webhooks import WEBHOOKS_PER_TENANT_LIMIT
-from control.services.buckets.bucket_documents import MAX_OF_A_KIND
-from control.sizes import in_units, spell_size
+from control.services.buckets.bucket_documents import MAX_PER_KIND
+from control.sizes import format_exact_size, in_units
 from dataplane.access.acl import MAX_GRANTS
 from dataplane.access.policy.parse import MAX_POLICY_BYTES
 from dataplane.metadata.database import pool
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS as BATCH
 from dataplane.metadata.tasks.user_lease_rows import MAX_HELD
 from dataplane.native.object_messages import MAX_PIECE_BYTES
-from dataplane.native.servicers.leases import LONGEST_SECONDS
-from dataplane.native.servicers.relation_watch import MAX_OF_TENANT
+from dataplane.native.servicers.leases import MAX_TTL_SECONDS
+from dataplane.native.servicers.relation_watch import MAX_WATCHES_PER_TENANT
 from dataplane.native.stream_records import MAX_RECORDS
 from dataplane.notifications.job import UNSENT_LIMIT
 from dataplane.objects.settings import MAX_OBJECT_BYTES, MAX_PART_BYTES, MAX_PARTS, ObjectSettings
 from dataplane.relations.api_types import MAX_UPDATES
 from dataplane.relations.evaluate import MAX_DEPTH
 from dataplane.relations.schema_parser import MAX_SCHEMA_BYTES
-from dataplane.search.extraction.extractor import MAX_FILE_BYTES, MAX_NESTING, ReadingLimits
+from dataplane.search.extraction.extractor import MAX_FILE_BYTES, MAX_NESTING, ExtractionLimits
 from dataplane.search.extraction.packages import MAX_MEMBERS, MAX_UNPACKED_BYTES
 from dataplane.search.model.texts import MAX_TEXT_BYTES
 from dataplane.shards.reader import ReadSettings
@@ -54,7 +54,7 @@ from s3gateway.shapes.rules import lifecycle
 Rows = list[tuple[str, str, str]]
 
 S3 = GatewaySettings()
-LISTENER = Limits()
+LISTENER = ListenerLimits()
 EXHAUSTED = 'gRPC status 8, "resource exhausted"'
 
 
@@ -84,7 +84,7 @@ def limits_page() -> str:
 
 
 def _size(count: int) -> str:
-    spelled = spell_size(count)
+    spelled = format_exact_size(count)
     return in_units(count) if spelled.isdigit() else f"{spelled[:-3]} {spelled[-3:]}"
 
 
@@ -126,7 +126,7 @@ def _s3() -> Rows:
         ("CORS rules; lifecycle rules", f"{cors.MAX_RULES}; {lifecycle.MAX_RULES:,}", "MalformedXML"),
         ("grants of an ACL", str(MAX_GRANTS), "MalformedACLError"),
         ("routing rules of a website", str(website.MAX_RULES), "InvalidRequest"),
-        ("inventories, metrics and other named documents", f"{MAX_OF_A_KIND:,} of a kind", "TooManyConfigurations"),
+        ("inventories, metrics and other named documents", f"{MAX_PER_KIND:,} of a kind", "TooManyConfigurations"),
         ("buckets of a tenant", f"{DEFAULT_BUCKET_LIMIT:,}, or its `--bucket-limit`", "TooManyBuckets"),
         ("a presigned URL", f"{S3.presign_max_seconds // 86400} days", "AuthorizationQueryParametersError"),
         ("clock skew of a client", f"{S3.clock_skew_seconds // 60} minutes", "403 RequestTimeTooSkewed"),
@@ -144,7 +144,8 @@ def _memory() -> Rows:
         ("segments read ahead", _size(ReadSettings().max_bytes_in_flight), "no read-ahead"),
         (
             "received of a body and not yet read",
-            f"{_size(LISTENER.unasked_bytes)} before it is asked for, then {_size(LISTENER.request_buffer_bytes)};"
+            f"{_size(LISTENER.initial_buffer_bytes)} before it is asked for, "
+            f"then {_size(LISTENER.request_buffer_bytes)};"
             " always the latter for a gRPC client without a proxy, once a larger body of it was accepted",
             "the client is not read (backpressure)",
         ),
@@ -224,7 +225,7 @@ def _timeouts() -> Rows:
 
 
 def _inside() -> Rows:
-    drive, reading = LocalLimits(), ReadingLimits()
+    drive, reading = LocalLimits(), ExtractionLimits()
     to_read = f"{_size(reading.memory_bytes)} and {reading.cpu_seconds} s of CPU time"
     return [
         (
@@ -274,7 +275,7 @@ def _native() -> Rows:
     return [
         ("data in a message; a record of an append stream", _size(MAX_PIECE_BYTES), "INVALID_ARGUMENT"),
         ("records of an append stream", f"{MAX_RECORDS:,}; put several lines into one", EXHAUSTED),
-        ("a lease, from each acquisition or renewal", f"1 s to {LONGEST_SECONDS / 3600:g} hour", "INVALID_ARGUMENT"),
+        ("a lease, from each acquisition or renewal", f"1 s to {MAX_TTL_SECONDS / 3600:g} hour", "INVALID_ARGUMENT"),
         ("leases held in a bucket", f"{MAX_HELD:,}", EXHAUSTED),
     ]
 
@@ -283,8 +284,8 @@ def _relationships() -> Rows:
     return [
         ("updates, preconditions or checks in a call", f"{MAX_UPDATES:,}", "INVALID_ARGUMENT"),
         ("relationships that decide one check", f"{MAX_FACTS:,}", EXHAUSTED),
-        ("relationships below an object, to list its subjects", f"{MAX_BELOW:,}", EXHAUSTED),
+        ("relationships below an object, to list its subjects", f"{MAX_REACHABLE:,}", EXHAUSTED),
         ("nested groups or folders", str(MAX_DEPTH), EXHAUSTED),
-        ("watches of a tenant on one worker", str(MAX_OF_TENANT), EXHAUSTED),
+        ("watches of a tenant on one worker", str(MAX_WATCHES_PER_TENANT), EXHAUSTED),
         ("a schema", _size(MAX_SCHEMA_BYTES), "INVALID_ARGUMENT"),
     ]

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from docs.generator.markdown import code, page, table
-from s3gateway.routing.spec import Operation, Scope, Support
+from s3gateway.routing.spec import Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 
 STATE = {
-    Support.SERVED: "served",
-    Support.STORED_ONLY: "stored, not acted upon",
-    Support.REFUSED: "`NotImplemented`",
+    SupportLevel.SERVED: "served",
+    SupportLevel.STORED_ONLY: "stored, not acted upon",
+    SupportLevel.REFUSED: "`NotImplemented`",
 }
-PLACE = {Scope.SERVICE: "/", Scope.BUCKET: "/bucket", Scope.OBJECT: "/bucket/key"}
+PLACE = {ResourceScope.SERVICE: "/", ResourceScope.BUCKET: "/bucket", ResourceScope.OBJECT: "/bucket/key"}
 
 
 DIFFERENCES = (
@@ -69,7 +69,7 @@ def _right(operation: Operation) -> str:
 
 def s3_compatibility_page() -> str:
     by_name = sorted(OPERATIONS, key=lambda operation: operation.name)
-    served = sum(operation.support is not Support.REFUSED for operation in by_name)
+    served = sum(operation.support is not SupportLevel.REFUSED for operation in by_name)
     rows = [
         (
             operation.name,

@@ -6,58 +6,58 @@ The queue holds one update per subject. A newer update replaces the older one.
 from __future__ import annotations
 
 
-class NewsQueue:
+class BroadcastQueue:
     def __init__(self, max_news: int) -> None:
-        self._max_news = max_news
-        self._times_told: dict[bytes, int] = {}
+        self._max_updates = max_news
+        self._send_counts: dict[bytes, int] = {}
         self._waiting: list[dict[bytes, bytes]] = [{}]
         """The updates, grouped by transmission count and in arrival order within each group."""
-        self._least_bytes = 0
+        self._min_bytes = 0
         """A lower bound on the size of the queued updates. The search stops when less space than this remains."""
 
     def __len__(self) -> int:
-        return len(self._times_told)
+        return len(self._send_counts)
 
     def put(self, subject: bytes, news: bytes) -> None:
         """Queue a packed update. If the queue is full, drop the update that was sent most often."""
         self._drop(subject)
-        if len(self) >= self._max_news:
-            most_told = next(waiting for waiting in reversed(self._waiting) if waiting)
-            self._drop(next(iter(most_told)))
-        self._least_bytes = min(self._least_bytes, len(news)) if self._times_told else len(news)
-        self._times_told[subject] = 0
+        if len(self) >= self._max_updates:
+            most_sent = next(waiting for waiting in reversed(self._waiting) if waiting)
+            self._drop(next(iter(most_sent)))
+        self._min_bytes = min(self._min_bytes, len(news)) if self._send_counts else len(news)
+        self._send_counts[subject] = 0
         self._waiting[0][subject] = news
 
-    def take(self, room_bytes: int, times: int) -> list[bytes]:
-        """Return the updates to send in `room_bytes`. An update leaves the queue after `times` transmissions."""
-        if not self._times_told:
+    def take(self, available_bytes: int, times: int) -> list[bytes]:
+        """Return the updates to send in `available_bytes`. An update leaves the queue after `times` transmissions."""
+        if not self._send_counts:
             return []
-        taken = self._fitting(room_bytes)
-        for told, subject, news in taken:
-            del self._waiting[told][subject]
-            if told + 1 < times:
-                if told + 1 == len(self._waiting):
+        taken = self._select(available_bytes)
+        for send_count, subject, update in taken:
+            del self._waiting[send_count][subject]
+            if send_count + 1 < times:
+                if send_count + 1 == len(self._waiting):
                     self._waiting.append({})
-                self._times_told[subject] = told + 1
-                self._waiting[told + 1][subject] = news
+                self._send_counts[subject] = send_count + 1
+                self._waiting[send_count + 1][subject] = update
             else:
-                del self._times_told[subject]
-        return [news for _, _, news in taken]
+                del self._send_counts[subject]
+        return [update for _, _, update in taken]
 
-    def _fitting(self, room_bytes: int) -> list[tuple[int, bytes, bytes]]:
-        """Return the transmission count, subject and data of the updates that fit in `room_bytes`."""
+    def _select(self, available_bytes: int) -> list[tuple[int, bytes, bytes]]:
+        """Return the transmission count, subject and data of the updates that fit in `available_bytes`."""
         found: list[tuple[int, bytes, bytes]] = []
-        for told, waiting in enumerate(self._waiting):
-            for subject, news in waiting.items():
-                size = len(news)
-                if size <= room_bytes:
-                    room_bytes -= size
-                    found.append((told, subject, news))
-                    if room_bytes < self._least_bytes:
+        for send_count, waiting in enumerate(self._waiting):
+            for subject, update in waiting.items():
+                size = len(update)
+                if size <= available_bytes:
+                    available_bytes -= size
+                    found.append((send_count, subject, update))
+                    if available_bytes < self._min_bytes:
                         return found
         return found
 
     def _drop(self, subject: bytes) -> None:
-        told = self._times_told.pop(subject, None)
-        if told is not None:
-            del self._waiting[told][subject]
+        send_count = self._send_counts.pop(subject, None)
+        if send_count is not None:
+            del self._waiting[send_count][subject]

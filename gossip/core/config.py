@@ -18,7 +18,7 @@ Each takes about a kilobyte, both in memory and in every state exchange.
 
 
 @dataclass(frozen=True, slots=True)
-class Config:
+class SwimConfig:
     """The protocol parameters. All nodes should use the same values, but temporary differences are harmless."""
 
     period_seconds: float = 1.0

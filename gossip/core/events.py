@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from gossip.core.members import Member
-from gossip.core.messages import Status
+from gossip.core.messages import MemberStatus
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,7 +14,7 @@ class MemberChanged:
     """A member joined, or its status or metadata changed."""
 
     member: Member
-    before: Status | None
+    before: MemberStatus | None
     """The previous status, or None if the member was unknown."""
 
 
@@ -25,4 +25,4 @@ class BroadcastReceived:
     payload: bytes
 
 
-Event: TypeAlias = MemberChanged | BroadcastReceived
+GossipEvent: TypeAlias = MemberChanged | BroadcastReceived

@@ -9,7 +9,7 @@ from __future__ import annotations
 MAX_SCORE = 4
 
 
-class Awareness:
+class LocalHealth:
     def __init__(self) -> None:
         self.score = 0
         """The health score, from 0 (healthy) to `MAX_SCORE`."""
@@ -22,10 +22,10 @@ class Awareness:
     def better(self) -> None:
         self.score = max(0, self.score - 1)
 
-    def worse(self) -> None:
+    def degrade(self) -> None:
         self.score = min(MAX_SCORE, self.score + 1)
 
 
-def heard_well(asked: int, answered: int) -> bool:
+def has_enough_nacks(helpers: int, nacks: int) -> bool:
     """Return whether a failed probe is the target's fault, because at least half of the helpers sent a nack."""
-    return asked > 0 and 2 * answered >= asked
+    return helpers > 0 and 2 * nacks >= helpers

@@ -12,21 +12,21 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from gossip.core.config import MAX_MEMBERS
-from gossip.core.messages import NodeId, Status
-from gossip.core.metadata import Metadata
-from gossip.core.random_source import Chance
+from gossip.core.messages import MemberStatus, NodeId
+from gossip.core.metadata import MemberMetadata
+from gossip.core.random_source import RandomSource
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
     id: NodeId
-    metadata: Metadata
-    status: Status
+    metadata: MemberMetadata
+    status: MemberStatus
     incarnation: int
     since: float
     """The time at which this node recorded the status, on its own clock."""
 
-    def is_older_than(self, incarnation: int, status: Status) -> bool:
+    def is_older_than(self, incarnation: int, status: MemberStatus) -> bool:
         """Return whether an update supersedes this entry.
 
         This is the only merge rule, and it makes all nodes converge regardless of the order of updates.
@@ -34,7 +34,7 @@ class Member:
         return (self.incarnation, self.status) < (incarnation, status)
 
 
-class Members:
+class MemberTable:
     """The table of all members except this node."""
 
     def __init__(self, me: NodeId) -> None:
@@ -56,7 +56,7 @@ class Members:
     def put(self, member: Member) -> bool:
         """Store a member, or return False if the table is full. A present member can evict a departed one."""
         known = self._by_id.get(member.id)
-        if known is None and len(self._by_id) >= MAX_MEMBERS - 1 and not self._make_room(member):
+        if known is None and len(self._by_id) >= MAX_MEMBERS - 1 and not self._evict_departed(member):
             return False
         self._by_id[member.id] = member
         was_present = known is not None and not known.status.gone
@@ -66,7 +66,7 @@ class Members:
             bisect.insort(self.present, member.id)
         return True
 
-    def forget_gone(self, before: float) -> None:
+    def prune_departed(self, before: float) -> None:
         """Remove the members that died or left before the given time."""
         for member in [member for member in self if member.status.gone and member.since < before]:
             del self._by_id[member.id]
@@ -77,17 +77,17 @@ class Members:
         found: list[NodeId] = []
         for node in (*self.present[start : start + 2 * count], *self.present[: min(start, 2 * count)])[: 2 * count]:
             found.append(node)
-            count -= self._by_id[node].status is Status.ALIVE
+            count -= self._by_id[node].status is MemberStatus.ALIVE
             if count == 0:
                 break
         return found
 
-    def drawn(self, chance: Chance, count: int, without: NodeId | None = None) -> list[NodeId]:
-        """Return up to `count` randomly chosen present members, excluding `without`."""
-        drawn = chance.sample(self.present, min(count + 1, len(self.present)))
-        return [node for node in drawn if node != without][:count]
+    def drawn(self, rng: RandomSource, count: int, exclude: NodeId | None = None) -> list[NodeId]:
+        """Return up to `count` randomly chosen present members, excluding `exclude`."""
+        drawn = rng.sample(self.present, min(count + 1, len(self.present)))
+        return [node for node in drawn if node != exclude][:count]
 
-    def _make_room(self, newcomer: Member) -> bool:
+    def _evict_departed(self, newcomer: Member) -> bool:
         gone = [member for member in self if member.status.gone]
         if newcomer.status.gone or not gone:
             return False

@@ -9,7 +9,7 @@ import enum
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from gossip.core.metadata import Metadata
+from gossip.core.metadata import MemberMetadata
 
 NodeId: TypeAlias = bytes
 """A node's identifier: `NODE_ID_BYTES` bytes of the hash of its public key."""
@@ -17,7 +17,7 @@ NodeId: TypeAlias = bytes
 NODE_ID_BYTES = 16
 
 
-class Status(enum.IntEnum):
+class MemberStatus(enum.IntEnum):
     """The status of a member. For the same incarnation, the higher value takes precedence."""
 
     ALIVE = 0
@@ -27,7 +27,7 @@ class Status(enum.IntEnum):
 
     @property
     def gone(self) -> bool:
-        return self >= Status.DEAD
+        return self >= MemberStatus.DEAD
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,19 +65,19 @@ Message: TypeAlias = Ping | PingRequest | Ack | Nack | Gossip
 
 
 @dataclass(frozen=True, slots=True)
-class Alive:
+class AliveUpdate:
     """A member's announcement that it is alive. Only the member itself raises its incarnation."""
 
     member: NodeId
     incarnation: int
-    metadata: Metadata
+    metadata: MemberMetadata
 
 
 @dataclass(frozen=True, slots=True)
 class Accusation:
     """A claim by `accuser` that a member is suspected, is dead or has left. For LEFT, the accuser is the member."""
 
-    status: Status
+    status: MemberStatus
     member: NodeId
     incarnation: int
     accuser: NodeId
@@ -91,16 +91,16 @@ class Broadcast:
     payload: bytes
 
 
-News: TypeAlias = Alive | Accusation | Broadcast
+GossipUpdate: TypeAlias = AliveUpdate | Accusation | Broadcast
 
 
 @dataclass(frozen=True, slots=True)
-class Belief:
+class MemberState:
     """One node's view of a member, as sent in a state exchange."""
 
     member: NodeId
-    status: Status
+    status: MemberStatus
     incarnation: int
     gone_seconds: int
     """The time since the member died or left, or 0 if it is present. A duration avoids comparing clocks."""
-    metadata: Metadata
+    metadata: MemberMetadata

@@ -20,12 +20,12 @@ MAX_METADATA_BYTES = 1 + MAX_ADDRESSES * (1 + MAX_ADDRESS_BYTES) + 3 * (1 + MAX_
 _NUMBERS = struct.Struct(">BBHQQ")
 
 
-class Malformed(ValueError):
+class MalformedGossipError(ValueError):
     """The input is not valid in any supported protocol version. The message describes the problem."""
 
 
 @dataclass(frozen=True, slots=True)
-class Metadata:
+class MemberMetadata:
     """The properties that a member advertises. Raises `ValueError` if a field is too long or out of range."""
 
     addresses: tuple[str, ...]
@@ -67,7 +67,7 @@ class Metadata:
 
 
 @functools.lru_cache(maxsize=2048)
-def pack_metadata(metadata: Metadata) -> bytes:
+def pack_metadata(metadata: MemberMetadata) -> bytes:
     """Encode metadata in at most `MAX_METADATA_BYTES`."""
     texts = (*metadata.addresses, metadata.region, metadata.cell, metadata.version)
     numbers = _NUMBERS.pack(
@@ -89,28 +89,28 @@ def pack_metadata(metadata: Metadata) -> bytes:
 
 
 @functools.lru_cache(maxsize=2048)
-def unpack_metadata(data: bytes) -> Metadata:
-    """Decode metadata, or raise `Malformed`. Results are cached, because many nodes send the same bytes."""
+def unpack_metadata(data: bytes) -> MemberMetadata:
+    """Decode metadata, or raise `MalformedGossipError`. Results are cached, because many nodes send the same bytes."""
     if not data:
-        raise Malformed("a member without metadata")
+        raise MalformedGossipError("a member without metadata")
     texts, position = [], 1
     for _ in range(data[0] + 3):
         if position >= len(data) or data[0] > MAX_ADDRESSES:
-            raise Malformed(f"metadata of {len(data)} bytes with {data[0]} addresses")
+            raise MalformedGossipError(f"metadata of {len(data)} bytes with {data[0]} addresses")
         end = position + 1 + data[position]
         try:
             texts.append(data[position + 1 : end].decode())
         except UnicodeDecodeError as error:
-            raise Malformed(f"a text in metadata is no UTF-8: {error}") from None
+            raise MalformedGossipError(f"a text in metadata is no UTF-8: {error}") from None
         position = end
     if position + _NUMBERS.size > len(data):
-        raise Malformed(f"metadata ends after {len(data)} bytes, before its numbers")
+        raise MalformedGossipError(f"metadata ends after {len(data)} bytes, before its numbers")
     *addresses, region, cell, version = texts
     oldest, newest, stores, capacity_bytes, free_bytes = _NUMBERS.unpack_from(data, position)
     extension = data[position + _NUMBERS.size :]
     try:
-        return Metadata(
+        return MemberMetadata(
             tuple(addresses), region, cell, version, oldest, newest, stores, capacity_bytes, free_bytes, extension
         )
     except ValueError as error:
-        raise Malformed(str(error)) from None
+        raise MalformedGossipError(str(error)) from None

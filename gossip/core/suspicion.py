@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, field
 
-from gossip.core.config import Config
+from gossip.core.config import SwimConfig
 from gossip.core.messages import NodeId
 
 MAX_CONFIRMATIONS = 2
@@ -20,13 +20,16 @@ def magnitude(members: int) -> float:
     return max(1.0, math.log10(max(1, members)))
 
 
-def suspicion_seconds(config: Config, members: int, confirmations: int, patience: int) -> float:
-    """Return the time from the first accusation until death is declared. `patience` is the local health multiplier."""
+def suspicion_seconds(config: SwimConfig, members: int, confirmations: int, multiplier: int) -> float:
+    """Return the time from the first accusation until death is declared.
+
+    `multiplier` is the local health multiplier.
+    """
     # Neither the member itself nor the first accuser confirms.
     possible = min(MAX_CONFIRMATIONS, max(0, members - 2))
-    open_share = 1 - math.log1p(min(confirmations, possible)) / math.log1p(possible) if possible else 0.0
+    unconfirmed_share = 1 - math.log1p(min(confirmations, possible)) / math.log1p(possible) if possible else 0.0
     shortest = config.suspicion_seconds * magnitude(members)
-    return (shortest + config.lone_suspicion_seconds * open_share) * (1 + (patience - 1) / 4)
+    return (shortest + config.lone_suspicion_seconds * unconfirmed_share) * (1 + (multiplier - 1) / 4)
 
 
 @dataclass(slots=True)

@@ -13,20 +13,20 @@ from pathlib import Path
 from typing import Any
 
 from gossip.addresses import ClusterAddress, address_of
-from gossip.discovery.kubernetes_api import SERVICE_ACCOUNT, CannotAsk, KubernetesApi
+from gossip.discovery.kubernetes_api import SERVICE_ACCOUNT, KubernetesApi, KubernetesApiError
 
 logger = logging.getLogger(__name__)
 
-FIRST_WAIT_SECONDS = 1.0
-LONGEST_WAIT_SECONDS = 30.0
-MAX_FOUND = 256
+INITIAL_POLL_SECONDS = 1.0
+MAX_POLL_SECONDS = 30.0
+MAX_DISCOVERED = 256
 """The maximum number of addresses retained. A few are enough to discover the whole cluster."""
 MAX_SLICES = 10
 """The number of EndpointSlices requested per page."""
-MAX_ANSWERS = 50
+MAX_PAGES = 50
 
 
-class EndpointSlices:
+class KubernetesDiscovery:
     """A source of node addresses that polls the Kubernetes API while `run()` is running."""
 
     def __init__(
@@ -43,55 +43,55 @@ class EndpointSlices:
 
     async def run(self, on_found: Callable[[], None]) -> None:
         """Poll for addresses until cancelled. The last result is retained while the Kubernetes API is unavailable."""
-        wait_seconds, trouble = FIRST_WAIT_SECONDS, ""
+        wait_seconds, last_error = INITIAL_POLL_SECONDS, ""
         while True:
             try:
                 found = await self.look()
-            except CannotAsk as error:
-                if str(error) != trouble:
-                    trouble = str(error)
-                    logger.warning("Node discovery in Kubernetes failed", extra={"reason": trouble})
+            except KubernetesApiError as error:
+                if str(error) != last_error:
+                    last_error = str(error)
+                    logger.warning("Node discovery in Kubernetes failed", extra={"reason": last_error})
             else:
-                trouble = ""
+                last_error = ""
                 is_new = not set(found) <= set(self._found)
                 self._found = found
                 if is_new:
                     on_found()
             await asyncio.sleep(wait_seconds)
-            wait_seconds = min(2 * wait_seconds, LONGEST_WAIT_SECONDS)
+            wait_seconds = min(2 * wait_seconds, MAX_POLL_SECONDS)
 
     async def look(self) -> tuple[ClusterAddress, ...]:
-        """Fetch the current node addresses. Raises `CannotAsk` on failure."""
+        """Fetch the current node addresses. Raises `KubernetesApiError` on failure."""
         async with self._api.asked():
             found = await self._addresses()
         return tuple(address_of(host, self._port) for host in found)
 
     async def _addresses(self) -> Sequence[str]:
-        """Return up to `MAX_FOUND` addresses from the slices that match the selector."""
+        """Return up to `MAX_DISCOVERED` addresses from the slices that match the selector."""
         found: dict[str, None] = {}
-        place, matched = "", False
-        for _ in range(MAX_ANSWERS):
+        token, matched = "", False
+        for _ in range(MAX_PAGES):
             # Fetch the next page of the list.
-            asked = {"labelSelector": self._selector, "limit": str(MAX_SLICES)} | ({"continue": place} if place else {})
-            slices = await self._api.get("discovery.k8s.io/v1", "endpointslices", asked)
+            query = {"labelSelector": self._selector, "limit": str(MAX_SLICES)} | ({"continue": token} if token else {})
+            slices = await self._api.get("discovery.k8s.io/v1", "endpointslices", query)
             matched = matched or bool(_objects(slices, "items"))
             found.update(dict.fromkeys(_addresses(slices)))
-            place = _continued(slices)
-            if not place or len(found) >= MAX_FOUND:
+            token = _continue_token(slices)
+            if not token or len(found) >= MAX_DISCOVERED:
                 break
         if not matched:
-            raise CannotAsk(
+            raise KubernetesApiError(
                 f"no EndpointSlice in the namespace {self._api.namespace!r} has the labels {self._selector!r} of "
                 "CLUSTER_KUBERNETES_SELECTOR; slices have those of their service, and kubernetes.io/service-name=NAME"
             )
-        return list(found)[:MAX_FOUND]
+        return list(found)[:MAX_DISCOVERED]
 
 
-def _continued(slices: Any) -> str:
+def _continue_token(slices: Any) -> str:
     """Return the continuation token for the next page, or "" after the last page."""
-    about = slices.get("metadata") if isinstance(slices, dict) else None
-    place = about.get("continue") if isinstance(about, dict) else None
-    return place if isinstance(place, str) else ""
+    metadata = slices.get("metadata") if isinstance(slices, dict) else None
+    token = metadata.get("continue") if isinstance(metadata, dict) else None
+    return token if isinstance(token, str) else ""
 
 
 def _addresses(slices: Any) -> Iterator[str]:

@@ -17,12 +17,12 @@ import aiohttp
 
 SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 TIMEOUT_SECONDS: Final = 10.0
-MAX_ANSWER_BYTES: Final = 8 << 20
+MAX_RESPONSE_BYTES: Final = 8 << 20
 """The maximum size of a response. An EndpointSlice has up to 1000 endpoints of about 500 bytes each."""
 MAX_REASON_BYTES: Final = 500
 
 
-class CannotAsk(Exception):
+class KubernetesApiError(Exception):
     """A Kubernetes API request failed. The message explains the problem to the operator."""
 
 
@@ -39,23 +39,25 @@ class KubernetesApi:
 
     @asynccontextmanager
     async def asked(self) -> AsyncIterator[None]:
-        """Apply one `TIMEOUT_SECONDS` deadline to the enclosed `get` calls and convert their errors to `CannotAsk`."""
+        """Apply one `TIMEOUT_SECONDS` deadline to the enclosed `get` calls and convert their errors to
+        `KubernetesApiError`.
+        """
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 yield
         except TimeoutError:
-            raise CannotAsk(f"the Kubernetes API did not answer within {TIMEOUT_SECONDS:g} s") from None
+            raise KubernetesApiError(f"the Kubernetes API did not answer within {TIMEOUT_SECONDS:g} s") from None
         except (OSError, ValueError, RecursionError, aiohttp.ClientError) as error:
-            raise CannotAsk(f"the Kubernetes API is unreachable: {error}") from error
+            raise KubernetesApiError(f"the Kubernetes API is unreachable: {error}") from error
 
     async def get(self, group: str, thing: str, query: Mapping[str, str] | None = None) -> Any:
         """Fetch `thing`, which is a collection such as `endpointslices` or an object such as `statefulsets/anvil`."""
         host, port = (self._environment.get(f"KUBERNETES_SERVICE_{part}", "") for part in ("HOST", "PORT"))
         if not host:
-            raise CannotAsk("KUBERNETES_SERVICE_HOST is not set: this process does not run in a pod")
+            raise KubernetesApiError("KUBERNETES_SERVICE_HOST is not set: this process does not run in a pod")
         namespace = self.namespace
-        shown = f"[{host}]" if ":" in host else host
-        url = f"https://{shown}:{port or 443}/apis/{group}/namespaces/{namespace}/{thing}"
+        url_host = f"[{host}]" if ":" in host else host
+        url = f"https://{url_host}:{port or 443}/apis/{group}/namespaces/{namespace}/{thing}"
         # Read the token for every request, because Kubernetes rotates it.
         headers = {"Authorization": f"Bearer {self._read('token')}", "Accept": "application/json"}
         connector = aiohttp.TCPConnector(ssl=ssl.create_default_context(cafile=self._account / "ca.crt"))
@@ -65,18 +67,18 @@ class KubernetesApi:
         ):
             if response.status == 403:
                 kind, _, name = thing.partition("/")
-                raise CannotAsk(
+                raise KubernetesApiError(
                     f"the pod's service account has no permission to {'get' if name else 'list'} {kind} in the "
                     f"namespace {namespace!r}: bind a role with it (deploy/helm/anvil/templates/account.yaml has one)"
                 )
             if response.status != 200:
-                said = (await response.content.read(MAX_REASON_BYTES)).decode(errors="replace")
-                raise CannotAsk(f"the Kubernetes API answered {response.status} for {response.url}: {said}")
+                message = (await response.content.read(MAX_REASON_BYTES)).decode(errors="replace")
+                raise KubernetesApiError(f"the Kubernetes API answered {response.status} for {response.url}: {message}")
             body = bytearray()
             async for chunk in response.content.iter_any():
                 body += chunk
-                if len(body) > MAX_ANSWER_BYTES:
-                    raise CannotAsk(f"the answer from {url} exceeds {MAX_ANSWER_BYTES:,} bytes")
+                if len(body) > MAX_RESPONSE_BYTES:
+                    raise KubernetesApiError(f"the answer from {url} exceeds {MAX_RESPONSE_BYTES:,} bytes")
         return json.loads(body)
 
     def _read(self, name: str) -> str:

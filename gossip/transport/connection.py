@@ -25,32 +25,32 @@ from aioquic.quic.events import (
 )
 
 from gossip.core.messages import NodeId
-from gossip.identity import PROOF_BYTES, NodeKey, NotProved, proved_id
+from gossip.identity import PROOF_BYTES, InvalidProofError, NodeKey, verify_proof
 
 PROOF_STREAM = 0
 MAX_EXCHANGE_BYTES = 1 << 20
 """The maximum size of an exchange message, which exceeds the state of the largest cluster."""
 MAX_OPEN_EXCHANGES = 8
 """The maximum number of partially received exchanges. There is normally only one."""
-MAX_UNHEARD_DATAGRAMS = 64
+MAX_UNACKED_DATAGRAMS = 64
 """The maximum number of datagrams sent without receiving anything from the peer. Further ones are dropped."""
 SILENT_SECONDS = 0.3
 """The minimum time before a connection counts as silent.
 
 A QUIC acknowledgement takes at most a round trip plus 25 ms.
 """
-MOST_SILENT_SECONDS = 3.0
+MAX_SILENT_SECONDS = 3.0
 KEY_PACKETS = 1 << 20
 """The number of packets between key updates. An AES-GCM key may protect 2^23 packets (RFC 9001, section 6.6)."""
 _CLIENT, _SERVER = b"client", b"server"
 _T = TypeVar("_T")
 
 
-class Closed(Exception):
+class GossipConnectionClosed(Exception):
     """The connection was closed or refused. The message gives the reason."""
 
 
-class Refusal(enum.IntEnum):
+class CloseCode(enum.IntEnum):
     """The QUIC application error codes with which this end closes a connection."""
 
     LEAVING = 0
@@ -78,20 +78,20 @@ class SessionSecret:
         """Do nothing, since writes are not buffered."""
 
 
-class Owner(Protocol):
+class ConnectionOwner(Protocol):
     """The callbacks through which a connection reports to the port that owns it."""
 
     key: NodeKey
 
     def send(self, packet: bytes, address: NetworkAddress) -> None: ...
 
-    def named(self, connection: Connection, connection_id: bytes) -> None: ...
+    def named(self, connection: GossipConnection, connection_id: bytes) -> None: ...
 
     def unnamed(self, connection_id: bytes) -> None: ...
 
-    def proved(self, connection: Connection) -> None: ...
+    def proved(self, connection: GossipConnection) -> None: ...
 
-    def ended(self, connection: Connection) -> None: ...
+    def ended(self, connection: GossipConnection) -> None: ...
 
     def heard(self, data: bytes, peer: NodeId) -> None: ...
 
@@ -99,29 +99,29 @@ class Owner(Protocol):
         """Return the response to a state exchange, or None if the request is malformed."""
 
 
-class Connection:
+class GossipConnection:
     """A QUIC connection to another node. `peer` is None until that node has authenticated."""
 
-    def __init__(self, quic: QuicConnection, secret: SessionSecret, owner: Owner, *, dialled: bool) -> None:
+    def __init__(self, quic: QuicConnection, secret: SessionSecret, owner: ConnectionOwner, *, dialled: bool) -> None:
         self._quic = quic
         self._secret = secret
         self._owner = owner
-        self._dialled = dialled
+        self._outgoing = dialled
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
-        self._transmits = False
+        self._transmit_scheduled = False
         self._dropped = False
         self._streams: dict[int, bytearray] = {}
-        self._asked: dict[int, asyncio.Future[bytes]] = {}
-        self._unheard = 0
-        self._unheard_since = 0.0
-        self._began = self._loop.time()
+        self._pending_exchanges: dict[int, asyncio.Future[bytes]] = {}
+        self._unacked = 0
+        self._unacked_since = 0.0
+        self._started_at = self._loop.time()
         self._round_trip_seconds = 0.0
         self._packets = 0
         """The number of packets sent and received with the current keys."""
         self.peer: NodeId | None = None
         self.ready: asyncio.Future[None] = self._loop.create_future()
-        """A future that completes when the peer has authenticated, or fails with `Closed`."""
+        """A future that completes when the peer has authenticated, or fails with `GossipConnectionClosed`."""
         self.closed = ""
         """The reason why the connection closed, or "" while it is open."""
 
@@ -131,47 +131,50 @@ class Connection:
 
     def is_silent(self) -> bool:
         """Return whether a response is overdue, which may mean that the peer's process has exited."""
-        longest = min(MOST_SILENT_SECONDS, max(SILENT_SECONDS, 2 * self._round_trip_seconds))
-        return bool(self._unheard) and self._loop.time() - self._unheard_since > longest
+        longest = min(MAX_SILENT_SECONDS, max(SILENT_SECONDS, 2 * self._round_trip_seconds))
+        return bool(self._unacked) and self._loop.time() - self._unacked_since > longest
 
     def connect(self, address: NetworkAddress) -> None:
         self._quic.connect(address, now=self._loop.time())
         self._transmit()
 
     def receive(self, packet: bytes, address: NetworkAddress) -> None:
-        self._unheard = 0
+        self._unacked = 0
         self._packets += 1
-        self._quic.receive_datagram(packet, self._way_of(address), now=self._loop.time())
-        self._go_on()
+        self._quic.receive_datagram(packet, self._packet_address(address), now=self._loop.time())
+        self._process_events()
 
     def send(self, data: bytes) -> None:
         """Send a datagram without retransmission."""
-        if self.closed or self._unheard >= MAX_UNHEARD_DATAGRAMS:
+        if self.closed or self._unacked >= MAX_UNACKED_DATAGRAMS:
             return
-        if not self._unheard:
-            self._unheard_since = self._loop.time()
-        self._unheard += 1
+        if not self._unacked:
+            self._unacked_since = self._loop.time()
+        self._unacked += 1
         self._quic.send_datagram_frame(data)
         self._transmit_soon()
 
     async def exchange(self, state: bytes) -> bytes:
-        """Send a state and return the peer's response. Raises `Closed`. The caller must apply a timeout."""
+        """Send a state and return the peer's response.
+
+        Raises `GossipConnectionClosed`. The caller must apply a timeout.
+        """
         if self.closed:
-            raise Closed(self.closed)
+            raise GossipConnectionClosed(self.closed)
         stream = self._quic.get_next_available_stream_id()
-        answer: asyncio.Future[bytes] = self._loop.create_future()
-        self._asked[stream] = answer
+        response: asyncio.Future[bytes] = self._loop.create_future()
+        self._pending_exchanges[stream] = response
         try:
             self._quic.send_stream_data(stream, state, end_stream=True)
             self._transmit_soon()
-            return await answer
+            return await response
         finally:
-            del self._asked[stream]
+            del self._pending_exchanges[stream]
             self._streams.pop(stream, None)
 
-    def close(self, why: str, refusal: Refusal = Refusal.LEAVING) -> None:
+    def close(self, why: str, code: CloseCode = CloseCode.LEAVING) -> None:
         if not self.closed:
-            self._quic.close(error_code=refusal, reason_phrase=why)
+            self._quic.close(error_code=code, reason_phrase=why)
             self._end(why)
             self._transmit()
 
@@ -183,36 +186,36 @@ class Connection:
             self._timer.cancel()
         self._owner.ended(self)
 
-    def _way_of(self, address: NetworkAddress) -> NetworkAddress:
+    def _packet_address(self, address: NetworkAddress) -> NetworkAddress:
         """Return the address to attribute a packet to, which is the dialled one for an outgoing connection.
 
         A multihomed host may reply from another address, but only the dialled one is known to accept packets. The
         connection's keys authenticate the packets.
         """
-        dialled = self.address if self._dialled else None
-        return dialled or address
+        dialed = self.address if self._outgoing else None
+        return dialed or address
 
     # --- Driving QUIC -------------------------------------------------------------------------------------------------
 
-    def _go_on(self) -> None:
+    def _process_events(self) -> None:
         while not self._dropped and (event := self._quic.next_event()) is not None:
             self._handle(event)
         self._transmit()
 
     def _transmit_soon(self) -> None:
         """Defer transmission to the next event loop iteration, so that consecutive sends share packets."""
-        if not self._transmits:
-            self._transmits = True
+        if not self._transmit_scheduled:
+            self._transmit_scheduled = True
             self._loop.call_soon(self._transmit)
 
     def _transmit(self) -> None:
-        self._transmits = False
+        self._transmit_scheduled = False
         if self._dropped:
             return
         for packet, address in self._quic.datagrams_to_send(now=self._loop.time()):
             self._packets += 1
             self._owner.send(packet, address)
-        if self._packets >= (KEY_PACKETS if self._dialled else 2 * KEY_PACKETS):  # One end updates both keys.
+        if self._packets >= (KEY_PACKETS if self._outgoing else 2 * KEY_PACKETS):  # One end updates both keys.
             self._packets = 0
             self._quic.request_key_update()
         if self._timer is not None:
@@ -223,7 +226,7 @@ class Connection:
     def _wake(self, due: float) -> None:
         self._timer = None
         self._quic.handle_timer(now=max(due, self._loop.time()))
-        self._go_on()
+        self._process_events()
 
     # --- What happens -------------------------------------------------------------------------------------------------
 
@@ -239,79 +242,79 @@ class Connection:
             case _ if self.closed:
                 pass
             case HandshakeCompleted():
-                self._meet(event)
+                self._on_handshake(event)
             case StreamDataReceived():
                 self._read(event)
             case DatagramFrameReceived(data=data) if self.peer is not None:
                 self._owner.heard(data, self.peer)
-            case StreamReset(stream_id=stream) if stream in self._asked:
-                _fail(self._asked[stream], Closed("the peer refused the exchange"))
+            case StreamReset(stream_id=stream) if stream in self._pending_exchanges:
+                _fail(self._pending_exchanges[stream], GossipConnectionClosed("the peer refused the exchange"))
 
-    def _meet(self, event: HandshakeCompleted) -> None:
+    def _on_handshake(self, event: HandshakeCompleted) -> None:
         if not event.session_resumed or event.early_data_accepted or not self._secret.binding:
-            self.close("the peer has another CLUSTER_SECRET", Refusal.NO_PROOF)
-        elif self._dialled:
-            self._prove(_CLIENT)
+            self.close("the peer has another CLUSTER_SECRET", CloseCode.NO_PROOF)
+        elif self._outgoing:
+            self._send_proof(_CLIENT)
 
-    def _prove(self, role: bytes) -> None:
+    def _send_proof(self, role: bytes) -> None:
         self._quic.send_stream_data(PROOF_STREAM, self._owner.key.prove(role, self._secret.binding), end_stream=True)
 
     def _read(self, event: StreamDataReceived) -> None:
         stream = event.stream_id
-        is_ours = stream != PROOF_STREAM and (stream % 2 == 0) == self._dialled
-        if is_ours and stream not in self._asked:
+        is_ours = stream != PROOF_STREAM and (stream % 2 == 0) == self._outgoing
+        if is_ours and stream not in self._pending_exchanges:
             return  # The exchange was abandoned.
         if self.peer is None and stream != PROOF_STREAM:
-            self.close("an exchange before authentication", Refusal.NO_PROOF)
+            self.close("an exchange before authentication", CloseCode.NO_PROOF)
             return
         read = self._streams.setdefault(stream, bytearray())
         read += event.data
         limit = PROOF_BYTES if stream == PROOF_STREAM else MAX_EXCHANGE_BYTES
         if len(read) > limit or len(self._streams) > MAX_OPEN_EXCHANGES:
-            self.close("a message over the size limit", Refusal.TOO_MUCH)
+            self.close("a message over the size limit", CloseCode.TOO_MUCH)
         elif event.end_stream:
             data = bytes(self._streams.pop(stream))
             if stream == PROOF_STREAM:
-                self._believe(data)
+                self._verify_peer(data)
             elif is_ours:
-                _settle(self._asked[stream], data)
+                _resolve(self._pending_exchanges[stream], data)
             else:
-                self._answer(stream, data)
+                self._respond(stream, data)
 
-    def _believe(self, proof: bytes) -> None:
+    def _verify_peer(self, proof: bytes) -> None:
         if self.peer is not None:
             return
         try:
-            self.peer = proved_id(proof, _SERVER if self._dialled else _CLIENT, self._secret.binding)
-        except NotProved as error:
-            self.close(str(error), Refusal.NO_PROOF)
+            self.peer = verify_proof(proof, _SERVER if self._outgoing else _CLIENT, self._secret.binding)
+        except InvalidProofError as error:
+            self.close(str(error), CloseCode.NO_PROOF)
             return
         # The client has waited for two round trips (handshake and proof), and the server for one.
-        self._round_trip_seconds = (self._loop.time() - self._began) / (2 if self._dialled else 1)
-        if not self._dialled:
-            self._prove(_SERVER)
-        _settle(self.ready, None)
+        self._round_trip_seconds = (self._loop.time() - self._started_at) / (2 if self._outgoing else 1)
+        if not self._outgoing:
+            self._send_proof(_SERVER)
+        _resolve(self.ready, None)
         self._owner.proved(self)
 
-    def _answer(self, stream: int, question: bytes) -> None:
+    def _respond(self, stream: int, question: bytes) -> None:
         assert self.peer is not None
-        answer = self._owner.asked(question, self.peer)
-        if answer is None:
-            self.close("a malformed exchange", Refusal.MALFORMED)
+        response = self._owner.asked(question, self.peer)
+        if response is None:
+            self.close("a malformed exchange", CloseCode.MALFORMED)
         else:
-            self._quic.send_stream_data(stream, answer, end_stream=True)
+            self._quic.send_stream_data(stream, response, end_stream=True)
 
-    def _end(self, why: str) -> None:
+    def _end(self, reason: str) -> None:
         if self.closed:
             return
-        self.closed = why
-        _fail(self.ready, Closed(why))
-        for asked in self._asked.values():
-            _fail(asked, Closed(why))
+        self.closed = reason
+        _fail(self.ready, GossipConnectionClosed(reason))
+        for pending in self._pending_exchanges.values():
+            _fail(pending, GossipConnectionClosed(reason))
         self._streams.clear()
 
 
-def _settle(future: asyncio.Future[_T], value: _T) -> None:
+def _resolve(future: asyncio.Future[_T], value: _T) -> None:
     if not future.done():
         future.set_result(value)
 

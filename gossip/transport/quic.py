@@ -28,7 +28,7 @@ from cryptography.x509.oid import NameOID
 from gossip.cluster_secret import ClusterSecret
 from gossip.core.messages import NodeId
 from gossip.identity import NodeKey
-from gossip.transport.connection import Closed, Connection, Refusal, SessionSecret
+from gossip.transport.connection import CloseCode, GossipConnection, GossipConnectionClosed, SessionSecret
 
 logger = logging.getLogger(__name__)
 
@@ -37,7 +37,7 @@ MAX_CONNECTIONS = 1024
 
 Even in a large cluster, a node uses only a few at a time, and idle ones are closed.
 """
-MAX_STRANGERS = 64
+MAX_UNAUTHENTICATED = 64
 """The maximum number of unauthenticated incoming connections.
 
 The oldest is evicted, since a legitimate peer authenticates within milliseconds.
@@ -50,15 +50,15 @@ WARN_EVERY_SECONDS = 10.0
 _ID_BYTES = 8
 _PROTOCOL = "anvil-gossip/1"
 _SERVER_NAME = "anvil"
-_EVER = (datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC), datetime.datetime(9999, 1, 1, tzinfo=datetime.UTC))
+_VALIDITY = (datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC), datetime.datetime(9999, 1, 1, tzinfo=datetime.UTC))
 
 
-class Unreachable(Exception):
+class MemberUnreachable(Exception):
     """No cluster member could be reached at an address. The message gives the reason."""
 
 
 @dataclass(slots=True)
-class Traffic:
+class GossipTraffic:
     """The cumulative traffic counters of a port."""
 
     sent_bytes: int = 0
@@ -66,7 +66,7 @@ class Traffic:
     refused_connections: int = 0
 
 
-class QuicPort(asyncio.DatagramProtocol):
+class QuicEndpoint(asyncio.DatagramProtocol):
     """A node's QUIC endpoint. Call `open()` from within the event loop. `close()` notifies all connected peers."""
 
     def __init__(
@@ -85,16 +85,16 @@ class QuicPort(asyncio.DatagramProtocol):
         self.key = key
         self.heard = heard
         self.asked = asked
-        self.traffic = Traffic()
+        self.traffic = GossipTraffic()
         self._secrets = list(secrets)
         self._tickets = {ticket.ticket: ticket for ticket in map(_ticket, secrets)}
-        self._accepting = _accepting()
+        self._server_config = _server_configuration()
         self._transport: asyncio.DatagramTransport | None = None
-        self._by_name: dict[bytes, Connection] = {}
-        self._all: dict[Connection, set[bytes]] = {}
-        self._strangers: dict[Connection, None] = {}
-        self._links: dict[NodeId, Connection] = {}
-        self._warns_at = float("-inf")
+        self._by_connection_id: dict[bytes, GossipConnection] = {}
+        self._all: dict[GossipConnection, set[bytes]] = {}
+        self._unauthenticated: dict[GossipConnection, None] = {}
+        self._links: dict[NodeId, GossipConnection] = {}
+        self._next_warning = float("-inf")
 
     async def open(self, udp: socket.socket) -> None:
         self._transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(lambda: self, sock=udp)
@@ -106,19 +106,19 @@ class QuicPort(asyncio.DatagramProtocol):
         if self._transport is not None:
             self._transport.close()
 
-    def link(self, node: NodeId) -> Connection | None:
+    def link(self, node: NodeId) -> GossipConnection | None:
         """Return the most recent open connection to the node, if any."""
         return self._links.get(node)
 
-    async def dial(self, address: NetworkAddress) -> Connection:
-        """Open an authenticated connection to an address of the socket's family. Raises `Unreachable`.
+    async def dial(self, address: NetworkAddress) -> GossipConnection:
+        """Open an authenticated connection to an address of the socket's family. Raises `MemberUnreachable`.
 
         Each secret is tried in turn, because during a rotation the peer may know only the old one.
         """
-        why = ""
+        reason = ""
         for secret in list(self._secrets):
             if len(self._all) >= MAX_CONNECTIONS:
-                raise Unreachable(f"the limit of {MAX_CONNECTIONS} connections is reached")
+                raise MemberUnreachable(f"the limit of {MAX_CONNECTIONS} connections is reached")
             connection = self._begin(QuicConnection(configuration=self._dialling(secret, log := SessionSecret())), log)
             connection.connect(address)
             try:
@@ -126,16 +126,16 @@ class QuicPort(asyncio.DatagramProtocol):
                     await connection.ready
             except TimeoutError:
                 connection.drop("no answer")
-                raise Unreachable(f"no answer within {DIAL_SECONDS:g} s") from None
-            except Closed as error:
-                why = str(error)
+                raise MemberUnreachable(f"no answer within {DIAL_SECONDS:g} s") from None
+            except GossipConnectionClosed as error:
+                reason = str(error)
             except asyncio.CancelledError:
                 connection.drop("cancelled")
                 raise
             else:
                 self._secrets.sort(key=lambda one: one is not secret)  # Try this secret first next time.
                 return connection
-        raise Unreachable(f"the node there rejected this node's CLUSTER_SECRET ({why})")
+        raise MemberUnreachable(f"the node there rejected this node's CLUSTER_SECRET ({reason})")
 
     # --- What connections say -----------------------------------------------------------------------------------------
 
@@ -144,28 +144,28 @@ class QuicPort(asyncio.DatagramProtocol):
             self.traffic.sent_bytes += len(packet)
             self._transport.sendto(packet, address)
 
-    def named(self, connection: Connection, connection_id: bytes) -> None:
-        self._by_name[connection_id] = connection
+    def named(self, connection: GossipConnection, connection_id: bytes) -> None:
+        self._by_connection_id[connection_id] = connection
         self._all[connection].add(connection_id)
 
     def unnamed(self, connection_id: bytes) -> None:
-        if (connection := self._by_name.pop(connection_id, None)) is not None:
+        if (connection := self._by_connection_id.pop(connection_id, None)) is not None:
             self._all[connection].discard(connection_id)
 
-    def proved(self, connection: Connection) -> None:
+    def proved(self, connection: GossipConnection) -> None:
         assert connection.peer is not None
-        self._strangers.pop(connection, None)
+        self._unauthenticated.pop(connection, None)
         before = self._links.get(connection.peer)
         self._links[connection.peer] = connection
         if before is not None and before.is_silent():
             before.drop("replaced by a newer connection")
 
-    def ended(self, connection: Connection) -> None:
+    def ended(self, connection: GossipConnection) -> None:
         for name in self._all.pop(connection, ()):
-            self._by_name.pop(name, None)
-        if connection in self._strangers:
-            del self._strangers[connection]
-            self._refuse(connection)
+            self._by_connection_id.pop(name, None)
+        if connection in self._unauthenticated:
+            del self._unauthenticated[connection]
+            self._record_rejection(connection)
         if connection.peer is not None and self._links.get(connection.peer) is connection:
             del self._links[connection.peer]
 
@@ -177,11 +177,11 @@ class QuicPort(asyncio.DatagramProtocol):
             header = pull_quic_header(Buffer(data=data), host_cid_length=_ID_BYTES)
         except ValueError:
             return
-        connection = self._by_name.get(header.destination_cid)
+        connection = self._by_connection_id.get(header.destination_cid)
         if connection is None:
             if header.packet_type is not QuicPacketType.INITIAL or len(data) < SMALLEST_MAX_DATAGRAM_SIZE:
                 return
-            if header.version not in self._accepting.supported_versions or len(self._all) >= MAX_CONNECTIONS:
+            if header.version not in self._server_config.supported_versions or len(self._all) >= MAX_CONNECTIONS:
                 return
             connection = self._accept(header.destination_cid)
         try:
@@ -193,33 +193,33 @@ class QuicPort(asyncio.DatagramProtocol):
     def error_received(self, exc: Exception) -> None:
         """Ignore a failure to send a packet, since QUIC handles packet loss."""
 
-    def _refuse(self, stranger: Connection) -> None:
+    def _record_rejection(self, connection: GossipConnection) -> None:
         self.traffic.refused_connections += 1
         now = asyncio.get_running_loop().time()
-        if now >= self._warns_at:
-            self._warns_at = now + WARN_EVERY_SECONDS
+        if now >= self._next_warning:
+            self._next_warning = now + WARN_EVERY_SECONDS
             logger.warning(
                 "Unknown peer rejected: it has another CLUSTER_SECRET, is not an Anvil node, or was cut off meanwhile",
-                extra={"address": shown(stranger.address), "reason": stranger.closed},
+                extra={"address": format_address(connection.address), "reason": connection.closed},
             )
 
-    def _accept(self, called: bytes) -> Connection:
-        while len(self._strangers) >= MAX_STRANGERS:
-            next(iter(self._strangers)).drop("too many unauthenticated connections")
+    def _accept(self, destination_id: bytes) -> GossipConnection:
+        while len(self._unauthenticated) >= MAX_UNAUTHENTICATED:
+            next(iter(self._unauthenticated)).drop("too many unauthenticated connections")
         log = SessionSecret()
         quic = QuicConnection(
-            configuration=_with_log(self._accepting, log),
-            original_destination_connection_id=called,
+            configuration=_with_log(self._server_config, log),
+            original_destination_connection_id=destination_id,
             session_ticket_fetcher=self._tickets.get,
         )
         connection = self._begin(quic, log)
-        self.named(connection, called)
-        self._strangers[connection] = None
-        asyncio.get_running_loop().call_later(DIAL_SECONDS, _end_stranger, connection)
+        self.named(connection, destination_id)
+        self._unauthenticated[connection] = None
+        asyncio.get_running_loop().call_later(DIAL_SECONDS, _close_unauthenticated, connection)
         return connection
 
-    def _begin(self, quic: QuicConnection, log: SessionSecret) -> Connection:
-        connection = Connection(quic, log, self, dialled=quic.configuration.is_client)
+    def _begin(self, quic: QuicConnection, log: SessionSecret) -> GossipConnection:
+        connection = GossipConnection(quic, log, self, dialled=quic.configuration.is_client)
         self._all[connection] = set()
         self.named(connection, quic.host_cid)
         return connection
@@ -229,14 +229,14 @@ class QuicPort(asyncio.DatagramProtocol):
         return _with_log(_configuration(is_client=True, session_ticket=_ticket(secret)), log)
 
 
-def shown(address: NetworkAddress | None) -> str:
+def format_address(address: NetworkAddress | None) -> str:
     """Format a socket address for logging."""
     return "" if address is None else f"{address[0]} port {address[1]}"
 
 
-def _end_stranger(connection: Connection) -> None:
+def _close_unauthenticated(connection: GossipConnection) -> None:
     if connection.peer is None and not connection.closed:
-        connection.close("authentication timeout", Refusal.NO_PROOF)
+        connection.close("authentication timeout", CloseCode.NO_PROOF)
 
 
 def _configuration(*, is_client: bool, session_ticket: SessionTicket | None = None) -> QuicConfiguration:
@@ -251,14 +251,14 @@ def _configuration(*, is_client: bool, session_ticket: SessionTicket | None = No
     )
 
 
-def _accepting() -> QuicConfiguration:
+def _server_configuration() -> QuicConfiguration:
     """Return the server configuration.
 
     QUIC requires a certificate, so a self-signed one is generated. Only clients that do not know the secret receive it.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, _SERVER_NAME)])
-    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *_EVER)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), *_VALIDITY)
     configuration = _configuration(is_client=False)
     configuration.certificate, configuration.private_key = builder.sign(key, SHA256()), key
     return configuration
@@ -273,8 +273,8 @@ def _ticket(secret: ClusterSecret) -> SessionTicket:
     return SessionTicket(
         age_add=0,
         cipher_suite=CipherSuite.AES_256_GCM_SHA384,
-        not_valid_before=_EVER[0],
-        not_valid_after=_EVER[1],
+        not_valid_before=_VALIDITY[0],
+        not_valid_after=_VALIDITY[1],
         resumption_secret=secret.key,
         server_name=_SERVER_NAME,
         ticket=secret.name.encode(),

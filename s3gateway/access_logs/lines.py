@@ -20,7 +20,7 @@ from dataplane.contracts.values import BucketRecord, Principal
 from s3gateway.authorization.context import CopiedObject
 from s3gateway.http.client_address import Network, origin_of
 from s3gateway.http.request import Header, S3Request
-from s3gateway.routing.spec import Operation, Scope
+from s3gateway.routing.spec import Operation, ResourceScope
 
 DASH: Final = "-"
 
@@ -42,7 +42,7 @@ _RESOURCES: Final = {
     "PutObjectTagging": "PUT.OBJECT_TAGGING",
     "DeleteObjectTagging": "DELETE.OBJECT_TAGGING",
 }
-_OF_CHANGES: Final = {
+_JOURNAL_OPERATIONS: Final = {
     "PutObject": "PUT.OBJECT",
     "PostObject": "POST.OBJECT",
     "CopyObject": "PUT.OBJECT",
@@ -62,7 +62,7 @@ _SECRETS: Final = re.compile(
     r"(?i)(?<=[?&])(x-amz-signature|x-amz-security-token|signature|x-amz-[a-z-]*customer-key(?:-md5)?)=[^&]*"
 )
 """Matches the query parameters to redact. They include SSE-C keys, which some clients put in presigned URLs."""
-_SECRETS_BYTES: Final = 4096
+_MAX_QUERY_BYTES: Final = 4096
 """The maximum length of the logged query string."""
 _WORD_BORDER: Final = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
 _UNSAFE: Final = re.compile(r'[\x00-\x1f\x7f"\\]')
@@ -108,7 +108,7 @@ class LoggedRequest:
     sent: int = 0
     total_milliseconds: int = 0
     first_byte_milliseconds: int | None = None
-    of_website: bool = False
+    is_website: bool = False
     """Whether the request was for the bucket's website."""
     by_acl: bool = False
     """Whether the request was allowed only by an ACL."""
@@ -127,7 +127,7 @@ class LoggedRequest:
 
 
 def is_change(operation: Operation | None) -> bool:
-    return operation is not None and operation.name in _OF_CHANGES
+    return operation is not None and operation.name in _JOURNAL_OPERATIONS
 
 
 def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
@@ -136,26 +136,26 @@ def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     The request has one line, followed by one for each key that it removed. The source of a copy and each subrequest
     have a line of their own.
     """
-    who, how = _who(logged, proxies), _how(logged)
+    leading, trailing = _leading_fields(logged, proxies), _trailing_fields(logged)
     if logged.subrequests:
         return "".join(
             _line(
                 (
-                    who,
+                    leading,
                     each.kind,
-                    _of_object(str(each.status), each.key, each.version_id, each.size, each.error_code),
-                    how,
+                    _object_fields(str(each.status), each.key, each.version_id, each.size, each.error_code),
+                    trailing,
                 )
             )
             for each in logged.subrequests
         )
     if logged.copied is not None:
         _, key, version_id, size = logged.copied
-        return _line((who, f"{_operation(logged)}_GET", _of_object("200", key, version_id, size), how))
+        return _line((leading, f"{_operation(logged)}_GET", _object_fields("200", key, version_id, size), trailing))
     request, headers = logged.request, dict(logged.reply_headers)
     line = _line(
         (
-            who,
+            leading,
             logged.name or _operation(logged),
             _key(logged.key),
             _quoted(_uri(request)),
@@ -168,16 +168,16 @@ def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
             _quoted(request.header(b"referer")),
             _quoted(request.header(b"user-agent")),
             _version(headers) or request.query.get("versionId") or DASH,
-            how,
+            trailing,
         )
     )
     return line + "".join(
-        _line((who, "BATCH.DELETE.OBJECT", _of_object("204", key, version_id), how))
+        _line((leading, "BATCH.DELETE.OBJECT", _object_fields("204", key, version_id), trailing))
         for key, version_id in logged.deleted
     )
 
 
-def _who(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
+def _leading_fields(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     """Return fields 1 to 6, from the bucket owner to the request ID."""
     return " ".join(
         (
@@ -191,7 +191,7 @@ def _who(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     )
 
 
-def _how(logged: LoggedRequest) -> str:
+def _trailing_fields(logged: LoggedRequest) -> str:
     """Return fields 19 to 26, from the host ID to the ACL flag."""
     signature_version, authentication = _signature(logged.request)
     return " ".join(
@@ -208,7 +208,7 @@ def _how(logged: LoggedRequest) -> str:
     )
 
 
-def _of_object(status: str, key: str, version_id: str | None, size: int = 0, error_code: str = "") -> str:
+def _object_fields(status: str, key: str, version_id: str | None, size: int = 0, error_code: str = "") -> str:
     """Return fields 8 to 18 for an object that the URL does not name. As on AWS, request details are not repeated."""
     return f"{_key(key)} - {status} {error_code or DASH} - {_number(size)} - - - - {version_id or DASH}"
 
@@ -220,7 +220,7 @@ def change_lines(logged: LoggedRequest, changed: Iterable[tuple[str, str | None]
     versions.
     """
     assert logged.operation is not None
-    name = f"REST.{_OF_CHANGES[logged.operation.name]}"
+    name = f"REST.{_JOURNAL_OPERATIONS[logged.operation.name]}"
     headers = dict(logged.reply_headers)
     owner, bucket, moment = logged.bucket.tenant_name, logged.bucket.name, _time(logged.moment)
     if logged.operation.name == "DeleteObjects":
@@ -230,18 +230,23 @@ def change_lines(logged: LoggedRequest, changed: Iterable[tuple[str, str | None]
     size = _number(_object_size(logged, headers))
     etag = headers.get(b"etag", b"").decode("latin-1").strip('"') or DASH
     version = _version(headers) or logged.request.query.get("versionId") or DASH
-    gone = f"REST.{_OF_CHANGES['DeleteObject']}"
+    delete_name = f"REST.{_JOURNAL_OPERATIONS['DeleteObject']}"
     return "".join(
         _line((owner, bucket, moment, name, _key(key), size, version, etag))
         if key == logged.key
-        else _line((owner, bucket, moment, gone, _key(key), DASH, DASH, DASH))
+        else _line((owner, bucket, moment, delete_name, _key(key), DASH, DASH, DASH))
         for key, _ in changed
     )
 
 
 def entry_change_lines(logged: LoggedRequest, entries: Iterable[Subrequest]) -> str:
     """Return the journal lines, in Ceph's format, of archive entries that were stored."""
-    start = (logged.bucket.tenant_name, logged.bucket.name, _time(logged.moment), f"REST.{_OF_CHANGES['PutObject']}")
+    start = (
+        logged.bucket.tenant_name,
+        logged.bucket.name,
+        _time(logged.moment),
+        f"REST.{_JOURNAL_OPERATIONS['PutObject']}",
+    )
     return "".join(
         _line((*start, _key(each.key), _number(each.size), each.version_id or DASH, each.etag or DASH))
         for each in entries
@@ -256,9 +261,9 @@ def _operation(logged: LoggedRequest) -> str:
     operation, method = logged.operation, logged.request.method
     resource = DASH if operation is None else _RESOURCES.get(operation.name, "")
     if operation is not None and not resource:
-        kind = operation.subresource or ("OBJECT" if operation.scope is Scope.OBJECT else "BUCKET")
+        kind = operation.subresource or ("OBJECT" if operation.scope is ResourceScope.OBJECT else "BUCKET")
         resource = f"{method}.{_WORD_BORDER.sub('_', kind).replace('-', '_').upper()}"
-    return f"{'WEBSITE' if logged.of_website else 'REST'}.{resource}"
+    return f"{'WEBSITE' if logged.is_website else 'REST'}.{resource}"
 
 
 def _object_size(logged: LoggedRequest, headers: dict[bytes, bytes]) -> int:
@@ -287,7 +292,7 @@ def _signature(request: S3Request) -> tuple[str, str]:
 def _uri(request: S3Request) -> str:
     uri = request.raw_path.decode("latin-1")
     if request.raw_query:
-        uri += "?" + request.raw_query[:_SECRETS_BYTES].decode("latin-1")
+        uri += "?" + request.raw_query[:_MAX_QUERY_BYTES].decode("latin-1")
     uri = _SECRETS.sub(r"\1=***", uri)
     return f"{request.method} {uri} HTTP/{request.http_version}"
 

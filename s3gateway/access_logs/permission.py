@@ -7,12 +7,12 @@ from typing import Final
 from dataplane.access.decide import LOG_SERVICE, decide_log_delivery
 from dataplane.access.policy.document import ARN_PREFIX
 from dataplane.access.rules import BucketRules
-from dataplane.contracts.log_lines import Destination, Source
+from dataplane.contracts.log_lines import LogDestination, LogSource
 
 SERVICE: Final = LOG_SERVICE
 
 
-def may_receive_logs(rules: BucketRules, target_owner: str, destination: Destination, source: Source) -> bool:
+def may_receive_logs(rules: BucketRules, target_owner: str, destination: LogDestination, source: LogSource) -> bool:
     """Return whether the target allows the logging service to put objects on behalf of the source.
 
     A policy may name the keys as `prefix*` or, as on Ceph, by the bare prefix. An ACL that grants write access to the

@@ -16,7 +16,7 @@ from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, Protocol
 
-from dataplane.contracts.log_lines import Destination, Lines, Source
+from dataplane.contracts.log_lines import LogBatch, LogDestination, LogSource
 from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import DomainError
 from dataplane.ports import Directory
@@ -31,24 +31,24 @@ from s3gateway.access_logs.lines import (
     request_lines,
 )
 from s3gateway.error_map import to_s3_error
-from s3gateway.shapes.rules.logging_rule import LoggingRule, allows_keys, read_rule
+from s3gateway.shapes.rules.logging_rule import LoggingRule, has_valid_keys, read_rule
 
 if TYPE_CHECKING:
     from s3gateway.access_logs.delivery import LogDelivery
-    from s3gateway.accounting import Outcome
+    from s3gateway.accounting import RequestOutcome
     from s3gateway.authorization.context import RequestContext
     from s3gateway.http.response import Response
     from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger(__name__)
 
-GATHER_SECONDS: Final = 0.2
-WAITING_LIMIT: Final = 5_000
+BATCH_SECONDS: Final = 0.2
+MAX_BUFFERED_LINES: Final = 5_000
 """The maximum number of lines buffered per process, which take tens of megabytes. Excess lines are counted as lost."""
 
 
-class Rows(Protocol):
-    async def add(self, waiting: Sequence[Lines]) -> None: ...
+class AccessLogStore(Protocol):
+    async def add(self, waiting: Sequence[LogBatch]) -> None: ...
 
 
 async def rule_of(directory: Directory, bucket: BucketRecord) -> LoggingRule | None:
@@ -59,14 +59,14 @@ async def rule_of(directory: Directory, bucket: BucketRecord) -> LoggingRule | N
     except (TypeError, ValueError):
         logger.error("Cannot read an access log configuration", extra={"bucket": bucket.name})
         return None
-    if rule is not None and not allows_keys(rule.destination(bucket, datetime.now(UTC))):
-        _report_unfit_prefix(bucket.name, rule.prefix)
+    if rule is not None and not has_valid_keys(rule.destination(bucket, datetime.now(UTC))):
+        _report_invalid_prefix(bucket.name, rule.prefix)
         return None
     return rule
 
 
 @lru_cache(maxsize=256)
-def _report_unfit_prefix(bucket: str, prefix: str) -> None:
+def _report_invalid_prefix(bucket: str, prefix: str) -> None:
     """Log an unusable prefix once rather than for every request. PutBucketLogging now rejects such prefixes."""
     logger.error(
         "Bucket is not logged: the keys of its logs would be too long or reserved. Set a shorter TargetPrefix",
@@ -74,7 +74,7 @@ def _report_unfit_prefix(bucket: str, prefix: str) -> None:
     )
 
 
-class AccessLogs:
+class AccessLogRecorder:
     """A worker's access log buffer.
 
     Use it from a single event loop, and close it before closing its row store and directory.
@@ -82,7 +82,7 @@ class AccessLogs:
 
     def __init__(
         self,
-        rows: Rows,
+        rows: AccessLogStore,
         directory: Directory,
         delivery: LogDelivery,
         settings: GatewaySettings,
@@ -96,10 +96,10 @@ class AccessLogs:
         self._settings = settings
         self.roll_seconds = roll_seconds
         self._waiting: list[LoggedRequest] = []
-        self._waiting_lines = 0
-        self._writing: asyncio.Task[None] | None = None
+        self._buffered_lines = 0
+        self._writer_task: asyncio.Task[None] | None = None
 
-    def note(self, context: RequestContext, outcome: Outcome, received_bytes: int) -> None:
+    def note(self, context: RequestContext, outcome: RequestOutcome, received_bytes: int) -> None:
         """Buffer a completed request.
 
         This returns early unless the bucket has a logging rule or the request is a copy.
@@ -112,7 +112,7 @@ class AccessLogs:
         total = time.monotonic() - outcome.started_at
         first_byte = outcome.first_byte_at - outcome.started_at if outcome.first_byte_at else None
         logged = replace(
-            self._logged(bucket, context, received_bytes),
+            self._build_record(bucket, context, received_bytes),
             moment=datetime.now(UTC) - timedelta(seconds=total),
             status=outcome.code,
             error_code=outcome.error_code,
@@ -135,8 +135,8 @@ class AccessLogs:
         """
         if not subrequests:
             return
-        logged = replace(self._logged(bucket, context, 0), subrequests=tuple(subrequests))
-        if self._waiting_lines + logged.line_count > WAITING_LIMIT // 2:
+        logged = replace(self._build_record(bucket, context, 0), subrequests=tuple(subrequests))
+        if self._buffered_lines + logged.line_count > MAX_BUFFERED_LINES // 2:
             await self._write()
         self._take(logged)
         entries = [each for each in subrequests if each.kind is SubrequestKind.ARCHIVE_ENTRY]
@@ -157,13 +157,13 @@ class AccessLogs:
             raise to_s3_error(error) from error
 
     def _take(self, logged: LoggedRequest) -> None:
-        if self._waiting_lines + logged.line_count > WAITING_LIMIT:
+        if self._buffered_lines + logged.line_count > MAX_BUFFERED_LINES:
             metrics.ACCESS_LOG_LINES.labels("lost").inc(logged.line_count)
             return
         self._waiting.append(logged)
-        self._waiting_lines += logged.line_count
-        if self._writing is None:
-            self._writing = asyncio.create_task(self._gather(), name="access-logs")
+        self._buffered_lines += logged.line_count
+        if self._writer_task is None:
+            self._writer_task = asyncio.create_task(self._write_loop(), name="access-logs")
 
     async def write_change(self, context: RequestContext, response: Response, received_bytes: int) -> None:
         """Record a change before its response is sent, if the bucket logs in journal mode.
@@ -178,7 +178,7 @@ class AccessLogs:
             rule = await rule_of(self._directory, bucket)
             if rule is None or not rule.journal or response.status >= 300 or context.logged_entries:
                 return
-            logged = replace(self._logged(bucket, context, received_bytes), reply_headers=response.headers)
+            logged = replace(self._build_record(bucket, context, received_bytes), reply_headers=response.headers)
             changed = [*([(context.key, None)] if context.key else ()), *context.deleted]
             matching = [each for each in changed if rule.key_filter.matches(each[0])]
             if matching:
@@ -186,7 +186,7 @@ class AccessLogs:
         except DomainError as error:
             raise to_s3_error(error) from error
 
-    def _logged(self, bucket: BucketRecord, context: RequestContext, received_bytes: int) -> LoggedRequest:
+    def _build_record(self, bucket: BucketRecord, context: RequestContext, received_bytes: int) -> LoggedRequest:
         """Build a log record from the details that are known before the response."""
         return LoggedRequest(
             bucket=bucket,
@@ -198,7 +198,7 @@ class AccessLogs:
             key=context.key,
             principal=context.principal,
             received=received_bytes,
-            of_website=context.for_browser,
+            is_website=context.for_browser,
             by_acl=context.by_acl,
             name=context.logged_as,
             deleted=context.deleted,
@@ -207,60 +207,60 @@ class AccessLogs:
     async def flush(self, bucket: BucketRecord, rule: LoggingRule, *, even_empty: bool) -> str | None:
         """Deliver the bucket's pending log lines. Return the log object's key, or None if none was created.
 
-        Raises `TargetRefusesError` or any error from storing the object.
+        Raises `LogTargetError` or any error from storing the object.
         """
         await self._write()
-        await asyncio.sleep(2 * GATHER_SECONDS)  # Wait for the other workers to write their buffers.
+        await asyncio.sleep(2 * BATCH_SECONDS)  # Wait for the other workers to write their buffers.
         destination = rule.destination(bucket, datetime.now(UTC))
-        source = Source(bucket.name, bucket.tenant_name)
+        source = LogSource(bucket.name, bucket.tenant_name)
         return await self.delivery.deliver(destination, even_for=source if even_empty else None)
 
     async def close(self) -> None:
         """Stop the background task and write the buffered lines."""
-        if self._writing is not None:
-            self._writing.cancel()
+        if self._writer_task is not None:
+            self._writer_task.cancel()
             with suppress(asyncio.CancelledError):
-                await self._writing
+                await self._writer_task
         await self._write()
 
-    async def _gather(self) -> None:
+    async def _write_loop(self) -> None:
         try:
             while self._waiting:
-                await asyncio.sleep(GATHER_SECONDS)
+                await asyncio.sleep(BATCH_SECONDS)
                 await self._write()
         finally:
-            self._writing = None
+            self._writer_task = None
 
     async def _write(self) -> None:
         """Write the buffered lines. On failure they are counted as lost, and requests are not affected."""
         logged, self._waiting = self._waiting, []
-        lines, self._waiting_lines = self._waiting_lines, 0
+        lines, self._buffered_lines = self._buffered_lines, 0
         if not logged:
             return
         try:
-            gathered = await self._gathered(logged)
-            if gathered:
-                await self._rows.add(gathered)
+            batches = await self._format_batches(logged)
+            if batches:
+                await self._rows.add(batches)
             metrics.ACCESS_LOG_LINES.labels("written").inc(lines)
         except DomainError as error:
             metrics.ACCESS_LOG_LINES.labels("lost").inc(lines)
             logger.warning("Access log lines lost", extra={"lines": lines, "reason": str(error)})
 
-    async def _gathered(self, logged: Sequence[LoggedRequest]) -> list[Lines]:
+    async def _format_batches(self, logged: Sequence[LoggedRequest]) -> list[LogBatch]:
         """Format the requests as one batch of lines per bucket and destination."""
-        texts: dict[tuple[str, Destination], list[str]] = {}
-        firsts: dict[tuple[str, Destination], tuple[LoggingRule, LoggedRequest]] = {}
+        texts: dict[tuple[str, LogDestination], list[str]] = {}
+        firsts: dict[tuple[str, LogDestination], tuple[LoggingRule, LoggedRequest]] = {}
         for each in logged:
             rule = await rule_of(self._directory, each.bucket)
             if rule is None or rule.journal:
                 continue
-            place = each.bucket.name, rule.destination(each.bucket, each.moment)
-            firsts.setdefault(place, (rule, each))
-            texts.setdefault(place, []).append(request_lines(each, self._settings.trusted_proxies))
-        return [self._lines(*firsts[place], "".join(lines)) for place, lines in texts.items()]
+            batch_key = each.bucket.name, rule.destination(each.bucket, each.moment)
+            firsts.setdefault(batch_key, (rule, each))
+            texts.setdefault(batch_key, []).append(request_lines(each, self._settings.trusted_proxies))
+        return [self._lines(*firsts[batch_key], "".join(lines)) for batch_key, lines in texts.items()]
 
-    def _lines(self, rule: LoggingRule, logged: LoggedRequest, text: str) -> Lines:
+    def _lines(self, rule: LoggingRule, logged: LoggedRequest, text: str) -> LogBatch:
         bucket = logged.bucket
         roll_seconds = self.roll_seconds if rule.roll_seconds is None else rule.roll_seconds
-        source = Source(bucket.name, bucket.tenant_name)
-        return Lines(rule.destination(bucket, logged.moment), source, roll_seconds, text)
+        source = LogSource(bucket.name, bucket.tenant_name)
+        return LogBatch(rule.destination(bucket, logged.moment), source, roll_seconds, text)

@@ -16,12 +16,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from time import monotonic
 
-from dataplane.contracts.tenant_limits import Rates
+from dataplane.contracts.tenant_limits import RateLimits
 from dataplane.errors import Overloaded
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.token_bucket import TokenBucket
 from dataplane.telemetry import metrics
-from s3gateway.admission.tenant_share import Tenants, Traffic
+from s3gateway.admission.tenant_share import TenantLimiter, TenantLimiters
 from s3gateway.http.stream import RequestStream
 
 SWEEP_SECONDS = 1.0
@@ -31,7 +31,7 @@ SMALL_SHARE = 8
 
 
 @dataclass(frozen=True, slots=True)
-class FlightLimits:
+class InflightLimits:
     """The limits on one worker's requests."""
 
     requests: int = 1024
@@ -52,7 +52,7 @@ class FlightLimits:
     """The window over which the upload rate is averaged, counting only time spent waiting for the client."""
 
 
-class Ending(enum.Enum):
+class CancelReason(enum.Enum):
     """The reason why the sweep cancelled a request."""
 
     CLIENT_STALLED = "stalled client: nothing sent or read before the timeout"
@@ -61,37 +61,48 @@ class Ending(enum.Enum):
     CLIENT_GONE = "the client disconnected"
 
 
-CLIENT_AT_FAULT = frozenset({Ending.CLIENT_STALLED, Ending.CLIENT_SLOW})
-_ENDED = {ending: metrics.S3_ENDED.labels(ending.name.lower()) for ending in Ending}
+CLIENT_AT_FAULT = frozenset({CancelReason.CLIENT_STALLED, CancelReason.CLIENT_SLOW})
+_ENDED = {reason: metrics.S3_ENDED.labels(reason.name.lower()) for reason in CancelReason}
 
 
-class Flight:
+class InflightRequest:
     """An in-flight request. `touch` extends its deadline each time data is received or sent."""
 
     __slots__ = (
-        "_home", "_limits", "_window", "ending", "expires_at", "held", "landing", "sending", "stream", "task",
-        "traffic", "turned_away", "watcher",
+        "_limits",
+        "_registry",
+        "_window",
+        "ending",
+        "expires_at",
+        "held",
+        "sending",
+        "sending_last",
+        "slot_released",
+        "stream",
+        "task",
+        "traffic",
+        "watcher",
     )  # fmt: skip
 
-    def __init__(self, task: asyncio.Task[object], home: Flights) -> None:
+    def __init__(self, task: asyncio.Task[object], registry: InflightRequests) -> None:
         self.task = task
-        self._home = home
-        self._limits = home.limits
+        self._registry = registry
+        self._limits = registry.limits
         self.held: list[tuple[ByteBudget, int]] | None = None
         """The request's memory reservations, as (budget, bytes) pairs."""
         self._window = (0.0, 0)
-        self.expires_at = monotonic() + home.limits.work_seconds
+        self.expires_at = monotonic() + registry.limits.work_seconds
         self.stream: RequestStream | None = None
         self.sending = False
         """Whether response data is waiting for the client to read it."""
-        self.landing = False
+        self.sending_last = False
         """Whether the last piece of the response is being sent, so that a disconnect no longer cancels the request."""
-        self.traffic: Traffic | None = None
+        self.traffic: TenantLimiter | None = None
         """The tenant's traffic state, once the tenant is known."""
-        self.turned_away = False
+        self.slot_released = False
         """Whether the request occupies no slot, for example because it is being rejected with SlowDown."""
         self.watcher: asyncio.Task[None] | None = None
-        self.ending: Ending | None = None
+        self.ending: CancelReason | None = None
 
     def carry(self, stream: RequestStream) -> None:
         """Attach the request's body stream. The idle timeout applies until the stream is finished."""
@@ -105,7 +116,7 @@ class Flight:
         limits = self._limits
         self.expires_at = monotonic() + (limits.idle_seconds if receiving or self.sending else limits.work_seconds)
 
-    def send_begins(self, size: int) -> None:
+    def begin_send(self, size: int) -> None:
         """Set the deadline for sending `size` bytes of the response.
 
         A large piece may take as long as the minimum rate allows. The HTTP server, which sees the socket, detects a
@@ -117,25 +128,25 @@ class Flight:
         if size and limits.floor_bytes_per_second:
             self.expires_at += size / limits.floor_bytes_per_second
 
-    def belongs_to(self, tenant_id: int, name: str, rates: Rates | None) -> None:
+    def assign_tenant(self, tenant_id: int, name: str, rates: RateLimits | None) -> None:
         """Apply a tenant's limits as soon as the tenant is known. Raises `Overloaded` if it is over a limit."""
-        self._home.admit(self, tenant_id, name, rates)
+        self._registry.admit(self, tenant_id, name, rates)
         if self.traffic is not None and self.traffic.upload is not None and self.stream is not None:
-            self.stream.pace = self.receive_slowly
+            self.stream.pace = self.throttle_upload
 
     def set_aside(self) -> None:
         """Release the request's worker and tenant slots. This is for watches, which have their own limit."""
-        self._home.turn_away(self)
+        self._registry.release_slot(self)
         if self.traffic is not None:
-            self.traffic.in_air -= 1
+            self.traffic.in_flight -= 1
             self.traffic = None
 
-    async def receive_slowly(self, size: int) -> None:
+    async def throttle_upload(self, size: int) -> None:
         """Charge `size` received bytes to the tenant's upload limit, and wait until it may send more."""
         if self.traffic is not None and self.traffic.upload is not None:
             await self._pause(self.traffic.upload, size)
 
-    async def send_slowly(self, size: int) -> None:
+    async def throttle_download(self, size: int) -> None:
         """Wait until the tenant's download limit allows `size` bytes to be sent."""
         if self.traffic is not None and self.traffic.download is not None:
             await self._pause(self.traffic.download, size)
@@ -150,9 +161,9 @@ class Flight:
 
     async def hold(self, count: int) -> None:
         """Reserve `count` bytes of the worker's memory until the request ends. Raises `Overloaded`."""
-        await self._home.lend(self, count)
+        await self._registry.reserve_memory(self, count)
 
-    def below_floor(self) -> bool:
+    def is_below_min_rate(self) -> bool:
         """Return whether the client sent below the minimum rate while the server waited for it. Call once per sweep."""
         stream, limits = self.stream, self._limits
         if stream is None or not stream.waiting or stream.finished or not limits.floor_bytes_per_second:
@@ -170,28 +181,28 @@ class Flight:
         return self.sending or (self.stream is not None and self.stream.waiting)
 
 
-class Flights:
+class InflightRequests:
     """The in-flight requests of a worker."""
 
-    def __init__(self, limits: FlightLimits) -> None:
+    def __init__(self, limits: InflightLimits) -> None:
         self.limits = limits
         small_bytes = limits.memory_bytes // SMALL_SHARE
         bounds = {"max_waiting": limits.waiting, "wait_seconds": limits.wait_seconds}
         self._small = ByteBudget("transfer memory", small_bytes, **bounds)  # type: ignore[arg-type]
         self._large = ByteBudget("transfer memory", limits.memory_bytes - small_bytes, **bounds)  # type: ignore[arg-type]
-        self._flights: set[Flight] = set()
-        self._turned_away = 0
-        self._tenants = Tenants(limits.workers)
+        self._requests: set[InflightRequest] = set()
+        self._released_slots = 0
+        self._tenants = TenantLimiters(limits.workers)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._sweep_due_at = 0.0
         self._on_sweep: Callable[[int], None] | None = None
 
     def __len__(self) -> int:
-        return len(self._flights)
+        return len(self._requests)
 
     @property
-    def lent_bytes(self) -> int:
+    def reserved_bytes(self) -> int:
         return self._small.used_bytes + self._large.used_bytes
 
     @property
@@ -205,13 +216,13 @@ class Flights:
     @property
     def _free(self) -> int:
         """The number of free slots. Rejected requests take none, or a flood of them would keep the worker full."""
-        return self.limits.requests - len(self._flights) + self._turned_away
+        return self.limits.requests - len(self._requests) + self._released_slots
 
     def report_to(self, on_sweep: Callable[[int], None]) -> None:
         """Register a callback that receives the in-flight count every second, and 0 after the last request ends."""
         self._on_sweep = on_sweep
 
-    def enter(self) -> Flight:
+    def enter(self) -> InflightRequest:
         """Register a new request. This must be called in the request's own task."""
         task = asyncio.current_task()
         assert task is not None, "requests run in tasks"
@@ -219,58 +230,58 @@ class Flights:
         if loop is None or self._timer is None:
             loop = self._loop = task.get_loop()
             self._schedule(loop)
-        flight = Flight(task, self)
-        self._flights.add(flight)
-        return flight
+        inflight = InflightRequest(task, self)
+        self._requests.add(inflight)
+        return inflight
 
-    def loose(self) -> Flight:
+    def untracked(self) -> InflightRequest:
         """Return a flight that occupies no slot and is not checked by the sweep."""
         task = asyncio.current_task()
         assert task is not None, "requests run in tasks"
-        return Flight(task, self)
+        return InflightRequest(task, self)
 
-    def admit(self, flight: Flight, tenant_id: int, name: str, rates: Rates | None) -> None:
+    def admit(self, flight: InflightRequest, tenant_id: int, name: str, rates: RateLimits | None) -> None:
         try:
             flight.traffic = self._tenants.admit(tenant_id, name, rates, self._free + 1)
         except Overloaded:
-            self.turn_away(flight)
+            self.release_slot(flight)
             raise
 
-    def turn_away(self, flight: Flight) -> None:
-        if not flight.turned_away:
-            flight.turned_away = True
-            self._turned_away += 1
+    def release_slot(self, inflight: InflightRequest) -> None:
+        if not inflight.slot_released:
+            inflight.slot_released = True
+            self._released_slots += 1
 
-    def leave(self, flight: Flight) -> None:
-        self._flights.discard(flight)
-        self._turned_away -= flight.turned_away
-        if flight.traffic is not None:
-            flight.traffic.in_air -= 1
-        if flight.held is not None:
-            for budget, count in flight.held:
+    def leave(self, inflight: InflightRequest) -> None:
+        self._requests.discard(inflight)
+        self._released_slots -= inflight.slot_released
+        if inflight.traffic is not None:
+            inflight.traffic.in_flight -= 1
+        if inflight.held is not None:
+            for budget, count in inflight.held:
                 budget.give(count)
-            flight.held = None
-        if flight.watcher is not None:
-            flight.watcher.cancel()
+            inflight.held = None
+        if inflight.watcher is not None:
+            inflight.watcher.cancel()
         # Break the reference cycle with the stream, which would keep both alive until garbage collection.
-        flight.stream = None
+        inflight.stream = None
 
-    async def lend(self, flight: Flight, count: int) -> None:
+    async def reserve_memory(self, inflight: InflightRequest, count: int) -> None:
         """Reserve memory for a request. Raises `Overloaded` if the queue is full or the wait times out."""
         budget = self._small if count <= self.limits.segment_bytes else self._large
         taken = budget.try_take(count)
         if not taken:
             began = monotonic()
             try:
-                taken = await budget.take(count, flight.traffic)
+                taken = await budget.take(count, inflight.traffic)
             except Overloaded:
                 metrics.S3_REFUSALS_MEMORY.inc()
                 raise
             finally:
                 metrics.S3_ADMISSION_SECONDS.observe(monotonic() - began)
-        if flight.held is None:
-            flight.held = []
-        flight.held.append((budget, taken))
+        if inflight.held is None:
+            inflight.held = []
+        inflight.held.append((budget, taken))
 
     def _schedule(self, loop: asyncio.AbstractEventLoop) -> None:
         self._sweep_due_at = monotonic() + SWEEP_SECONDS
@@ -279,32 +290,32 @@ class Flights:
     def _sweep(self) -> None:
         assert self._loop is not None
         now = monotonic()
-        for flight in self._flights:
-            if now >= flight.expires_at:
-                flight.expires_at = now + self.limits.idle_seconds
-                _end(flight, Ending.CLIENT_STALLED if flight.waits_for_client else Ending.OVERDUE)
-            elif flight.below_floor():
-                _end(flight, Ending.CLIENT_SLOW)
-            elif flight.watcher is None and flight.stream is not None and flight.stream.finished:
-                flight.watcher = self._loop.create_task(_watch(flight, flight.stream))
+        for inflight in self._requests:
+            if now >= inflight.expires_at:
+                inflight.expires_at = now + self.limits.idle_seconds
+                _cancel(inflight, CancelReason.CLIENT_STALLED if inflight.waits_for_client else CancelReason.OVERDUE)
+            elif inflight.is_below_min_rate():
+                _cancel(inflight, CancelReason.CLIENT_SLOW)
+            elif inflight.watcher is None and inflight.stream is not None and inflight.stream.finished:
+                inflight.watcher = self._loop.create_task(_watch_disconnect(inflight, inflight.stream))
         self._tenants.sweep()
-        metrics.LOOP_LAG_SECONDS.set(max(0.0, now - self._sweep_due_at) if self._flights else 0.0)
-        metrics.S3_TRANSFER_BYTES.set(self.lent_bytes)
+        metrics.LOOP_LAG_SECONDS.set(max(0.0, now - self._sweep_due_at) if self._requests else 0.0)
+        metrics.S3_TRANSFER_BYTES.set(self.reserved_bytes)
         metrics.S3_TRANSFERS_WAITING.set(self.waiting)
         if self._on_sweep is not None:
-            self._on_sweep(len(self._flights))
+            self._on_sweep(len(self._requests))
         self._timer = None
-        if self._flights:  # The timer runs only while requests are in flight, so an idle worker does not wake up.
+        if self._requests:  # The timer runs only while requests are in flight, so an idle worker does not wake up.
             self._schedule(self._loop)
 
 
-def _end(flight: Flight, ending: Ending) -> None:
-    flight.ending = ending
+def _cancel(inflight: InflightRequest, ending: CancelReason) -> None:
+    inflight.ending = ending
     _ENDED[ending].inc()
-    flight.task.cancel()
+    inflight.task.cancel()
 
 
-async def _watch(flight: Flight, stream: RequestStream) -> None:
+async def _watch_disconnect(inflight: InflightRequest, stream: RequestStream) -> None:
     await stream.disconnected()
-    if not flight.landing:
-        _end(flight, Ending.CLIENT_GONE)
+    if not inflight.sending_last:
+        _cancel(inflight, CancelReason.CLIENT_GONE)

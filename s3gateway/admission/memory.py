@@ -17,7 +17,7 @@ DOCUMENT_COPIES: Final = 4
 """The memory needed for a document, as a multiple of its size. It is buffered whole and parsed into a tree."""
 
 
-def memory_of_body(request: S3Request, kind: BodyKind, settings: GatewaySettings) -> int:
+def body_memory(request: S3Request, kind: BodyKind, settings: GatewaySettings) -> int:
     """Return the bytes to reserve for a request body (an object, part, form or document), or 0 if it is small."""
     if kind is BodyKind.NONE:
         return 0
@@ -28,24 +28,24 @@ def memory_of_body(request: S3Request, kind: BodyKind, settings: GatewaySettings
         if length <= settings.small_body_bytes:
             return 0
     if kind is BodyKind.STREAM:
-        return memory_of_stream(length, settings)
+        return stream_memory(length, settings)
     return DOCUMENT_COPIES * (settings.max_xml_bytes if length is None else min(length, settings.max_xml_bytes))
 
 
-def memory_of_stream(length: int | None, settings: GatewaySettings) -> int:
+def stream_memory(length: int | None, settings: GatewaySettings) -> int:
     """Return the bytes to reserve for an uploaded object or part. `length` is None if it is unknown."""
-    most = settings.segment_bytes + READ_AHEAD_BYTES
+    limit = settings.segment_bytes + READ_AHEAD_BYTES
     if length is None:
-        return most
-    return 0 if length <= settings.small_body_bytes else min(length, most)
+        return limit
+    return 0 if length <= settings.small_body_bytes else min(length, limit)
 
 
-def memory_of_copy(wanted: int, settings: GatewaySettings) -> int:
+def copy_memory(wanted: int, settings: GatewaySettings) -> int:
     """Return the bytes to reserve for copying `wanted` bytes of an object."""
     return min(wanted, settings.segment_bytes * 3)
 
 
-def memory_of_reply(size: int, wanted: int, settings: GatewaySettings) -> int:
+def response_memory(size: int, wanted: int, settings: GatewaySettings) -> int:
     """Return the bytes to reserve for sending `wanted` bytes of a sharded object of `size` bytes.
 
     This covers the segment being sent and the next one. A segment is always decrypted whole, even for a small range.

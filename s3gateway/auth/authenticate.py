@@ -16,22 +16,22 @@ from dataplane.errors import InvalidToken
 from dataplane.ports import Directory
 from s3gateway.auth.chunk_signature import ChunkSigner
 from s3gateway.auth.form import FormClaimV2, parse_form_claim, verify_form
-from s3gateway.auth.header import malformed, parse_authorization
+from s3gateway.auth.header import malformed_header_error, parse_authorization
 from s3gateway.auth.header_v2 import SCHEME as SCHEME_V2
 from s3gateway.auth.header_v2 import parse_header_v2
 from s3gateway.auth.payload import EMPTY, EMPTY_SHA256, UNSIGNED, UNSIGNED_TRAILER, PayloadAuthentication, PayloadKind
-from s3gateway.auth.presigned import hoisted_headers, is_presigned, parse_presigned, refused
-from s3gateway.auth.presigned_v2 import is_presigned_v2, moved_headers_v2, parse_presigned_v2, verify_v2
-from s3gateway.auth.sigv4 import Claim, verify
+from s3gateway.auth.presigned import hoisted_headers, is_presigned, parse_presigned, query_parameters_error
+from s3gateway.auth.presigned_v2 import hoisted_headers_v2, is_presigned_v2, parse_presigned_v2, verify_v2
+from s3gateway.auth.sigv4 import SignatureClaim, verify
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.memo import MEMO_LIMIT
-from s3gateway.http.request import S3Request, Signature
+from s3gateway.http.request import S3Request, SignatureInfo
 from s3gateway.settings import GatewaySettings
 
 FALLBACK_REGION = "us-east-1"
 """The region that SDKs sign for when none is configured. Every region accepts it."""
 
-CALL_EXPIRES = "900"
+DEFAULT_CALL_EXPIRES = "900"
 """STS's default lifetime in seconds for presigned calls without `X-Amz-Expires`, such as those from the Go SDK."""
 
 IN_HEADER, IN_QUERY, IN_FORM = "REST-HEADER", "REST-QUERY-STRING", "POST"
@@ -107,7 +107,7 @@ class Authenticator:
         key = self._signing_key(credential, claim)
         verify(request, claim, key)
         auth_type = IN_HEADER if claim.expires_seconds is None else IN_QUERY
-        request.signature = Signature(auth_type, ALGORITHM, now_seconds - claim.signed_at, claim.payload_hash)
+        request.signature = SignatureInfo(auth_type, ALGORITHM, now_seconds - claim.signed_at, claim.payload_hash)
         if claim.expires_seconds is not None:
             request.headers = hoisted_headers(request, claim.signed_headers.known)
         return credential.principal, _payload(claim, key)
@@ -124,7 +124,7 @@ class Authenticator:
             return None
         request.headers = {**request.headers, b"x-amz-content-sha256": payload_hash}
         if authorization is None:
-            claim = parse_presigned(request, self._settings.presign_max_seconds, CALL_EXPIRES)
+            claim = parse_presigned(request, self._settings.presign_max_seconds, DEFAULT_CALL_EXPIRES)
             # Always use the body's hash, so that an unsigned body cannot override the URL's parameters.
             claim = replace(claim, payload_hash=payload_hash)
         else:
@@ -148,8 +148,8 @@ class Authenticator:
                 fields={"Expires": _iso(claim.moment), "ServerTime": _iso(now_seconds)},
             )
         verify_v2(request, claim, credential.secret_key, virtual_bucket)
-        request.signature = Signature(IN_QUERY, _VERSION_2)
-        request.headers = moved_headers_v2(request)
+        request.signature = SignatureInfo(IN_QUERY, _VERSION_2)
+        request.headers = hoisted_headers_v2(request)
         return credential.principal, _unsigned_payload(request)
 
     async def _authenticate_header_v2(
@@ -159,7 +159,7 @@ class Authenticator:
         credential = await find_credential(self._directory, claim.access_key, request.security_token, now_seconds)
         self._check_skew(claim.moment, _iso(claim.moment), now_seconds)
         verify_v2(request, claim, credential.secret_key, virtual_bucket)
-        request.signature = Signature(IN_HEADER, _VERSION_2)
+        request.signature = SignatureInfo(IN_HEADER, _VERSION_2)
         return credential.principal, _unsigned_payload(request)
 
     async def authenticate_form(self, fields: Mapping[str, str], now_seconds: float) -> Principal | None:
@@ -181,20 +181,20 @@ class Authenticator:
         verify_form(claim, fields["policy"], key)
         return credential.principal
 
-    def _signing_key(self, credential: Credential, claim: Claim) -> bytes:
+    def _signing_key(self, credential: Credential, claim: SignatureClaim) -> bytes:
         """Return the daily signing key. It is cached with its secret, so rotating the secret invalidates it."""
         scope = claim.scope
         name = (scope.access_key, scope.date, scope.region, scope.service)
-        kept = self._keys.get(name)
-        if kept is not None and kept[0] == credential.secret_key:
-            return kept[1]
+        cached = self._keys.get(name)
+        if cached is not None and cached[0] == credential.secret_key:
+            return cached[1]
         key = signing_key(credential.secret_key, scope.date, scope.region, scope.service)
         if len(self._keys) >= MEMO_LIMIT:
             self._keys.clear()
         self._keys[name] = (credential.secret_key, key)
         return key
 
-    def _check_scope(self, claim: Claim, service: str = SERVICE) -> None:
+    def _check_scope(self, claim: SignatureClaim, service: str = SERVICE) -> None:
         scope = claim.scope
         # A request for another region's bucket is signed for that region, and must be redirected or forwarded.
         known = scope.region in self._regions or scope.region in self._settings.region_endpoints
@@ -240,7 +240,7 @@ class Authenticator:
                 },
             )
 
-    def _check_time(self, claim: Claim, now_seconds: float) -> None:
+    def _check_time(self, claim: SignatureClaim, now_seconds: float) -> None:
         if claim.expires_seconds is None:
             self._check_skew(claim.signed_at, claim.amz_date, now_seconds)
             return
@@ -259,21 +259,21 @@ class Authenticator:
             )
 
 
-def form_signature(fields: Mapping[str, str], now_seconds: float) -> Signature | None:
+def form_signature(fields: Mapping[str, str], now_seconds: float) -> SignatureInfo | None:
     """Describe the signature of a form that `authenticate_form` has accepted. It never covers the file."""
     claim, unsigned = parse_form_claim(fields), PayloadKind.UNSIGNED.value.encode()
-    if isinstance(claim, Claim):
-        return Signature(IN_FORM, ALGORITHM, now_seconds - claim.signed_at, unsigned)
-    return None if claim is None else Signature(IN_FORM, _VERSION_2, None, unsigned)
+    if isinstance(claim, SignatureClaim):
+        return SignatureInfo(IN_FORM, ALGORITHM, now_seconds - claim.signed_at, unsigned)
+    return None if claim is None else SignatureInfo(IN_FORM, _VERSION_2, None, unsigned)
 
 
-def _scope_error(claim: Claim, what: str, **fields: str) -> S3Error:
+def _scope_error(claim: SignatureClaim, what: str, **fields: str) -> S3Error:
     if claim.expires_seconds is None:
-        return malformed(what, **fields)
-    return refused(f"Error parsing the X-Amz-Credential parameter; {what}", **fields)
+        return malformed_header_error(what, **fields)
+    return query_parameters_error(f"Error parsing the X-Amz-Credential parameter; {what}", **fields)
 
 
-def _payload(claim: Claim, key: bytes) -> PayloadAuthentication:
+def _payload(claim: SignatureClaim, key: bytes) -> PayloadAuthentication:
     declared = claim.payload_hash
     kind = _PAYLOAD_KINDS.get(declared)
     if kind is None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from anvil.s3.signature import ALGORITHM
 from s3gateway.auth.claims import amz_date_seconds, credential_scope
-from s3gateway.auth.sigv4 import Claim, SignedHeaders
+from s3gateway.auth.sigv4 import SignatureClaim, SignedHeaders
 from s3gateway.http.errors import S3Error, invalid_argument
 
 _VERSION_4 = {
@@ -31,7 +31,7 @@ class FormClaimV2:
     signature: str
 
 
-def parse_form_claim(fields: Mapping[str, str]) -> Claim | FormClaimV2 | None:
+def parse_form_claim(fields: Mapping[str, str]) -> SignatureClaim | FormClaimV2 | None:
     """Parse a form's signature fields, or return None if it has none.
 
     Raises InvalidArgument, naming the field that is missing or invalid.
@@ -57,7 +57,7 @@ def parse_form_claim(fields: Mapping[str, str]) -> Claim | FormClaimV2 | None:
         raise invalid_argument(
             "X-Amz-Date", amz_date, "X-Amz-Date must be in the ISO8601 Long Format \"yyyyMMdd'T'HHmmss'Z'\""
         )
-    return Claim(
+    return SignatureClaim(
         scope=scope,
         signed_headers=_NO_HEADERS,
         signature=fields["x-amz-signature"],
@@ -68,12 +68,12 @@ def parse_form_claim(fields: Mapping[str, str]) -> Claim | FormClaimV2 | None:
     )
 
 
-def verify_form(claim: Claim | FormClaimV2, policy: str, key: bytes) -> None:
+def verify_form(claim: SignatureClaim | FormClaimV2, policy: str, key: bytes) -> None:
     """Verify the signature of a form's policy, or raise SignatureDoesNotMatch.
 
     `key` is the daily signing key for Version 4 and the secret key for Version 2.
     """
-    if isinstance(claim, Claim):
+    if isinstance(claim, SignatureClaim):
         access_key, expected = claim.scope.access_key, hmac.digest(key, policy.encode(), "sha256").hex()
     else:
         access_key, expected = claim.access_key, base64.b64encode(hmac.digest(key, policy.encode(), "sha1")).decode()

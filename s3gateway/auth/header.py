@@ -6,7 +6,7 @@ import re
 
 from s3gateway.auth.claims import amz_date_seconds, credential_scope, http_date_to_amz, require_signed, signed_headers
 from s3gateway.auth.payload import EMPTY_SHA256
-from s3gateway.auth.sigv4 import Claim
+from s3gateway.auth.sigv4 import SignatureClaim
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.request import S3Request, header_text
 
@@ -15,7 +15,7 @@ _SIGV4A_PREFIX = b"AWS4-ECDSA-P256-SHA256"
 _SIGNATURE = re.compile(r"[0-9a-f]{64}")
 
 
-def parse_authorization(request: S3Request, value: bytes) -> Claim:
+def parse_authorization(request: S3Request, value: bytes) -> SignatureClaim:
     """Parse a SigV4 Authorization header.
 
     Raises the same errors as AWS if the header is malformed or uses another scheme, including SigV2.
@@ -34,16 +34,18 @@ def parse_authorization(request: S3Request, value: bytes) -> Claim:
             signature = content
     scope = credential_scope[credential]
     if scope is None:
-        raise malformed('the Credential is mal-formed; expecting "<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request".')
+        raise malformed_header_error(
+            'the Credential is mal-formed; expecting "<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request".'
+        )
     headers = signed_headers[signed]
     if headers is None:
-        raise malformed("the SignedHeaders are missing or not a list of lower-case names.")
+        raise malformed_header_error("the SignedHeaders are missing or not a list of lower-case names.")
     signature_text = signature.decode("latin-1")
     if _SIGNATURE.fullmatch(signature_text) is None:
-        raise malformed("the Signature is missing or not 64 lower-case hexadecimal digits.")
+        raise malformed_header_error("the Signature is missing or not 64 lower-case hexadecimal digits.")
     require_signed(request.headers, headers)
     amz_date, signed_at = _date(request)
-    return Claim(
+    return SignatureClaim(
         scope=scope,
         signed_headers=headers,
         signature=signature_text,
@@ -54,7 +56,7 @@ def parse_authorization(request: S3Request, value: bytes) -> Claim:
     )
 
 
-def malformed(what: str, **fields: str) -> S3Error:
+def malformed_header_error(what: str, **fields: str) -> S3Error:
     return S3Error("AuthorizationHeaderMalformed", f"The authorization header is malformed; {what}", fields=fields)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from email.utils import parsedate_to_datetime
 from typing import Final
 
-from s3gateway.auth.presigned_v2 import ClaimV2, refuse_uncovered
+from s3gateway.auth.presigned_v2 import ClaimV2, reject_unsigned_subresources
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.request import S3Request
 
@@ -27,11 +27,11 @@ def parse_header_v2(request: S3Request, authorization: bytes) -> ClaimV2:
         raise invalid_argument(
             "Authorization", "AWS", "AWS authorization header is invalid. Expected AwsAccessKeyId:signature"
         )
-    refuse_uncovered(request)
-    own = request.header(b"x-amz-date")
-    date = request.header(b"date") if own is None else own
+    reject_unsigned_subresources(request)
+    amz_date = request.header(b"x-amz-date")
+    date = request.header(b"date") if amz_date is None else amz_date
     # If x-amz-date is present, Date is signed as empty, but botocore signs its value anyway.
-    texts = (date or "",) if own is None else ("", request.header(b"date") or "")
+    texts = (date or "",) if amz_date is None else ("", request.header(b"date") or "")
     return ClaimV2(access_key, signature, texts, _seconds(date or ""))
 
 

@@ -14,14 +14,14 @@ from typing import Any, Final
 
 from s3gateway.http.errors import S3Error
 
-_UNCOVERED: Final = frozenset(("awsaccesskeyid", "signature", "x-amz-signature", "policy"))
+_EXEMPT_FIELDS: Final = frozenset(("awsaccesskeyid", "signature", "x-amz-signature", "policy"))
 """The fields that need no condition because they carry the policy or its signature."""
-_UNCOVERED_PREFIXES: Final = ("x-ignore-", "x-amz-checksum-")
+_EXEMPT_PREFIXES: Final = ("x-ignore-", "x-amz-checksum-")
 """The prefixes of other fields that need no condition: ignored fields and the file's checksums."""
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class PostCondition:
     exact: bool
     """Whether the value must match exactly rather than by prefix."""
     field: str
@@ -32,12 +32,12 @@ class Condition:
         if value is None:
             return False
         # `\$` is how AWS writes a dollar sign; SDKs do not escape it.
-        wanted = (self.value, self.value.replace("\\$", "$"))
+        expected = (self.value, self.value.replace("\\$", "$"))
         if self.exact:
-            return value in wanted
+            return value in expected
         # S3 treats a comma-separated content type as a list, and browsers may use any of its members.
         members = [member.strip() for member in value.split(",")] if self.field == "content-type" else []
-        return value.startswith(wanted) and all(member.startswith(wanted) for member in members if member)
+        return value.startswith(expected) and all(member.startswith(expected) for member in members if member)
 
     def __str__(self) -> str:
         return json.dumps(["eq" if self.exact else "starts-with", f"${self.field}", self.value])
@@ -47,8 +47,8 @@ class Condition:
 class PostPolicy:
     expires_at: float
     """The expiration time in Unix seconds."""
-    conditions: tuple[Condition, ...]
-    least_bytes: int = 0
+    conditions: tuple[PostCondition, ...]
+    min_bytes: int = 0
     most_bytes: int | None = None
     """The maximum file size, or None if the policy sets no limit."""
 
@@ -62,8 +62,8 @@ class PostPolicy:
         for condition in self.conditions:
             if not condition.holds(fields.get(condition.field)):
                 raise _denied(f"Policy Condition failed: {condition}")
-        covered = _UNCOVERED.union(condition.field for condition in self.conditions)
-        extra = [name for name in fields if name not in covered and not name.startswith(_UNCOVERED_PREFIXES)]
+        covered = _EXEMPT_FIELDS.union(condition.field for condition in self.conditions)
+        extra = [name for name in fields if name not in covered and not name.startswith(_EXEMPT_PREFIXES)]
         if extra:
             raise _denied(f"Extra input fields: {', '.join(extra)}")
 
@@ -76,29 +76,29 @@ def parse_post_policy(encoded: str) -> PostPolicy:
         raise _invalid("Invalid JSON.") from None
     if not isinstance(document, dict):
         raise _invalid("Invalid JSON.")
-    conditions: list[Condition] = []
+    conditions: list[PostCondition] = []
     ranges: list[tuple[int, int]] = []
     listed = document.get("conditions")
     if not isinstance(listed, list):
         raise _invalid("Policy missing conditions.")
     for item in listed:
         match item:
-            case [str() as operator, least, most] if operator.lower() == "content-length-range":
-                ranges.append((_size(item, least), _size(item, most)))
+            case [str() as operator, minimum, maximum] if operator.lower() == "content-length-range":
+                ranges.append((_size(item, minimum), _size(item, maximum)))
             case _:
                 conditions += _conditions(item)
     bounds = max((low for low, _ in ranges), default=0), min((high for _, high in ranges), default=None)
     return PostPolicy(_expiration(document), tuple(conditions), *bounds)
 
 
-def _conditions(item: Any) -> list[Condition]:
+def _conditions(item: Any) -> list[PostCondition]:
     match item:
         case [str() as operator, str() as field, str() as value] if (
             operator.lower() in ("eq", "starts-with") and field[:1] == "$"
         ):
-            return [Condition(operator.lower() == "eq", field[1:].lower(), value)]
+            return [PostCondition(operator.lower() == "eq", field[1:].lower(), value)]
         case dict() if item and all(isinstance(value, str) for value in item.values()):
-            return [Condition(True, field.lower(), value) for field, value in item.items()]
+            return [PostCondition(True, field.lower(), value) for field, value in item.items()]
     raise _invalid(f"Invalid condition: {json.dumps(item)}")
 
 

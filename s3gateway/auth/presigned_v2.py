@@ -60,7 +60,7 @@ SIGNED_PARAMETERS = frozenset(
 )
 """The query parameters that Version 2 signs, as listed in botocore."""
 
-UNCOVERED_SUBRESOURCES = frozenset(row.subresource for row in OPERATIONS if row.subresource) - SIGNED_PARAMETERS
+UNSIGNED_SUBRESOURCES = frozenset(row.subresource for row in OPERATIONS if row.subresource) - SIGNED_PARAMETERS
 """The subresources that Version 2 does not sign.
 
 The holder of a URL could add or remove one to change the operation.
@@ -69,8 +69,8 @@ The holder of a URL could add or remove one to change the operation.
 _REQUIRED = ("AWSAccessKeyId", "Expires", "Signature")
 _REQUIRED_NAMES = frozenset(name.lower() for name in _REQUIRED)
 _AMZ_PREFIX = "x-amz-"
-_MOVED_HEADERS = frozenset(("content-md5", "content-type"))
-_COVERED_HEADERS = frozenset(name.encode() for name in _MOVED_HEADERS)
+_HOISTED_HEADERS = frozenset(("content-md5", "content-type"))
+_COVERED_HEADERS = frozenset(name.encode() for name in _HOISTED_HEADERS)
 _NUMBER = re.compile(r"[0-9]{1,12}")
 
 
@@ -81,7 +81,7 @@ class ClaimV2:
     access_key: str
     signature: str
     """The signature as sent. A valid one is 20 bytes in base64."""
-    moment_texts: tuple[str, ...]
+    timestamp_candidates: tuple[str, ...]
     """The candidates for the signed time string, which is a URL's expiry time or a request's date."""
     moment: int
     """The expiry time or date in Unix seconds."""
@@ -109,14 +109,14 @@ def parse_presigned_v2(request: S3Request) -> ClaimV2:
     expires = query.get("Expires")
     if _NUMBER.fullmatch(expires) is None:
         raise S3Error("AccessDenied", f"Invalid date (should be seconds since epoch): {expires}")
-    refuse_uncovered(request)
+    reject_unsigned_subresources(request)
     # Some clients do not escape the plus signs in base64, which are then decoded as spaces.
     return ClaimV2(query.get("AWSAccessKeyId"), query.get("Signature").replace(" ", "+"), (expires,), int(expires))
 
 
-def refuse_uncovered(request: S3Request) -> None:
+def reject_unsigned_subresources(request: S3Request) -> None:
     """Raise InvalidRequest if the query has a subresource that Version 2 does not sign."""
-    uncovered = UNCOVERED_SUBRESOURCES & request.query.names
+    uncovered = UNSIGNED_SUBRESOURCES & request.query.names
     if uncovered:
         raise S3Error(
             "InvalidRequest",
@@ -124,7 +124,7 @@ def refuse_uncovered(request: S3Request) -> None:
         )
 
 
-def moved_headers_v2(request: S3Request) -> Mapping[bytes, bytes]:
+def hoisted_headers_v2(request: S3Request) -> Mapping[bytes, bytes]:
     """Return the headers merged with those in a Version 2 query. `Expires` is the URL's expiry time, not a header."""
     return hoisted_headers(request, _COVERED_HEADERS, without=_REQUIRED_NAMES)
 
@@ -141,11 +141,11 @@ def verify_v2(request: S3Request, claim: ClaimV2, secret_key: str, virtual_bucke
         headers.get(b"content-md5", b"").strip(),
         headers.get(b"content-type", b"").strip(),
     )
-    own_headers, parameters = _amz_headers(headers), _signed_parameters(request.raw_query)
+    amz_headers, parameters = _amz_headers(headers), _signed_parameters(request.raw_query)
     first = b""
     for path in _paths(request.raw_path, virtual_bucket):
-        for moment in claim.moment_texts:
-            text = b"%b%b\n%b%b%b" % (kind, moment.encode(), own_headers, path, parameters)
+        for moment in claim.timestamp_candidates:
+            text = b"%b%b\n%b%b%b" % (kind, moment.encode(), amz_headers, path, parameters)
             computed = base64.b64encode(hmac.digest(secret_key.encode(), text, "sha1"))
             if hmac.compare_digest(computed, claim.signature.encode()):
                 return
@@ -166,7 +166,7 @@ def _signed_headers(request: S3Request) -> Mapping[bytes, bytes]:
     headers = dict(request.headers)
     for name, value in request.query.pairs:
         lower = name.lower()
-        if lower.startswith(_AMZ_PREFIX) or lower in _MOVED_HEADERS:
+        if lower.startswith(_AMZ_PREFIX) or lower in _HOISTED_HEADERS:
             headers.setdefault(lower.encode(), value.encode())
     return headers
 

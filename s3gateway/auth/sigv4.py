@@ -44,7 +44,7 @@ class SignedHeaders(NamedTuple):
 
 
 @dataclass(slots=True)
-class Claim:
+class SignatureClaim:
     """A request's Version 4 signature, parsed but not yet verified."""
 
     scope: CredentialScope
@@ -64,8 +64,8 @@ class Claim:
 def canonical_query(raw: bytes, *, reencode: bool = False, by_name: bool = False) -> bytes:
     """Return the query with its parameters sorted by name and then by value.
 
-    With `reencode`, they are first decoded and encoded again by S3's rules. With `by_name`, the values of a repeated
-    name keep their order, which matches Go's `url.Values.Encode` and minio-go's signatures.
+    With `reencode`, they are first decoded and encoded again by S3's rules. With `lineage_by_name`, the values of a
+    repeated name keep their order, which matches Go's `url.Values.Encode` and minio-go's signatures.
     """
     if not raw:
         return b""
@@ -93,7 +93,7 @@ def canonical_headers(headers: Mapping[bytes, bytes], names: tuple[bytes, ...]) 
     return b"".join(lines)
 
 
-def canonical_request(claim: Claim, method: str, path: bytes, query: bytes, headers: bytes) -> bytes:
+def canonical_request(claim: SignatureClaim, method: str, path: bytes, query: bytes, headers: bytes) -> bytes:
     """Assemble the canonical request. `path`, `query` and `headers` must already be in canonical form."""
     return b"%s\n%s\n%s\n%s\n%s\n%s" % (
         method.encode(),
@@ -105,7 +105,7 @@ def canonical_request(claim: Claim, method: str, path: bytes, query: bytes, head
     )
 
 
-def verify(request: S3Request, claim: Claim, key: bytes) -> None:
+def verify(request: S3Request, claim: SignatureClaim, key: bytes) -> None:
     """Verify that `claim` is a signature of `request` with `key`.
 
     The path and query are first tried exactly as sent. Equivalent encodings are tried next, because some clients sign
@@ -115,22 +115,22 @@ def verify(request: S3Request, claim: Claim, key: bytes) -> None:
     headers = canonical_headers(request.headers, claim.signed_headers.names)
     query = canonical_query(claim.query)
     first = canonical_request(claim, request.method, request.raw_path, query, headers)
-    if _is_signed(claim, key, first):
+    if _signature_matches(claim, key, first):
         return
-    for canonical in _respelled(request, claim, query, headers):
-        if _is_signed(claim, key, canonical):
+    for canonical in _equivalent_requests(request, claim, query, headers):
+        if _signature_matches(claim, key, canonical):
             return
     raise _mismatch(claim, first)
 
 
-def _is_signed(claim: Claim, key: bytes, canonical: bytes) -> bool:
+def _signature_matches(claim: SignatureClaim, key: bytes, canonical: bytes) -> bool:
     text = string_to_sign(claim.amz_date, claim.scope.text, canonical)
-    return hmac.compare_digest(_keyed_digest(key, text).hex().encode(), claim.signature.encode())
+    return hmac.compare_digest(_hmac_sha256(key, text).hex().encode(), claim.signature.encode())
 
 
-def _keyed_digest(key: bytes, text: bytes) -> bytes:
+def _hmac_sha256(key: bytes, text: bytes) -> bytes:
     """Compute HMAC-SHA-256, caching the part that depends only on the key, since a client uses one key all day."""
-    inner, outer = _keyed(key)
+    inner, outer = _hmac_states(key)
     inner, outer = inner.copy(), outer.copy()
     inner.update(text)
     outer.update(inner.digest())
@@ -138,16 +138,16 @@ def _keyed_digest(key: bytes, text: bytes) -> bytes:
 
 
 @lru_cache(maxsize=MEMO_LIMIT)
-def _keyed(key: bytes) -> tuple[hashlib._Hash, hashlib._Hash]:
+def _hmac_states(key: bytes) -> tuple[hashlib._Hash, hashlib._Hash]:
     """Return the inner and outer SHA-256 states of RFC 2104 after the key block. `key` is a digest, so it fits."""
     block = key.ljust(_BLOCK_BYTES, b"\0")
     return hashlib.sha256(block.translate(_INNER)), hashlib.sha256(block.translate(_OUTER))
 
 
-def _respelled(request: S3Request, claim: Claim, query: bytes, headers: bytes) -> Iterator[bytes]:
+def _equivalent_requests(request: S3Request, claim: SignatureClaim, query: bytes, headers: bytes) -> Iterator[bytes]:
     """Yield the canonical requests for equivalent encodings of the path, query and headers."""
     method, path = request.method, request.raw_path
-    respelled = {(path, query, headers)}
+    seen = {(path, query, headers)}
     # Botocore and others sign header values as UTF-8 but send Latin-1.
     recoded = headers if _is_utf8(headers) else headers.decode("latin-1").encode()
     queries = [
@@ -159,8 +159,8 @@ def _respelled(request: S3Request, claim: Claim, query: bytes, headers: bytes) -
         for other_query in queries:
             for other_headers in (headers, recoded):
                 variant = (other_path, other_query, other_headers)
-                if variant not in respelled:
-                    respelled.add(variant)
+                if variant not in seen:
+                    seen.add(variant)
                     yield canonical_request(claim, method, *variant)
 
 
@@ -172,7 +172,7 @@ def _is_utf8(data: bytes) -> bool:
     return True
 
 
-def _mismatch(claim: Claim, canonical: bytes) -> S3Error:
+def _mismatch(claim: SignatureClaim, canonical: bytes) -> S3Error:
     text = string_to_sign(claim.amz_date, claim.scope.text, canonical)
     return S3Error(
         "SignatureDoesNotMatch",

@@ -12,7 +12,7 @@ EXPECTED_OWNER = b"x-amz-expected-bucket-owner"
 EXPECTED_SOURCE_OWNER = b"x-amz-source-expected-bucket-owner"
 
 
-class ElsewhereError(Exception):
+class RemoteRegionError(Exception):
     """Another region must handle the request.
 
     `redirect` is the error that sends the client there. `document` is the request body, if it has already been read.

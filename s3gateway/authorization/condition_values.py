@@ -16,13 +16,13 @@ from dataplane.access.policy.catalog import (
     REQUEST_TAG,
     REQUEST_TAG_KEYS,
 )
-from dataplane.access.policy.patterns import Doubt
+from dataplane.access.policy.patterns import UnresolvedCondition
 from dataplane.access.policy.principals import principal_arn, user_id
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.values import BucketRecord, Principal, Retention
 from s3gateway.auth.authenticate import IN_HEADER
 from s3gateway.auth.payload import PayloadKind
-from s3gateway.http.client_address import Origin, origin_of
+from s3gateway.http.client_address import ClientOrigin, origin_of
 from s3gateway.http.preconditions import IF_MATCH, IF_NONE_MATCH, parse_etags
 from s3gateway.http.request import S3Request
 from s3gateway.routing.addressing import parse_copy_source
@@ -30,21 +30,21 @@ from s3gateway.settings import GatewaySettings
 from s3gateway.shapes.object_lock import parse_hold_header, parse_retention_headers
 from s3gateway.shapes.tagging import parse_tag_header
 
-Found = tuple[str, ...] | Doubt | None
+ConditionValue = tuple[str, ...] | UnresolvedCondition | None
 
 _EVALUATED: Final = frozenset(key.lower() for key in EVALUATED_KEYS)
-_OF_QUERY: Final = frozenset(("s3:delimiter", "s3:max-keys", "s3:prefix"))
+_QUERY_KEYS: Final = frozenset(("s3:delimiter", "s3:max-keys", "s3:prefix"))
 _COPY_SOURCE: Final = "s3:x-amz-copy-source"
-_OF_EACH_REQUEST: Final = frozenset((_COPY_SOURCE, "s3:x-amz-metadata-directive"))
+_PER_REQUEST_KEYS: Final = frozenset((_COPY_SOURCE, "s3:x-amz-metadata-directive"))
 """The header keys that are evaluated for each part of a multipart upload. The others apply when it is created."""
-_OF_SIGNATURE: Final = frozenset(("s3:authtype", "s3:signatureage", "s3:signatureversion", "s3:x-amz-content-sha256"))
-_OF_LOCK: Final = "s3:object-lock-"
+_SIGNATURE_KEYS: Final = frozenset(("s3:authtype", "s3:signatureage", "s3:signatureversion", "s3:x-amz-content-sha256"))
+_LOCK_PREFIX: Final = "s3:object-lock-"
 
 _COPIES: Final = frozenset(("CopyObject", "UploadPartCopy"))
 _CONTINUES_UPLOAD: Final = frozenset(("UploadPart", "UploadPartCopy", "CompleteMultipartUpload"))
 _PREPARES_OBJECT: Final = frozenset(("CreateMultipartUpload", "UploadPart", "UploadPartCopy"))
 """The operations that do not write an object yet. Preconditions are checked when the upload is completed."""
-_HONOURS_PRECONDITIONS: Final = frozenset(
+_HONORS_PRECONDITIONS: Final = frozenset(
     ("PutObject", "PostObject", "CopyObject", "CompleteMultipartUpload", "RenameObject")
 )
 _LOCK_IN_HEADERS: Final = frozenset(("PutObject", "PostObject", "CopyObject", "CreateMultipartUpload"))
@@ -52,7 +52,7 @@ _LOCK_IN_BODY: Final = frozenset(("PutObjectRetention", "PutObjectLegalHold"))
 _DAY_SECONDS: Final = 86_400
 
 
-class Lock(NamedTuple):
+class RequestedLock(NamedTuple):
     """The retention and legal hold that a request specifies."""
 
     retention: Retention | None = None
@@ -60,7 +60,7 @@ class Lock(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class ExtraValues:
     """Condition values that come from somewhere other than the request's URL and headers."""
 
     version_id: str | None = None
@@ -69,24 +69,24 @@ class Known:
     existing_tags: Mapping[str, str] = field(default_factory=dict)
     request_tags: Mapping[str, str] | None = None
     """The tags in the request body, or None to use the x-amz-tagging header."""
-    lock: Lock | None = None
+    lock: RequestedLock | None = None
     """The lock in the body, once that has been read."""
     if_match: str | None = None
     """The ETag that the body names for one of the keys to delete."""
 
 
-NOTHING_MORE: Final = Known()
+NO_EXTRA_VALUES: Final = ExtraValues()
 
 
 @dataclass(frozen=True, slots=True)
 class ConditionValues:
-    """Resolves condition keys for one request. Implements `dataplane.access.policy.patterns.Values`."""
+    """Resolves condition keys for one request. Implements `dataplane.access.policy.patterns.ConditionLookup`."""
 
     request: S3Request
     principal: Principal | None
-    origin: Origin
+    origin: ClientOrigin
     now_seconds: float
-    known: Known = NOTHING_MORE
+    known: ExtraValues = NO_EXTRA_VALUES
     settings: GatewaySettings | None = None
     operation: str = ""
     """The name of the S3 operation."""
@@ -95,11 +95,11 @@ class ConditionValues:
     bucket: BucketRecord | None = None
     """The bucket being accessed. Without one, the resource belongs to the caller's tenant."""
 
-    def __call__(self, key: str) -> Found:
-        found = self._of_s3(key) if key.startswith(PREFIX) else self._of_request(key)
+    def __call__(self, key: str) -> ConditionValue:
+        found = self._s3_value(key) if key.startswith(PREFIX) else self._request_value(key)
         return (found,) if isinstance(found, str) else found
 
-    def _of_request(self, key: str) -> str | Found:
+    def _request_value(self, key: str) -> str | ConditionValue:
         request = self.request
         match key:
             case "aws:currenttime":
@@ -111,23 +111,23 @@ class ConditionValues:
             case "aws:useragent":
                 return request.header(b"user-agent")
             case "aws:sourceip":
-                return self.origin.address or Doubt.UNKNOWN
+                return self.origin.address or UnresolvedCondition.UNKNOWN
             case "aws:securetransport":
                 secure = self.origin.secure
-                return Doubt.UNKNOWN if secure is None else str(secure).lower()
+                return UnresolvedCondition.UNKNOWN if secure is None else str(secure).lower()
             case "aws:requestedregion":
                 if self.bucket is not None:
                     return self.bucket.region
-                return Doubt.UNKNOWN if self.settings is None else self.settings.region
+                return UnresolvedCondition.UNKNOWN if self.settings is None else self.settings.region
             case "aws:resourceaccount":
-                return self._of_caller("aws:principalaccount") if self.bucket is None else self.bucket.tenant_name
-        return self._of_caller(key)
+                return self._caller_value("aws:principalaccount") if self.bucket is None else self.bucket.tenant_name
+        return self._caller_value(key)
 
-    def _of_caller(self, key: str) -> str | Found:
+    def _caller_value(self, key: str) -> str | ConditionValue:
         principal = self.principal
         match key:
             case "aws:principaltype":
-                return _type_of(principal)
+                return _principal_type(principal)
             case "aws:userid":
                 return "anonymous" if principal is None else user_id(principal)
             case "aws:username":
@@ -153,25 +153,29 @@ class ConditionValues:
             return principal.tags.get(tag)
         return None
 
-    def _of_s3(self, key: str) -> str | Found:
+    def _s3_value(self, key: str) -> str | ConditionValue:
         match key:
             case "s3:resourceaccount":
-                return self._of_request("aws:resourceaccount")
+                return self._request_value("aws:resourceaccount")
             case "s3:tlsversion":
                 if self.origin.secure is False:
                     return None
-                return self.settings.proxy_tls_version if self.origin.secure and self.settings else Doubt.UNKNOWN
+                return (
+                    self.settings.proxy_tls_version
+                    if self.origin.secure and self.settings
+                    else UnresolvedCondition.UNKNOWN
+                )
             case "s3:objectcreationoperation":
                 return str(self.operation not in _PREPARES_OBJECT).lower()
             case "s3:if-match" | "s3:if-none-match":
-                return self._of_precondition(IF_MATCH if key == "s3:if-match" else IF_NONE_MATCH)
-        if key in _OF_SIGNATURE:
-            return self._of_signature(key)
-        if key.startswith(_OF_LOCK):
-            return self._of_lock(key.removeprefix(_OF_LOCK))
-        return self._of_object(key) if key.partition("/")[0] in _EVALUATED else None
+                return self._precondition_value(IF_MATCH if key == "s3:if-match" else IF_NONE_MATCH)
+        if key in _SIGNATURE_KEYS:
+            return self._signature_value(key)
+        if key.startswith(_LOCK_PREFIX):
+            return self._lock_value(key.removeprefix(_LOCK_PREFIX))
+        return self._object_value(key) if key.partition("/")[0] in _EVALUATED else None
 
-    def _of_signature(self, key: str) -> str | Found:
+    def _signature_value(self, key: str) -> str | ConditionValue:
         signature = self.request.signature
         if signature is None:  # The native API sends its token in a header, and signs nothing.
             return IN_HEADER if key == "s3:authtype" and self.principal is not None else None
@@ -184,17 +188,17 @@ class ConditionValues:
                 if signature.auth_type == IN_HEADER:
                     return None
                 age = signature.age_seconds
-                return Doubt.UNKNOWN if age is None else str(max(0, round(age * 1000)))
+                return UnresolvedCondition.UNKNOWN if age is None else str(max(0, round(age * 1000)))
         declared = signature.payload_hash.decode("latin-1") or self.request.header(b"x-amz-content-sha256")
         return declared or PayloadKind.UNSIGNED.value
 
-    def _of_precondition(self, header: bytes) -> str | Found:
+    def _precondition_value(self, header: bytes) -> str | ConditionValue:
         """Return a precondition's ETag only if the operation enforces it.
 
         Otherwise, a client could satisfy a policy by sending a header that is ignored.
         """
         if self.operation in _PREPARES_OBJECT:
-            return Doubt.SETTLED
+            return UnresolvedCondition.SETTLED
         if self.operation == "DeleteObjects":
             return self.known.if_match
         text = self.request.header(header)
@@ -203,19 +207,19 @@ class ConditionValues:
             return None
         if self.operation == "DeleteObject":
             return etags[0]
-        if self.operation not in _HONOURS_PRECONDITIONS or "s3:PutObject" not in self.actions:
+        if self.operation not in _HONORS_PRECONDITIONS or "s3:PutObject" not in self.actions:
             return None
         # Unlike AWS we also serve `If-Match: *` and `If-None-Match: ETAG`, but both allow a blind overwrite.
         return etags[0] if (etags[0] == "*") == (header == IF_NONE_MATCH) else None
 
-    def _of_lock(self, name: str) -> str | Found:
+    def _lock_value(self, name: str) -> str | ConditionValue:
         lock, headers = self.known.lock, self.request.headers
         if lock is None:
             if self.operation in _CONTINUES_UPLOAD or self.operation in _LOCK_IN_BODY:
-                return Doubt.SETTLED
+                return UnresolvedCondition.SETTLED
             if self.operation not in _LOCK_IN_HEADERS:
                 return None
-            lock = Lock(parse_retention_headers(headers, None), parse_hold_header(headers))
+            lock = RequestedLock(parse_retention_headers(headers, None), parse_hold_header(headers))
         retention = lock.retention
         match name:
             case "legal-hold" if lock.legal_hold is not None:
@@ -228,18 +232,18 @@ class ConditionValues:
                 return str(math.ceil((retention.until.timestamp() - self.now_seconds) / _DAY_SECONDS))
         return None
 
-    def _of_object(self, key: str) -> Found:
+    def _object_value(self, key: str) -> ConditionValue:
         name, _, tag = key.partition("/")
         if name == EXISTING_TAG:
             found = self.known.existing_tags.get(tag)
-        elif name in _OF_QUERY:
+        elif name in _QUERY_KEYS:
             found = self.request.query.find(name.removeprefix(PREFIX))
             if name == "s3:prefix" and self.known.prefix is not None:
                 found = self.known.prefix
         elif name == "s3:versionid":
             found = self.known.version_id or self.request.query.find("versionId")
-        elif self.operation in _CONTINUES_UPLOAD and name not in _OF_EACH_REQUEST:
-            return Doubt.SETTLED
+        elif self.operation in _CONTINUES_UPLOAD and name not in _PER_REQUEST_KEYS:
+            return UnresolvedCondition.SETTLED
         elif name in (REQUEST_TAG, REQUEST_TAG_KEYS):
             tags = self._request_tags()
             if name == REQUEST_TAG_KEYS:
@@ -268,7 +272,7 @@ def request_values(
     return ConditionValues(request, principal, origin, now_seconds, settings=settings)
 
 
-def _type_of(principal: Principal | None) -> str:
+def _principal_type(principal: Principal | None) -> str:
     match None if principal is None else principal.kind:
         case None:
             return "Anonymous"

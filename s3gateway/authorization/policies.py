@@ -13,18 +13,18 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
 from dataplane.access.acl import Acl, Ownership, read_acl
-from dataplane.access.decide import Ruling, consult
+from dataplane.access.decide import PolicyResult, evaluate_policies
 from dataplane.access.key_scope import key_scope
-from dataplane.access.policy.document import DENIES_ALL, Policy, Question
+from dataplane.access.policy.document import DENY_ALL, Policy, PolicyRequest
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.scope import KeyScope, scope_of_policy
 from dataplane.access.rules import NO_BLOCK, NO_RULES, BucketRules, PublicAccessBlock
 from dataplane.contracts.identity import Entitlements
 from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import MalformedPolicy
-from dataplane.metadata.listings.key_ranges import NO_KEYS, Ranges, united
+from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRanges, union
 from dataplane.ports import Directory
-from s3gateway.authorization.condition_values import NOTHING_MORE, ConditionValues, Known
+from s3gateway.authorization.condition_values import NO_EXTRA_VALUES, ConditionValues, ExtraValues
 from s3gateway.http.client_address import origin_of
 from s3gateway.settings import GatewaySettings
 from s3gateway.shapes.public_access import parse_public_access
@@ -56,17 +56,17 @@ async def read_policy(text: str, bucket: str) -> Policy:
     policy = _policies.get((bucket, text))
     if policy is None:
         try:
-            policy = await parse_beside(text, bucket, accountless=True)
+            policy = await parse_policy_async(text, bucket, accountless=True)
         except MalformedPolicy as error:
             logger.error("The policy of the bucket %r cannot be read, so it denies everything: %s", bucket, error)
-            policy = DENIES_ALL
+            policy = DENY_ALL
         if len(_policies) >= _POLICIES_LIMIT:
             _policies.clear()
         _policies[bucket, text] = policy
     return policy
 
 
-async def parse_beside(text: str, bucket: str, *, accountless: bool) -> Policy:
+async def parse_policy_async(text: str, bucket: str, *, accountless: bool) -> Policy:
     """Parse a policy, using a thread for a long one because it can take 100 ms. Raises `MalformedPolicy`."""
     if len(text) <= _SHORT_POLICY:
         return parse_policy(text, bucket, accountless=accountless)
@@ -78,7 +78,7 @@ def read_public_access(text: str) -> PublicAccessBlock:
     return parse_public_access(parse(text.encode()))
 
 
-async def public_access_now(directory: Directory, bucket: BucketRecord) -> PublicAccessBlock:
+async def fetch_public_access(directory: Directory, bucket: BucketRecord) -> PublicAccessBlock:
     """Read the public access block without using a cache, for requests that would make the bucket public."""
     text = await directory.read_document(bucket, DocumentKind.PUBLIC_ACCESS_BLOCK)
     return NO_BLOCK if text is None else read_public_access(text)
@@ -93,12 +93,12 @@ async def ownership_of(directory: Directory, bucket: BucketRecord) -> Ownership:
     return Ownership(text) if text else Ownership.WRITER
 
 
-async def sole_owner(directory: Directory, bucket: BucketRecord) -> str:
+async def enforced_owner(directory: Directory, bucket: BucketRecord) -> str:
     """Return the bucket's tenant if it owns all objects regardless of their writer, or "" otherwise."""
     return bucket.tenant_name if await ownership_of(directory, bucket) is Ownership.ENFORCED else ""
 
 
-async def bucket_acl_now(directory: Directory, bucket: BucketRecord) -> Acl:
+async def fetch_bucket_acl(directory: Directory, bucket: BucketRecord) -> Acl:
     """Read the bucket's effective ACL, bypassing the cache."""
     text = await directory.read_document(bucket, DocumentKind.ACL)
     if text is not None and await ownership_of(directory, bucket) is Ownership.ENFORCED:
@@ -106,7 +106,7 @@ async def bucket_acl_now(directory: Directory, bucket: BucketRecord) -> Acl:
     return read_acl(text or "", bucket.tenant_name)
 
 
-async def rules_of(directory: Directory, bucket: BucketRecord) -> BucketRules:
+async def load_bucket_rules(directory: Directory, bucket: BucketRecord) -> BucketRules:
     found = {kind: await directory.document(bucket, kind) for kind in _KINDS & bucket.documents}
     policy, block = found.get(DocumentKind.POLICY), found.get(DocumentKind.PUBLIC_ACCESS_BLOCK)
     acl = found.get(DocumentKind.ACL)
@@ -132,47 +132,57 @@ class PolicyEvaluator:
 
     async def learn(self, directory: Directory, bucket: BucketRecord) -> None:
         """Load a bucket's access rules. This must precede any evaluation for a bucket that has rules."""
-        self._rules[bucket.id] = await rules_of(directory, bucket)
+        self._rules[bucket.id] = await load_bucket_rules(directory, bucket)
 
     def rules(self, bucket: BucketRecord | None) -> BucketRules:
         return NO_RULES if bucket is None or not has_rules(bucket) else self._rules[bucket.id]
 
     def needs_existing_tags(self, bucket: BucketRecord, actions: Sequence[str]) -> bool:
         """Return whether any policy has a condition on the object's existing tags."""
-        return any(policy.needs_existing_tags(actions) for policy in self._all(bucket))
+        return any(policy.needs_existing_tags(actions) for policy in self._applicable_policies(bucket))
 
     def needs_request_tags(self, bucket: BucketRecord, actions: Sequence[str]) -> bool:
         """Return whether any policy has a condition on the tags in the request."""
-        return any(policy.needs_request_tags(actions) for policy in self._all(bucket))
+        return any(policy.needs_request_tags(actions) for policy in self._applicable_policies(bucket))
 
-    def _all(self, bucket: BucketRecord) -> list[Policy | Entitlements]:
+    def _applicable_policies(self, bucket: BucketRecord) -> list[Policy | Entitlements]:
         principal = self._context.principal
         found = (self.rules(bucket).policy, None if principal is None else principal.policies)
         return [policy for policy in found if policy is not None]
 
     def evaluate(
-        self, actions: Sequence[str], resource: str, bucket: BucketRecord | None, known: Known, *, below: bool = False
-    ) -> Ruling:
-        """Return the ruling for the policy actions `actions` on a resource. See `consult` for `below`."""
-        return consult(self.rules(bucket), self._question(actions, resource, bucket, known), below=below)
+        self,
+        actions: Sequence[str],
+        resource: str,
+        bucket: BucketRecord | None,
+        known: ExtraValues,
+        *,
+        below: bool = False,
+    ) -> PolicyResult:
+        """Return the ruling for the policy actions `actions` on a resource. See `evaluate_policies` for `below`."""
+        return evaluate_policies(
+            self.rules(bucket), self._policy_request(actions, resource, bucket, known), below=below
+        )
 
-    def scope(self, action: str, actions: Sequence[str], bucket: BucketRecord, shared: Ranges) -> KeyScope:
+    def scope(self, action: str, actions: Sequence[str], bucket: BucketRecord, shared: KeyRanges) -> KeyScope:
         """Return the keys on which the caller may perform the action. `shared` holds those allowed by relationships."""
-        question = self._question(actions, bucket.name, bucket, NOTHING_MORE)
+        question = self._policy_request(actions, bucket.name, bucket, NO_EXTRA_VALUES)
         return key_scope(
             self._context.principal, action, bucket, rules=self.rules(bucket), question=question, shared=shared
         )
 
-    def denied_keys(self, actions: Sequence[str], bucket: BucketRecord) -> Ranges:
+    def denied_keys(self, actions: Sequence[str], bucket: BucketRecord) -> KeyRanges:
         """Return an upper bound on the keys for which any policy denies the actions explicitly."""
-        question = self._question(actions, bucket.name, bucket, NOTHING_MORE)
+        question = self._policy_request(actions, bucket.name, bucket, NO_EXTRA_VALUES)
         policy, principal = self.rules(bucket).policy, self._context.principal
         denied = NO_KEYS if policy is None else scope_of_policy(policy, question, bucket.name).denied
         if principal is None or principal.policies is None:
             return denied
-        return united([*denied, *principal.policies.denied_keys(question, bucket.name)])
+        return union([*denied, *principal.policies.denied_keys(question, bucket.name)])
 
-    def _question(self, actions: Sequence[str], resource: str, bucket: BucketRecord | None, known: Known) -> Question:
+    def _policy_request(
+        self, actions: Sequence[str], resource: str, bucket: BucketRecord | None, known: ExtraValues
+    ) -> PolicyRequest:
         context = self._context
         request, principal, operation = context.request, context.principal, context.operation
         values = ConditionValues(
@@ -187,4 +197,4 @@ class PolicyEvaluator:
             bucket,
         )
         own_tenant = principal is not None and (bucket is None or principal.tenant_id == bucket.tenant_id)
-        return Question(principal, own_tenant, actions, resource, values)
+        return PolicyRequest(principal, own_tenant, actions, resource, values)

@@ -13,7 +13,7 @@ from typing import Final
 from s3gateway.http.request import S3Request
 from s3gateway.routing.spec import Operation
 
-_OTHER_NAMES: Final[Mapping[str, str]] = {
+_ACTION_OVERRIDES: Final[Mapping[str, str]] = {
     "CompleteMultipartUpload": "s3:PutObject",
     "CopyObject": "s3:PutObject",
     "CreateBucketMetadataConfiguration": "s3:CreateBucketMetadataTableConfiguration",
@@ -92,8 +92,8 @@ _OTHER_NAMES: Final[Mapping[str, str]] = {
     "UploadPartCopy": "s3:PutObject",
     "WriteGetObjectResponse": "s3-object-lambda:WriteGetObjectResponse",
 }
-_MORE: Final[Mapping[str, tuple[str, ...]]] = {"GetObjectAttributes": ("s3:GetObject",)}
-_OF_VERSIONS: Final[Mapping[str, str]] = {
+_EXTRA_ACTIONS: Final[Mapping[str, tuple[str, ...]]] = {"GetObjectAttributes": ("s3:GetObject",)}
+_VERSION_ACTIONS: Final[Mapping[str, str]] = {
     f"s3:{verb}Object{what}": f"s3:{verb}ObjectVersion{what}"
     for verb, what in (
         ("Get", ""),
@@ -107,9 +107,9 @@ _OF_VERSIONS: Final[Mapping[str, str]] = {
         ("Get", "Torrent"),
     )
 }
-_STARTING: Final = frozenset(("PutObject", "CopyObject", "CreateMultipartUpload", "PostObject"))
+_CREATE_OPERATIONS: Final = frozenset(("PutObject", "CopyObject", "CreateMultipartUpload", "PostObject"))
 """The operations whose headers set the attributes of a new object."""
-_OF_HEADERS: Final[Mapping[bytes, str]] = {
+_HEADER_ACTIONS: Final[Mapping[bytes, str]] = {
     b"x-amz-tagging": "s3:PutObjectTagging",
     b"x-amz-acl": "s3:PutObjectAcl",
     b"x-amz-grant-": "s3:PutObjectAcl",
@@ -117,28 +117,30 @@ _OF_HEADERS: Final[Mapping[bytes, str]] = {
     b"x-amz-object-lock-legal-hold": "s3:PutObjectLegalHold",
 }
 """The header prefixes that require an additional policy action."""
-_BEGINNINGS: Final = tuple(_OF_HEADERS)
+_HEADER_PREFIXES: Final = tuple(_HEADER_ACTIONS)
 
 
-def named_actions(operation: Operation) -> tuple[str, ...]:
+def operation_actions(operation: Operation) -> tuple[str, ...]:
     """Return the policy actions of an operation, regardless of the request's parameters."""
-    return (_OTHER_NAMES.get(operation.name, f"s3:{operation.name}"), *_MORE.get(operation.name, ()))
+    return (_ACTION_OVERRIDES.get(operation.name, f"s3:{operation.name}"), *_EXTRA_ACTIONS.get(operation.name, ()))
 
 
-def of_version(action: str) -> str:
+def versioned_action(action: str) -> str:
     """Return the variant of an action that applies when the request names a version."""
-    return _OF_VERSIONS.get(action, action)
+    return _VERSION_ACTIONS.get(action, action)
 
 
-def asked_actions(operation: Operation, request: S3Request) -> tuple[str, ...]:
+def required_actions(operation: Operation, request: S3Request) -> tuple[str, ...]:
     """Return all policy actions that a request needs. Each must be allowed, and none may be denied."""
-    actions = named_actions(operation)
+    actions = operation_actions(operation)
     if "versionId" in request.query:
-        actions = tuple(map(of_version, actions))
-    if operation.name not in _STARTING:
+        actions = tuple(map(versioned_action, actions))
+    if operation.name not in _CREATE_OPERATIONS:
         return actions
-    telling = [name for name in request.headers if name.startswith(_BEGINNINGS)]
-    if not telling:
+    relevant_headers = [name for name in request.headers if name.startswith(_HEADER_PREFIXES)]
+    if not relevant_headers:
         return actions
-    more = [action for start, action in _OF_HEADERS.items() if any(name.startswith(start) for name in telling)]
+    more = [
+        action for start, action in _HEADER_ACTIONS.items() if any(name.startswith(start) for name in relevant_headers)
+    ]
     return tuple(dict.fromkeys((*actions, *more)))

@@ -13,23 +13,23 @@ from typing import Final, TypeAlias
 from dataplane.access import actions
 from dataplane.contracts.values import BucketRecord, DocumentKind, Principal
 from dataplane.errors import OverLimit
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, Ranges, united
-from dataplane.objects.partial_listing import Visible
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, KeyRanges, union
+from dataplane.objects.partial_listing import VisibleKeys
 from dataplane.relations.bucket_schema import (
     BUCKET,
     FOLDER,
     LIST,
     MAX_FOLDERS,
     OBJECT,
+    ancestor_refs,
+    decode_object_id,
     folders_and_keys,
-    name_of,
     object_id,
+    refs_for_key,
     subject_of,
-    things_above,
-    things_of,
 )
-from dataplane.relations.port import HeldPermissions
-from dataplane.relations.relationship import Thing
+from dataplane.relations.port import PermissionSource
+from dataplane.relations.relationship import ObjectRef
 from s3gateway.http.errors import S3Error
 
 logger = logging.getLogger(__name__)
@@ -49,11 +49,11 @@ MAX_VISIBLE: Final = 1_000
 """The maximum number of shared folders and objects from which a filtered listing can be built."""
 MAX_SHARED: Final = 5_000
 """The maximum number of shared resources, across all buckets, that are considered when listing buckets."""
-_AT_ONCE: Final = 1_000
+_BATCH_SIZE: Final = 1_000
 """The number of schema objects checked in one SQL statement."""
 
 
-def governs(bucket: BucketRecord | None, principal: Principal | None) -> bool:
+def relationships_apply(bucket: BucketRecord | None, principal: Principal | None) -> bool:
     """Return whether relationships apply, which requires a bucket of the caller's tenant that enables them."""
     return (
         bucket is not None
@@ -63,20 +63,20 @@ def governs(bucket: BucketRecord | None, principal: Principal | None) -> bool:
     )
 
 
-def deciding(action: str, bucket: str, key: str) -> list[Thing]:
+def granting_objects(action: str, bucket: str, key: str) -> list[ObjectRef]:
     """Return the schema objects of which any one can allow the action, or none if it has no schema permission."""
     name = PERMISSIONS.get(action)
     if name is None:
         return []
-    return things_above(bucket, key) if name == LIST or not key else things_of(bucket, key)
+    return ancestor_refs(bucket, key) if name == LIST or not key else refs_for_key(bucket, key)
 
 
-class Related:
+class RelationshipRights:
     """Queries and caches the rights that relationships give the caller of one request."""
 
     __slots__ = ("_allowed", "_buckets", "_permissions", "_principal")
 
-    def __init__(self, permissions: HeldPermissions, principal: Principal) -> None:
+    def __init__(self, permissions: PermissionSource, principal: Principal) -> None:
         self._permissions = permissions
         self._principal = principal
         self._allowed: set[tuple[str, str]] = set()
@@ -89,85 +89,91 @@ class Related:
     async def learn(self, bucket: BucketRecord, wanted: Collection[Right]) -> bool:
         """Query and cache the rights in `wanted`, and return whether any of them is allowed."""
         decisive = {
-            (action, key): deciding(action, bucket.name, key) for action, key in wanted if action in PERMISSIONS
+            (action, key): granting_objects(action, bucket.name, key) for action, key in wanted if action in PERMISSIONS
         }
         names = frozenset(PERMISSIONS[action] for action, _ in decisive)
-        held = await self._held([thing for things in decisive.values() for thing in things], names)
+        held = await self._held_permissions([ref for refs in decisive.values() for ref in refs], names)
         found = [
             (action, key)
-            for (action, key), things in decisive.items()
-            if any(PERMISSIONS[action] in held.get(thing, ()) for thing in things)
+            for (action, key), refs in decisive.items()
+            if any(PERMISSIONS[action] in held.get(ref, ()) for ref in refs)
         ]
         self._allowed |= {(action, f"{bucket.name}/{key}" if key else bucket.name) for action, key in found}
         return bool(found)
 
-    async def learn_buckets(self, buckets: Iterable[BucketRecord]) -> None:
+    async def load_buckets(self, buckets: Iterable[BucketRecord]) -> None:
         """Record the right to list each of the buckets in which the caller may see anything."""
         if self._buckets is None:
             self._buckets = await self._shared_buckets()
         self._allowed |= {(actions.BUCKET_LIST, each.name) for each in buckets if each.name in self._buckets}
 
-    async def visible(self, bucket: BucketRecord, prefix: str) -> Visible | None:
+    async def visible(self, bucket: BucketRecord, prefix: str) -> VisibleKeys | None:
         """Return the folders and keys under `prefix` that a filtered listing may show, or None if there are none."""
         try:
-            folders, keys = await self._named(bucket, prefix, LIST)
+            folders, keys = await self._permitted_paths(bucket, prefix, LIST)
         except OverLimit:
             raise S3Error(
                 "AccessDenied",
                 f"You may see more than {MAX_VISIBLE} folders and objects here, but not all: name one as the prefix.",
             ) from None
-        return Visible.of(folders, keys) if folders or keys else None
+        return VisibleKeys.of(folders, keys) if folders or keys else None
 
-    async def readable(self, bucket: BucketRecord, prefix: str) -> Ranges | None:
+    async def readable(self, bucket: BucketRecord, prefix: str) -> KeyRanges | None:
         """Return the key ranges under `prefix` that the caller may read, or None if there are too many."""
         name = PERMISSIONS[actions.OBJECT_READ]
-        if any((await self._held(things_above(bucket.name, prefix), (name,))).values()):
+        if any((await self._held_permissions(ancestor_refs(bucket.name, prefix), (name,))).values()):
             return ALL_KEYS
         try:
-            folders, keys = await self._named(bucket, prefix, name)
+            folders, keys = await self._permitted_paths(bucket, prefix, name)
         except OverLimit:
             return None
-        asked = (folder for folder in folders if folder.count("/") <= MAX_FOLDERS)  # Key checks ignore deeper folders.
-        return united([*map(KeyRange.below, asked), *map(KeyRange.of_key, keys)])
+        candidates = (
+            folder for folder in folders if folder.count("/") <= MAX_FOLDERS
+        )  # Key checks ignore deeper folders.
+        return union([*map(KeyRange.below, candidates), *map(KeyRange.of_key, keys)])
 
-    async def _named(self, bucket: BucketRecord, prefix: str, name: str) -> tuple[set[str], set[str]]:
+    async def _permitted_paths(self, bucket: BucketRecord, prefix: str, name: str) -> tuple[set[str], set[str]]:
         """Return the folders and keys under `prefix` on which the caller has permission `name`. Raises `OverLimit`."""
         start = f"{object_id(bucket.name)}/"
-        things = await self._things((FOLDER, OBJECT), start + object_id(prefix), MAX_VISIBLE, name)
-        return folders_and_keys(things, start)
+        refs = await self._permitted_objects((FOLDER, OBJECT), start + object_id(prefix), MAX_VISIBLE, name)
+        return folders_and_keys(refs, start)
 
     async def listed(self, bucket: BucketRecord, keys: Collection[str]) -> frozenset[str]:
         """Return those of the keys that the caller may currently list. This is the per-key equivalent of `visible`."""
-        deciding = {key: things_of(bucket.name, key) for key in keys}
-        held = await self._held([thing for things in deciding.values() for thing in things], (LIST,))
-        return frozenset(key for key, things in deciding.items() if any(held.get(thing) for thing in things))
+        deciding = {key: refs_for_key(bucket.name, key) for key in keys}
+        held = await self._held_permissions([ref for refs in deciding.values() for ref in refs], (LIST,))
+        return frozenset(key for key, refs in deciding.items() if any(held.get(ref) for ref in refs))
 
-    async def _held(self, asked: Iterable[Thing], names: Collection[str]) -> dict[Thing, frozenset[str]]:
+    async def _held_permissions(
+        self, candidates: Iterable[ObjectRef], names: Collection[str]
+    ) -> dict[ObjectRef, frozenset[str]]:
         """Return which of the named permissions the caller has on each schema object."""
-        things = list(dict.fromkeys(asked))
-        held: dict[Thing, frozenset[str]] = {}
+        refs = list(dict.fromkeys(candidates))
+        held: dict[ObjectRef, frozenset[str]] = {}
         subject, tenant_id = subject_of(self._principal), self._principal.tenant_id
-        for start in range(0, len(things), _AT_ONCE):
-            some = things[start : start + _AT_ONCE]
+        for start in range(0, len(refs), _BATCH_SIZE):
+            batch = refs[start : start + _BATCH_SIZE]
             try:
-                answers = await self._permissions.held(tenant_id, subject, some, names)
+                results = await self._permissions.held(tenant_id, subject, batch, names)
             except OverLimit as error:
                 logger.warning("Relationships cannot say what %s may do: %s", self._principal.actor, error)
                 continue
-            held.update(zip(some, answers, strict=True))
+            held.update(zip(batch, results, strict=True))
         return held
 
     async def _shared_buckets(self) -> frozenset[str]:
         try:
-            things = await self._things((BUCKET, FOLDER, OBJECT), "", MAX_SHARED)
+            refs = await self._permitted_objects((BUCKET, FOLDER, OBJECT), "", MAX_SHARED)
         except OverLimit as error:
             logger.warning("Relationships cannot say which buckets %s may see: %s", self._principal.actor, error)
             return frozenset()
-        return frozenset(name for thing in things if (name := name_of(thing.id.partition("/")[0])))
+        return frozenset(name for ref in refs if (name := decode_object_id(ref.id.partition("/")[0])))
 
-    async def _things(self, types: Sequence[str], id_prefix: str, limit: int, permission: str = LIST) -> list[Thing]:
+    async def _permitted_objects(
+        self, types: Sequence[str], id_prefix: str, limit: int, permission: str = LIST
+    ) -> list[ObjectRef]:
         """Return the schema objects of the given types on which the caller has the permission."""
-        return await self._permissions.things_with(
+        return await self._permissions.permitted_objects(
             self._principal.tenant_id,
             subject_of(self._principal),
             permission,

@@ -119,12 +119,12 @@ class ChunkedDecoder:
                 raise _incomplete("bytes follow the end of the aws-chunked framing")
             line_end = data.find(b"\n", position, position + MAX_LINE_BYTES) + 1
             if not line_end:
-                self._keep(data[position : position + MAX_LINE_BYTES])
+                self._buffer_partial(data[position : position + MAX_LINE_BYTES])
                 break
             line = self._partial + data[position:line_end]
             self._partial = b""
             position = line_end
-            self._line(line)
+            self._parse_line(line)
         return out
 
     def close(self) -> None:
@@ -132,24 +132,24 @@ class ChunkedDecoder:
         if self._state != _DONE:
             raise _incomplete(f"it ends inside the aws-chunked framing, after {self._total - self._left} bytes")
 
-    def _keep(self, rest: bytes) -> None:
+    def _buffer_partial(self, rest: bytes) -> None:
         self._partial += rest
         if len(self._partial) >= MAX_LINE_BYTES:
             raise _incomplete(f"a chunk header or trailer line is longer than {MAX_LINE_BYTES} bytes")
 
-    def _line(self, line: bytes) -> None:
+    def _parse_line(self, line: bytes) -> None:
         if len(line) > MAX_LINE_BYTES:
             raise _incomplete(f"a chunk header or trailer line is longer than {MAX_LINE_BYTES} bytes")
         if self._state == _HEADER:
-            self._header(line)
+            self._parse_header(line)
         elif self._state == _DATA_END:
             if line != b"\r\n":
                 raise _incomplete(f"chunk {self._chunks} is not followed by CRLF")
             self._state = _HEADER
         else:
-            self._trailer(line)
+            self._parse_trailer(line)
 
-    def _header(self, line: bytes) -> None:
+    def _parse_header(self, line: bytes) -> None:
         match = (_SIGNED_HEADER if self._signed else _UNSIGNED_HEADER).fullmatch(line)
         if match is None:
             raise _incomplete(f"the header of chunk {self._chunks + 1} is malformed")
@@ -173,7 +173,7 @@ class ChunkedDecoder:
             raise _length_mismatch(self._decoded_length, self._total)
         self._state = _TRAILERS
 
-    def _trailer(self, line: bytes) -> None:
+    def _parse_trailer(self, line: bytes) -> None:
         if line in (b"\r\n", b"\n"):
             # Some signers write an empty line between the trailers and their signature, as the AWS page shows it.
             if self._trailers_signed and self.trailers and not self.trailer_signature and self._lines < MAX_TRAILERS:

@@ -27,8 +27,8 @@ DIGEST_BYTES: Final = {
     ChecksumAlgorithm.XXHASH128: 16,
 }
 
-HEADER_OF: Final = {algorithm: CHECKSUM_HEADER_PREFIX + algorithm.value for algorithm in ChecksumAlgorithm}
-_ALGORITHM_OF_HEADER: Final = {header: algorithm for algorithm, header in HEADER_OF.items()}
+HEADER_BY_ALGORITHM: Final = {algorithm: CHECKSUM_HEADER_PREFIX + algorithm.value for algorithm in ChecksumAlgorithm}
+_ALGORITHM_BY_HEADER: Final = {header: algorithm for algorithm, header in HEADER_BY_ALGORITHM.items()}
 
 DEFAULT_ALGORITHM: Final = ChecksumAlgorithm.CRC64NVME
 """The checksum that S3 computes if the client sends none."""
@@ -55,7 +55,7 @@ def _decoded_length(value: str) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class AnnouncedChecksum:
+class DeclaredChecksum:
     """A checksum declared by the client. `value` is "" if it will arrive in the trailer."""
 
     algorithm: ChecksumAlgorithm
@@ -78,9 +78,9 @@ def parse_algorithm(value: str) -> ChecksumAlgorithm:
         ) from None
 
 
-def announced_checksum(
+def declared_checksum(
     values: dict[str, str], *, trailer_header: str = "", sdk_algorithm: str = ""
-) -> AnnouncedChecksum | None:
+) -> DeclaredChecksum | None:
     """Return the checksum that a request declares, or None.
 
     `values` holds the `x-amz-checksum-*` headers by lowercase name, excluding -type, -algorithm and -mode. Raises
@@ -89,7 +89,7 @@ def announced_checksum(
     if not values and not trailer_header and not sdk_algorithm:
         return None
     for name in values:
-        if name not in _ALGORITHM_OF_HEADER:
+        if name not in _ALGORITHM_BY_HEADER:
             raise S3Error("InvalidRequest", "The algorithm type you specified in x-amz-checksum- header is invalid.")
     if len(values) + bool(trailer_header) > 1:
         raise S3Error(
@@ -97,32 +97,32 @@ def announced_checksum(
         )
     wanted = parse_algorithm(sdk_algorithm) if sdk_algorithm else None
     if trailer_header:
-        algorithm = _ALGORITHM_OF_HEADER.get(trailer_header.strip().lower())
+        algorithm = _ALGORITHM_BY_HEADER.get(trailer_header.strip().lower())
         if algorithm is None:
             raise S3Error("InvalidRequest", "The value specified in the x-amz-trailer header is not supported")
-        announced = AnnouncedChecksum(algorithm)
+        declared = DeclaredChecksum(algorithm)
     elif values:
         (name, value), = values.items()  # fmt: skip
-        announced = AnnouncedChecksum(_ALGORITHM_OF_HEADER[name], _checked(name, value))
+        declared = DeclaredChecksum(_ALGORITHM_BY_HEADER[name], _validate_value(name, value))
     else:
         raise S3Error(
             "InvalidRequest",
             "x-amz-sdk-checksum-algorithm specified, but no corresponding x-amz-checksum-* or x-amz-trailer headers "
             "were found.",
         )
-    if wanted is not None and wanted is not announced.algorithm:
+    if wanted is not None and wanted is not declared.algorithm:
         raise S3Error("InvalidRequest", "Value for x-amz-sdk-checksum-algorithm header is invalid.")
-    return announced
+    return declared
 
 
-def _checked(header: str, value: str) -> str:
-    if not is_checksum_value(_ALGORITHM_OF_HEADER[header], value):
+def _validate_value(header: str, value: str) -> str:
+    if not is_checksum_value(_ALGORITHM_BY_HEADER[header], value):
         raise _invalid_value(header)
     return value
 
 
 def _invalid_value(header: str) -> S3Error:
-    length = DIGEST_BYTES[_ALGORITHM_OF_HEADER[header]]
+    length = DIGEST_BYTES[_ALGORITHM_BY_HEADER[header]]
     return S3Error("InvalidRequest", f"Value for {header} header is invalid. Expecting {length} bytes in base64.")
 
 
@@ -166,7 +166,7 @@ def upload_checksum(algorithm_header: str, type_header: str) -> tuple[ChecksumAl
 
 def parse_object_checksum(header: str, value: str, kind: ChecksumType | None) -> Checksum:
     """Parse the whole-object checksum of CompleteMultipartUpload. A composite checksum ends in `-N`."""
-    algorithm = _ALGORITHM_OF_HEADER.get(header)
+    algorithm = _ALGORITHM_BY_HEADER.get(header)
     if algorithm is None:
         raise S3Error("InvalidRequest", "The algorithm type you specified in x-amz-checksum- header is invalid.")
     plain, dash, count = value.partition("-")

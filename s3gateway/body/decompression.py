@@ -20,7 +20,7 @@ MAX_STREAMS: Final = 65_536
 """The maximum number of concatenated streams. pbzip2 writes one per 900 KB, and empty streams waste CPU time."""
 
 _MAGIC_BYTES: Final = 4
-_REFUSED: Final = {
+_UNSUPPORTED_FORMATS: Final = {
     b"\x28\xb5\x2f\xfd": "zstd",
     b"\x04\x22\x4d\x18": "lz4",
     b"\xff\x06\x00\x00": "S2 or Snappy",
@@ -54,7 +54,7 @@ class _Gzip:
         return plain
 
 
-class UnpackedSource:
+class DecompressingSource:
     """A `PieceSource` that decompresses gzip or bzip2 and passes plain data through.
 
     Raises InvalidRequest for unsupported or damaged input, and EntityTooLarge if the output exceeds `max_bytes`.
@@ -68,14 +68,14 @@ class UnpackedSource:
         self._head = memoryview(b"")
         self._streams = 0
         self._kind: type[_Gzip] | type[bz2.BZ2Decompressor] | None = None
-        self._unpacker: _Gzip | bz2.BZ2Decompressor | None = None
-        self._begun = False
+        self._decompressor: _Gzip | bz2.BZ2Decompressor | None = None
+        self._started = False
         self._unpacked_bytes = 0
 
     async def read(self) -> bytes:
-        if not self._begun:
-            await self._begin()
-        plain = await self._plain() if self._kind is None else await self._unpack()
+        if not self._started:
+            await self._detect_format()
+        plain = await self._read_plain() if self._kind is None else await self._decompress()
         self._unpacked_bytes += len(plain)
         if self._unpacked_bytes > self._max_bytes:
             raise S3Error(
@@ -85,8 +85,8 @@ class UnpackedSource:
             )
         return plain
 
-    async def _begin(self) -> None:
-        self._begun = True
+    async def _detect_format(self) -> None:
+        self._started = True
         head = b""
         while len(head) < _MAGIC_BYTES and (piece := await self._source.read()):
             head += piece
@@ -96,17 +96,18 @@ class UnpackedSource:
             self._kind = _Gzip
         elif magic.startswith(b"BZh"):
             self._kind = bz2.BZ2Decompressor
-        elif magic in _REFUSED:
+        elif magic in _UNSUPPORTED_FORMATS:
             raise S3Error(
                 "InvalidRequest",
-                f"The archive is compressed with {_REFUSED[magic]}. Send it plain, or packed with gzip or bzip2.",
+                f"The archive is compressed with {_UNSUPPORTED_FORMATS[magic]}. Send it plain, "
+                "or packed with gzip or bzip2.",
             )
 
-    async def _plain(self) -> bytes:
+    async def _read_plain(self) -> bytes:
         head, self._head = self._head, memoryview(b"")
         return bytes(head) if head else await self._source.read()
 
-    async def _packed(self) -> bytes:
+    async def _read_compressed(self) -> bytes:
         if self._rest:
             rest, self._rest = self._rest, b""
             return rest
@@ -115,26 +116,26 @@ class UnpackedSource:
         step, self._head = self._head[:STEP_BYTES], self._head[STEP_BYTES:]
         return bytes(step)
 
-    async def _unpack(self) -> bytes:
+    async def _decompress(self) -> bytes:
         plain = b""
         while not plain:
-            unpacker, data = self._unpacker, b""
-            if unpacker is None or unpacker.needs_input:
-                data = await self._packed()
+            decompressor, data = self._decompressor, b""
+            if decompressor is None or decompressor.needs_input:
+                data = await self._read_compressed()
                 if not data:
-                    if unpacker is None:
+                    if decompressor is None:
                         return b""
                     raise S3Error("IncompleteBody", "The compressed archive ends in the middle.")
-            if unpacker is None:
+            if decompressor is None:
                 if not data.strip(b"\0"):  # padding after the last stream
                     continue
-                unpacker = self._next_stream()
+                decompressor = self._next_stream()
             try:
-                plain = await asyncio.to_thread(unpacker.decompress, data, PIECE_BYTES)
+                plain = await asyncio.to_thread(decompressor.decompress, data, PIECE_BYTES)
             except (zlib.error, OSError, ValueError):
                 raise S3Error("InvalidRequest", "The compressed archive is damaged.") from None
-            if unpacker.eof:
-                self._rest, self._unpacker = unpacker.unused_data, None
+            if decompressor.eof:
+                self._rest, self._decompressor = decompressor.unused_data, None
         return plain
 
     def _next_stream(self) -> _Gzip | bz2.BZ2Decompressor:
@@ -143,5 +144,5 @@ class UnpackedSource:
         self._streams += 1
         if self._streams > MAX_STREAMS:
             raise S3Error("InvalidRequest", f"The archive has more than {MAX_STREAMS} compressed streams.")
-        self._unpacker = self._kind()
-        return self._unpacker
+        self._decompressor = self._kind()
+        return self._decompressor

@@ -12,7 +12,7 @@ from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 
 from s3gateway.http.errors import S3Error
-from s3gateway.http.request import header_text, text_as_sent
+from s3gateway.http.request import header_text, raw_header_text
 from s3gateway.http.stream import PieceSource
 
 MAX_FIELD_BYTES: Final = 20 * 1024
@@ -55,11 +55,11 @@ class UploadForm:
                 boundary,
                 {
                     "on_part_begin": self._begin_part,
-                    "on_header_field": self._take_header_name,
-                    "on_header_value": self._take_header_value,
+                    "on_header_field": self._on_header_name,
+                    "on_header_value": self._on_header_value,
                     "on_header_end": self._end_header,
                     "on_headers_finished": self._begin_data,
-                    "on_part_data": self._take_data,
+                    "on_part_data": self._on_data,
                     "on_part_end": self._end_part,
                     "on_end": self._end,
                 },
@@ -67,8 +67,8 @@ class UploadForm:
             )
         except FormParserError:
             raise S3Error("MalformedPOSTRequest") from None
-        self._begun = False
-        self._file_begun = False
+        self._started = False
+        self._file_started = False
         self._ended = False
         self._file: list[bytes] = []
         self._other_bytes = 0
@@ -78,14 +78,14 @@ class UploadForm:
 
     async def open(self) -> None:
         """Read up to the start of the file. Raises IncorrectNumberOfFilesInPostRequest if there is no file."""
-        while not self._file_begun:
+        while not self._file_started:
             await self._advance()
-            if self._ended and not self._file_begun:
+            if self._ended and not self._file_started:
                 raise S3Error("IncorrectNumberOfFilesInPostRequest")
 
-    def bound(self, least_bytes: int, most_bytes: int | None) -> None:
+    def bound(self, min_bytes: int, max_bytes: int | None) -> None:
         """Set the file size limits outside of which `read` raises EntityTooSmall or EntityTooLarge."""
-        self._bounds = least_bytes, most_bytes
+        self._bounds = min_bytes, max_bytes
 
     async def read(self) -> bytes:
         while not self._file and not self._ended:
@@ -93,11 +93,11 @@ class UploadForm:
         piece = b"".join(self._file)
         self._file.clear()
         self._file_bytes += len(piece)
-        least, most = self._bounds
-        if most is not None and self._file_bytes > most:
-            raise self._out_of_bounds("EntityTooLarge", MaxSizeAllowed=most)
-        if not piece and self._file_bytes < least:
-            raise self._out_of_bounds("EntityTooSmall", MinSizeAllowed=least)
+        minimum, maximum = self._bounds
+        if maximum is not None and self._file_bytes > maximum:
+            raise self._out_of_bounds("EntityTooLarge", MaxSizeAllowed=maximum)
+        if not piece and self._file_bytes < minimum:
+            raise self._out_of_bounds("EntityTooSmall", MinSizeAllowed=minimum)
         return piece
 
     def _out_of_bounds(self, code: str, **bound: int) -> S3Error:
@@ -107,9 +107,9 @@ class UploadForm:
     async def _advance(self) -> None:
         piece = await self._source.read()
         # The parser would skip whatever precedes the first boundary.
-        if not piece or not (self._begun or piece.startswith(b"-")):
+        if not piece or not (self._started or piece.startswith(b"-")):
             raise S3Error("MalformedPOSTRequest")
-        self._begun = True
+        self._started = True
         try:
             self._parser.write(piece)
         except FormParserError:
@@ -123,11 +123,11 @@ class UploadForm:
         self._name = ""
         self._value = bytearray()
 
-    def _take_header_name(self, data: bytes, start: int, end: int) -> None:
+    def _on_header_name(self, data: bytes, start: int, end: int) -> None:
         self._count(end - start)
         self._header_name += data[start:end]
 
-    def _take_header_value(self, data: bytes, start: int, end: int) -> None:
+    def _on_header_value(self, data: bytes, start: int, end: int) -> None:
         self._count(end - start)
         self._header_value += data[start:end]
 
@@ -143,24 +143,24 @@ class UploadForm:
         if not self._name:
             raise S3Error("MalformedPOSTRequest")
         if self._name == _FILE:
-            if self._file_begun:
+            if self._file_started:
                 raise S3Error("IncorrectNumberOfFilesInPostRequest")
-            self._file_begun = True
+            self._file_started = True
             self._other_bytes = 0
-            self.file_name = _PATH.sub("", text_as_sent(options.get(b"filename", b"")))
+            self.file_name = _PATH.sub("", raw_header_text(options.get(b"filename", b"")))
 
-    def _take_data(self, data: bytes, start: int, end: int) -> None:
+    def _on_data(self, data: bytes, start: int, end: int) -> None:
         if self._name == _FILE:
             self._file.append(data if end - start == len(data) else data[start:end])
             return
         self._count(end - start)
-        if not self._file_begun:
+        if not self._file_started:
             self._value += data[start:end]
 
     def _end_part(self) -> None:
-        if self._file_begun:
+        if self._file_started:
             return
-        value = text_as_sent(bytes(self._value))
+        value = raw_header_text(bytes(self._value))
         self.fields[self._name] = f"{self.fields[self._name]},{value}" if self._name in self.fields else value
 
     def _end(self) -> None:

@@ -18,9 +18,9 @@ from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication, PayloadKind
 from s3gateway.body.aws_chunked import ChunkedDecoder, ChunkSignatures
 from s3gateway.body.checksums import (
     DEFAULT_ALGORITHM,
-    HEADER_OF,
-    AnnouncedChecksum,
-    announced_checksum,
+    HEADER_BY_ALGORITHM,
+    DeclaredChecksum,
+    declared_checksum,
     encode_checksum,
     is_checksum_value,
     parse_content_md5,
@@ -57,7 +57,7 @@ class RequestBody:
         payload: PayloadAuthentication,
         delimited: bool = True,
         decoder: ChunkedDecoder | None = None,
-        announced: AnnouncedChecksum | None = None,
+        announced: DeclaredChecksum | None = None,
         content_md5: bytes = b"",
     ) -> None:
         self._stream = stream
@@ -86,7 +86,7 @@ class RequestBody:
         return None if self._announced is None else self._announced.algorithm
 
     @property
-    def vouched_for(self) -> bool:
+    def has_integrity_check(self) -> bool:
         """Whether a digest, checksum or signature protects the body's integrity."""
         return bool(self._content_md5) or self._announced is not None or self._payload.kind is not PayloadKind.UNSIGNED
 
@@ -225,17 +225,17 @@ class RequestBody:
 
     # ------------------------------------------------------------ comparing
 
-    def announced_value(self) -> Checksum | None:
+    def declared_value(self) -> Checksum | None:
         """Return the verified checksum that the client declared, if any. Call this after `finish`."""
         if self._announced is None:
             return None
         algorithm = self._announced.algorithm
         return Checksum(algorithm, encode_checksum(self._running[algorithm].digest()))
 
-    def _compare(self, announced: AnnouncedChecksum, computed: str) -> None:
+    def _compare(self, announced: DeclaredChecksum, computed: str) -> None:
         expected = announced.value
         if announced.in_trailer:
-            header = HEADER_OF[announced.algorithm]
+            header = HEADER_BY_ALGORITHM[announced.algorithm]
             expected = self._decoder.trailers[header] if self._decoder is not None else ""
             if not is_checksum_value(announced.algorithm, expected):
                 raise S3Error("InvalidRequest", f"Value for {header} trailing header is invalid.")
@@ -275,7 +275,7 @@ def open_body(
     trailer = (request.header(b"x-amz-trailer") or "").lower() if chunked else ""
     announced = None
     if values or trailer or sdk_algorithm:
-        announced = announced_checksum(
+        announced = declared_checksum(
             values, trailer_header=trailer, sdk_algorithm="" if sdk_algorithm is None else header_text(sdk_algorithm)
         )
     length: int | None
@@ -311,7 +311,7 @@ def open_file(
         length=length,
         max_bytes=settings.max_put_bytes,
         payload=UNSIGNED,
-        announced=announced_checksum(_checksum_values(headers)),
+        announced=declared_checksum(_checksum_values(headers)),
         content_md5=_content_md5(headers),
     )
 
@@ -339,11 +339,11 @@ def _is_framed(request: S3Request, payload: PayloadAuthentication) -> bool:
     if payload.kind.chunked:
         return True
     sent = request.sent_headers
-    labelled = b"aws-chunked" in sent.get(b"content-encoding", b"").lower()
+    labeled = b"aws-chunked" in sent.get(b"content-encoding", b"").lower()
     unsigned = payload.kind is PayloadKind.UNSIGNED
-    decoded = request.headers.get(_DECODED_LENGTH) if labelled else sent.get(_DECODED_LENGTH)
+    decoded = request.headers.get(_DECODED_LENGTH) if labeled else sent.get(_DECODED_LENGTH)
     if decoded is None:
-        if labelled and unsigned:
+        if labeled and unsigned:
             raise S3Error(
                 "InvalidRequest",
                 "Content-Encoding: aws-chunked with an unsigned payload needs x-amz-decoded-content-length, or "

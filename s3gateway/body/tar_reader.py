@@ -23,7 +23,7 @@ _MAX_EXTENSIONS: Final = 16
 """The limit on extended headers before one entry. Archivers write at most two."""
 
 _NUMBER: Final = rb"[0-7]{7}[\0 ]"
-_USUAL: Final = re.compile(
+_COMMON_HEADER: Final = re.compile(
     rb"(?P<name>.{100})(?:%b){3}(?P<size>[0-7]{11})[\0 ][0-7]{11}[\0 ](?P<checksum>[0-7]{6})\0 (?P<kind>[0xg]).{172}"
     rb"(?:%b|\0{8}){2}(?P<prefix>.{155}).{12}" % (_NUMBER, _NUMBER),
     re.DOTALL,
@@ -32,7 +32,7 @@ _USUAL: Final = re.compile(
 _HALF: Final = _BLOCK // 2
 
 _FILES: Final = frozenset((tarfile.REGTYPE, tarfile.AREGTYPE, tarfile.CONTTYPE))
-_NOT_STORED: Final = {
+_SPECIAL_TYPES: Final = {
     tarfile.LNKTYPE: "a hard link",
     tarfile.SYMTYPE: "a symbolic link",
     tarfile.CHRTYPE: "a device",
@@ -89,14 +89,14 @@ class TarReader:
                 records |= found
                 if info.type == tarfile.XGLTYPE:
                     self._global |= found
-                    self._bound(self._global)
+                    self._check_global_size(self._global)
             elif info.type == tarfile.GNUTYPE_LONGNAME:
                 long_name = (await self._extension(info)).rstrip(b"\0").decode("utf-8", "surrogateescape")
             elif info.type == tarfile.GNUTYPE_LONGLINK:
                 await self._extension(info)
             else:
                 return self._entry(info, records, long_name)
-        raise self._fault("an entry has too many extended headers")
+        raise self._fail("an entry has too many extended headers")
 
     async def read(self) -> bytes:
         if not self._left:
@@ -114,19 +114,19 @@ class TarReader:
 
     def _entry(self, info: _Header, records: Mapping[str, str], long_name: str) -> TarEntry:
         name, size = records.get("path") or long_name or info.name, info.size
-        special = _NOT_STORED.get(info.type, "")
+        special = _SPECIAL_TYPES.get(info.type, "")
         if info.type == tarfile.GNUTYPE_SPARSE or any(record.startswith("GNU.sparse.") for record in records):
-            raise self._fault(f"{name!r} is a sparse file; write the archive without --sparse")
+            raise self._fail(f"{name!r} is a sparse file; write the archive without --sparse")
         if info.type not in _FILES and info.type != tarfile.DIRTYPE and not special:
             special = f"of the unknown type {info.type!r}"
         if "size" in records:
             text = records["size"]
             if not (text.isascii() and text.isdigit() and len(text) <= 18):
-                raise self._fault(f"{name!r} has the size {text[:32]!r}")
+                raise self._fail(f"{name!r} has the size {text[:32]!r}")
             size = int(text)
         if size < 0:
-            raise self._fault(f"{name!r} has a negative size")
-        if info.type == tarfile.DIRTYPE or info.type in _NOT_STORED:
+            raise self._fail(f"{name!r} has a negative size")
+        if info.type == tarfile.DIRTYPE or info.type in _SPECIAL_TYPES:
             size = 0  # Archivers record the size of a link's target but write no data.
         self._left, self._padding = size, -size % _BLOCK
         return TarEntry(name, size, info.type == tarfile.DIRTYPE, special, records)
@@ -136,13 +136,13 @@ class TarReader:
         if not block or block == _END:
             return None
         try:
-            return _usual_header(block) or _any_header(block)
+            return _parse_common_header(block) or _parse_any_header(block)
         except (tarfile.HeaderError, ValueError):
-            raise self._fault("a header is malformed") from None
+            raise self._fail("a header is malformed") from None
 
     async def _extension(self, info: _Header) -> bytes:
         if not 0 <= info.size <= MAX_RECORDS_BYTES:
-            raise self._fault(f"an extended header has more than {MAX_RECORDS_BYTES} bytes")
+            raise self._fail(f"an extended header has more than {MAX_RECORDS_BYTES} bytes")
         return (await self._take(info.size + -info.size % _BLOCK))[: info.size]
 
     def _parse_records(self, data: bytes) -> dict[str, str]:
@@ -157,17 +157,17 @@ class TarReader:
             record = data[position + len(digits) + 1 : end]
             name, equals, value = record[:-1].partition(b"=")
             if not equals or end > len(data) or record[-1:] != b"\n":
-                raise self._fault("an extended header is malformed")
+                raise self._fail("an extended header is malformed")
             try:
                 records[name.decode()] = value.decode()
             except UnicodeDecodeError:
-                raise self._fault("an extended header is not UTF-8") from None
+                raise self._fail("an extended header is not UTF-8") from None
             position = end
         return records
 
-    def _bound(self, records: Mapping[str, str]) -> None:
+    def _check_global_size(self, records: Mapping[str, str]) -> None:
         if sum(len(name) + len(value) for name, value in records.items()) > MAX_RECORDS_BYTES:
-            raise self._fault(f"global headers have more than {MAX_RECORDS_BYTES} bytes")
+            raise self._fail(f"global headers have more than {MAX_RECORDS_BYTES} bytes")
 
     async def _take(self, count: int, *, may_end: bool = False) -> bytes:
         """Read exactly `count` bytes. With `may_end`, return b"" if the input has already ended."""
@@ -193,14 +193,14 @@ class TarReader:
             raise S3Error("IncompleteBody", "The tar archive ends in the middle of an entry.")
         return memoryview(piece)
 
-    def _fault(self, what: str) -> S3Error:
+    def _fail(self, what: str) -> S3Error:
         self.failed = True
         return S3Error("InvalidRequest", f"The body is not a tar archive that can be unpacked: {what}.")
 
 
-def _usual_header(block: bytes) -> _Header | None:
+def _parse_common_header(block: bytes) -> _Header | None:
     """Parse a header of the usual form, or return None if it needs the full parser."""
-    found = _USUAL.fullmatch(block)
+    found = _COMMON_HEADER.fullmatch(block)
     if found is None:
         return None
     name, size, checksum, kind, prefix = found.groups()
@@ -214,7 +214,7 @@ def _usual_header(block: bytes) -> _Header | None:
     return _Header(path.decode("utf-8", "surrogateescape"), int(size, 8), kind)
 
 
-def _any_header(block: bytes) -> _Header:
+def _parse_any_header(block: bytes) -> _Header:
     info = tarfile.TarInfo.frombuf(block, "utf-8", "surrogateescape")
     return _Header(info.name, info.size, info.type)
 

@@ -13,25 +13,25 @@ from anvil.s3.signature import ALGORITHM
 from dataplane.access.mandates import Mandate
 from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.errors import AccessDenied, DomainError, InvalidKey
-from s3gateway.accounting import Outcome
-from s3gateway.admission.inflight import Flights
+from s3gateway.accounting import RequestOutcome
+from s3gateway.admission.inflight import InflightRequests
 from s3gateway.auth.authenticate import IN_HEADER
 from s3gateway.auth.payload import EMPTY_SHA256
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.errors import S3Error
-from s3gateway.http.request import S3Request, Signature
+from s3gateway.http.request import S3Request, SignatureInfo
 from s3gateway.http.response import Response
 from s3gateway.http.stream import no_body
 from s3gateway.native.errors import to_domain_error
 from s3gateway.operations.call import Call
 from s3gateway.routing.addressing import check_key
 from s3gateway.routing.table import OPERATIONS
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 
 USER_AGENT: Final = b"Anvil-background-work"
 """Identifies delegated operations in access logs and for `aws:UserAgent`."""
 _OPERATIONS: Final = {row.name: row for row in OPERATIONS}
-_SIGNATURE: Final = Signature(IN_HEADER, ALGORITHM, payload_hash=EMPTY_SHA256.encode())
+_SIGNATURE: Final = SignatureInfo(IN_HEADER, ALGORITHM, payload_hash=EMPTY_SHA256.encode())
 """The signature attributed to background work.
 
 No signature is sent that could leak or be replayed, so policies against weak signatures should not block the work.
@@ -41,25 +41,25 @@ _NO_HEADERS: Final[Mapping[bytes, bytes]] = {}
 
 @dataclass(frozen=True, slots=True)
 class DelegatedCalls:
-    services: Services
-    flights: Flights
+    services: GatewayServices
+    flights: InflightRequests
     mandate: Mandate
     principal: Principal | None
 
     @asynccontextmanager
-    async def checking(
+    async def check_call(
         self, operation: str, bucket: BucketRecord, key: str, headers: Mapping[bytes, bytes] = _NO_HEADERS
     ) -> AsyncIterator[Call]:
         """Yield a call whose key is valid and whose bucket's rules are loaded. The caller still has to authorize it.
 
         S3 errors leave the block as domain errors. Only a refusal is written to the bucket's access log.
         """
-        call, outcome = self._call(operation, bucket, key, headers), Outcome()
+        call, outcome = self._call(operation, bucket, key, headers), RequestOutcome()
         try:
             if not key:
                 raise InvalidKey(key, "a key cannot be empty")
             check_key(key)
-            await call.authorization.learn_rules(bucket)
+            await call.authorization.load_rules(bucket)
             yield call
         except (DomainError, S3Error) as error:
             outcome.fail(error)
@@ -70,7 +70,7 @@ class DelegatedCalls:
             raise self._domain_error(error, operation, bucket, key) from error
 
     @asynccontextmanager
-    async def making(
+    async def logged_call(
         self,
         operation: str,
         bucket: BucketRecord,
@@ -79,9 +79,9 @@ class DelegatedCalls:
         *,
         size: int = 0,
     ) -> AsyncIterator[Call]:
-        """Yield a call as `checking` does, but log a success too. `size` is the number of bytes written."""
-        logs, outcome = self.services.access_logs, Outcome()
-        async with self.checking(operation, bucket, key, headers) as call:
+        """Yield a call as `check_call` does, but log a success too. `size` is the number of bytes written."""
+        logs, outcome = self.services.access_logs, RequestOutcome()
+        async with self.check_call(operation, bucket, key, headers) as call:
             yield call
             if logs is not None:
                 await logs.write_change(call.context, Response(200), size)
@@ -103,7 +103,7 @@ class DelegatedCalls:
         context = RequestContext(
             request_id, request, operation, bucket.name, key, principal=self.principal, bucket=bucket
         )
-        return Call(context, self.services, no_body(), self.flights.loose())
+        return Call(context, self.services, no_body(), self.flights.untracked())
 
     def _domain_error(self, error: S3Error, operation: str, bucket: BucketRecord, key: str) -> DomainError:
         if error.code != "AccessDenied":

@@ -6,22 +6,22 @@ from collections.abc import AsyncGenerator
 from dataclasses import replace
 from typing import Protocol
 
-from dataplane.access.mandates import Mandate, Mandator, acting_principal, owner_mandate, owner_principal
+from dataplane.access.mandates import Mandate, MandateKind, acting_principal, owner_mandate, owner_principal
 from dataplane.contracts.values import BucketRecord, ObjectVersion, Principal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded
-from dataplane.objects.bytes_body import WholeBody
+from dataplane.objects.bytes_body import BytesBody
 from dataplane.objects.delegation import IsReplicated
-from s3gateway.admission.inflight import FlightLimits, Flights
+from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.delegation import replicas
 from s3gateway.delegation.calls import DelegatedCalls
 from s3gateway.delegation.inert_metadata import inert_metadata
 from s3gateway.operations.call import Call
 from s3gateway.operations.new_object import new_object
-from s3gateway.operations.sse import is_customers, unsealed
-from s3gateway.services import Services
+from s3gateway.operations.sse import is_sse_c, unseal_version
+from s3gateway.services import GatewayServices
 
 
-class Identities(Protocol):
+class IdentityLookup(Protocol):
     """Looks up the apps, roles and buckets that mandates and stored work refer to. None means deleted or disabled."""
 
     async def app(self, app_id: int) -> Principal | None: ...
@@ -32,10 +32,10 @@ class Identities(Protocol):
 
 
 class GatewayDelegates:
-    def __init__(self, services: Services, identities: Identities) -> None:
+    def __init__(self, services: GatewayServices, identities: IdentityLookup) -> None:
         self._services = services
         self._identities = identities
-        self._flights = Flights(FlightLimits())
+        self._flights = InflightRequests(InflightLimits())
 
     async def bucket(self, bucket_id: int) -> BucketRecord | None:
         found = await self._identities.bucket_by_id(bucket_id)
@@ -52,7 +52,7 @@ class GatewayDelegates:
         headers = {b"content-type": b"text/plain"}
         calls = await self._calls(owner_mandate(bucket))
         unlogged = replace(calls, services=replace(self._services, access_logs=None))
-        async with unlogged.making("PutObject", replace(bucket, quotas=None), key, headers) as call:
+        async with unlogged.logged_call("PutObject", replace(bucket, quotas=None), key, headers) as call:
             await _store(call, data)
 
     async def _calls(self, mandate: Mandate) -> DelegatedCalls:
@@ -60,16 +60,16 @@ class GatewayDelegates:
 
     async def _principal(self, mandate: Mandate) -> Principal | None:
         match mandate.mandator:
-            case Mandator.ANONYMOUS:
+            case MandateKind.ANONYMOUS:
                 return None
-            case Mandator.BUCKET_OWNER:
+            case MandateKind.BUCKET_OWNER:
                 accountless = mandate.tenant_name == self._services.settings.accountless_tenant
                 return owner_principal(mandate, accountless=accountless)
-            case Mandator.APP:
+            case MandateKind.APP:
                 identity = await self._identities.app(mandate.identity_id)
-            case Mandator.ROLE:
+            case MandateKind.ROLE:
                 identity = await self._identities.role(mandate.identity_id)
-            case Mandator.UNKNOWN:
+            case MandateKind.UNKNOWN:
                 raise AccessDenied(f"This node cannot read {mandate.actor}. Upgrade the node.")
         if identity is None or (identity.tenant_id, identity.tenant_name) != (mandate.tenant_id, mandate.tenant_name):
             raise AccessDenied(
@@ -86,25 +86,25 @@ class GatewayDelegate:
         self._calls = calls
 
     async def require_read(self, bucket: BucketRecord, key: str) -> None:
-        async with self._calls.checking("GetObject", bucket, key) as call:
-            await call.authorization.before_look_up()
+        async with self._calls.check_call("GetObject", bucket, key) as call:
+            await call.authorization.before_lookup()
             call.authorization.after_handler()
 
     async def require_write(self, bucket: BucketRecord, key: str) -> None:
-        async with self._calls.checking("PutObject", bucket, key) as call:
-            await call.authorization.before_look_up()
+        async with self._calls.check_call("PutObject", bucket, key) as call:
+            await call.authorization.before_lookup()
 
     async def open(self, bucket: BucketRecord, key: str) -> ObjectVersion:
-        async with self._calls.making("GetObject", bucket, key) as call:
-            await call.authorization.before_look_up()
-            return await _unlocked(call, await call.find_object(with_content=True))
+        async with self._calls.logged_call("GetObject", bucket, key) as call:
+            await call.authorization.before_lookup()
+            return await _unlock(call, await call.find_object(with_content=True))
 
     async def open_original(self, bucket: BucketRecord, key: str, version_id: str) -> ObjectVersion:
-        async with self._calls.making("GetObject", bucket, key) as call:
-            return await _unlocked(call, await replicas.open_original(call, version_id, self._calls.mandate))
+        async with self._calls.logged_call("GetObject", bucket, key) as call:
+            return await _unlock(call, await replicas.open_original(call, version_id, self._calls.mandate))
 
     async def require_original(self, bucket: BucketRecord, key: str) -> None:
-        async with self._calls.checking("GetObject", bucket, key) as call:
+        async with self._calls.check_call("GetObject", bucket, key) as call:
             await replicas.require_original(call)
 
     def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
@@ -112,8 +112,8 @@ class GatewayDelegate:
 
     async def put(self, bucket: BucketRecord, key: str, data: bytes, *, content_type: str) -> None:
         headers = {b"content-type": content_type.encode()}
-        async with self._calls.making("PutObject", bucket, key, headers, size=len(data)) as call:
-            await call.authorization.before_look_up()
+        async with self._calls.logged_call("PutObject", bucket, key, headers, size=len(data)) as call:
+            await call.authorization.before_lookup()
             await _store(call, data)
 
     async def put_replica(
@@ -126,15 +126,15 @@ class GatewayDelegate:
         is_replicated: IsReplicated,
         storage_class: str = "",
     ) -> list[str]:
-        async with self._calls.making("PutObject", bucket, source.key, size=source.size) as call:
-            await replicas.require_no_personal_deny(self._calls, call, "s3:PutObject", source.tags)
+        async with self._calls.logged_call("PutObject", bucket, source.key, size=source.size) as call:
+            await replicas.require_no_principal_deny(self._calls, call, "s3:PutObject", source.tags)
             metadata, renamed = await inert_metadata(source_bucket, source, is_replicated, remote=False)
             source = replace(source, user_metadata=metadata)
             return [*renamed, *await replicas.put_replica(call, source_bucket, source, version_id, storage_class)]
 
     async def put_replica_marker(self, bucket: BucketRecord, key: str, version_id: str) -> None:
-        async with self._calls.making("DeleteObject", bucket, key) as call:
-            await replicas.require_no_personal_deny(self._calls, call, "s3:DeleteObject", {})
+        async with self._calls.logged_call("DeleteObject", bucket, key) as call:
+            await replicas.require_no_principal_deny(self._calls, call, "s3:DeleteObject", {})
             await replicas.put_marker(call, version_id)
 
     async def update_replica(self, source: ObjectVersion, bucket: BucketRecord, version_id: str) -> list[str]:
@@ -143,10 +143,10 @@ class GatewayDelegate:
 
 async def _store(call: Call, data: bytes) -> None:
     attributes = await new_object(call, call.request.headers, size=len(data))
-    await call.objects.put(call.bucket, call.key, WholeBody(data), attributes)
+    await call.objects.put(call.bucket, call.key, BytesBody(data), attributes)
 
 
-async def _unlocked(call: Call, version: ObjectVersion) -> ObjectVersion:
-    if is_customers(version.seal):
+async def _unlock(call: Call, version: ObjectVersion) -> ObjectVersion:
+    if is_sse_c(version.seal):
         raise CustomerKeyNeeded(version.key)
-    return await unsealed(call, call.bucket, version)
+    return await unseal_version(call, call.bucket, version)

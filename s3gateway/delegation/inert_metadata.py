@@ -8,9 +8,9 @@ from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.errors import BrokenLink
 from dataplane.objects.delegation import IsReplicated
 from s3gateway.http.headers import EXTRACT_METADATA
-from s3gateway.operations.extensions.links import LINK, is_link, target_name
+from s3gateway.operations.extensions.links import LINK_METADATA, is_link, target_name
 
-INERT: Final = "anvil-inert-"
+INERT_PREFIX: Final = "anvil-inert-"
 
 
 async def inert_metadata(
@@ -23,9 +23,13 @@ async def inert_metadata(
     """
     commands = [EXTRACT_METADATA] if remote and EXTRACT_METADATA in source.user_metadata else []
     if is_link(source) and not await _has_replicated_target(bucket, source, is_replicated):
-        commands.append(LINK)
-    metadata = {INERT + name if name in commands else name: value for name, value in source.user_metadata.items()}
-    notes = [f"The metadata {name!r} was stored as {INERT + name!r}, so that it has no effect." for name in commands]
+        commands.append(LINK_METADATA)
+    metadata = {
+        INERT_PREFIX + name if name in commands else name: value for name, value in source.user_metadata.items()
+    }
+    notes = [
+        f"The metadata {name!r} was stored as {INERT_PREFIX + name!r}, so that it has no effect." for name in commands
+    ]
     return metadata, notes
 
 

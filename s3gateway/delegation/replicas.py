@@ -8,19 +8,19 @@ from datetime import UTC, datetime
 from typing import Final
 
 from dataplane.access import actions
-from dataplane.access.acl import Ownership, private, read_acl, without_public, write_acl
-from dataplane.access.mandates import Mandate, Mandator
-from dataplane.contracts.guards import Guards
+from dataplane.access.acl import Ownership, private_acl, read_acl, without_public, write_acl
+from dataplane.access.mandates import Mandate, MandateKind
+from dataplane.contracts.guards import WriteGuards
 from dataplane.contracts.values import BucketRecord, DeleteItem, LockMode, ObjectAttributes, ObjectVersion, Retention
 from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
-from dataplane.replication.replica_state import strongest
-from s3gateway.authorization.condition_values import Known, Lock
+from dataplane.replication.replica_state import strongest_retention
+from s3gateway.authorization.condition_values import ExtraValues, RequestedLock
 from s3gateway.authorization.policies import ownership_of
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.delegation.calls import DelegatedCalls
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
-from s3gateway.operations.extensions.links import LINK
+from s3gateway.operations.extensions.links import LINK_METADATA
 from s3gateway.operations.new_object import admit_object
 
 _READ: Final = "s3:GetObjectVersionForReplication"
@@ -29,7 +29,7 @@ _DELETE: Final = "s3:ReplicateDelete"
 _ACL: Final = "s3:PutObjectAcl"
 _TAG: Final = "s3:ReplicateTags"
 
-Update = Callable[[Call, ObjectVersion, ObjectAttributes], Awaitable[None]]
+ReplicaUpdater = Callable[[Call, ObjectVersion, ObjectAttributes], Awaitable[None]]
 
 
 async def open_original(call: Call, version_id: str, mandate: Mandate) -> ObjectVersion:
@@ -38,13 +38,13 @@ async def open_original(call: Call, version_id: str, mandate: Mandate) -> Object
     Another tenant's object also needs an ACL that lets the caller read it.
     """
     version = await call.objects.open(call.bucket, call.key, version_id)
-    known = Known(version_id or "null", existing_tags=version.tags)
+    known = ExtraValues(version_id or "null", existing_tags=version.tags)
     access = await _require(call, actions.OBJECT_READ, _READ, known)
-    if mandate.mandator is not Mandator.BUCKET_OWNER:  # Otherwise a rule would be a way around the Deny.
+    if mandate.mandator is not MandateKind.BUCKET_OWNER:  # Otherwise a rule would be a way around the Deny.
         _require_no_deny(
             call, actions.OBJECT_READ, "s3:GetObject" if version.is_current else "s3:GetObjectVersion", known
         )
-    if not await call.authorization.may_use(access, version):
+    if not await call.authorization.may_access_version(access, version):
         raise S3Error("AccessDenied", "The object belongs to another tenant, and its ACL does not allow reading it.")
     if await ownership_of(call.directory, call.bucket) is Ownership.ENFORCED:
         return replace(version, owner=call.bucket.tenant_name, acl="")
@@ -55,27 +55,29 @@ async def open_original(call: Call, version_id: str, mandate: Mandate) -> Object
 
 
 async def require_original(call: Call) -> None:
-    await _require(call, actions.OBJECT_READ, _READ, Known())
+    await _require(call, actions.OBJECT_READ, _READ, ExtraValues())
 
 
 async def put_replica(
     call: Call, source_bucket: BucketRecord, source: ObjectVersion, version_id: str, storage_class: str
 ) -> list[str]:
-    await _require(call, actions.OBJECT_WRITE, _WRITE, Known(request_tags=source.tags))
+    await _require(call, actions.OBJECT_WRITE, _WRITE, ExtraValues(request_tags=source.tags))
     attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
     attributes = replace(attributes, storage_class=storage_class or source.storage_class)
     _require_lockable(call, _retention(attributes), hold=bool(attributes.legal_hold))
     # `inert_metadata` has already checked any link, so the author needs no read permission on its target.
-    unlinked = {name: value for name, value in source.user_metadata.items() if name != LINK}
+    unlinked = {name: value for name, value in source.user_metadata.items() if name != LINK_METADATA}
     attributes = await admit_object(
         call, {}, replace(attributes, user_metadata=unlinked), size=source.size, source=source
     )
     attributes = replace(attributes, user_metadata=source.user_metadata)
-    await call.objects.copy(source_bucket, source, call.bucket, call.key, attributes, Guards(replica_of=version_id))
+    await call.objects.copy(
+        source_bucket, source, call.bucket, call.key, attributes, WriteGuards(replica_of=version_id)
+    )
     return omitted
 
 
-async def require_no_personal_deny(
+async def require_no_principal_deny(
     calls: DelegatedCalls, call: Call, policy_action: str, tags: Mapping[str, str]
 ) -> None:
     """Raise AccessDenied if a policy denies the ordinary write specifically to the replication rule's author.
@@ -83,23 +85,23 @@ async def require_no_personal_deny(
     A Deny that also applies to anonymous callers is ignored, since it serves to make the bucket read-only or to require
     a header.
     """
-    access = _access(call, actions.OBJECT_WRITE, policy_action, Known(request_tags=tags))
-    if calls.mandate.mandator is Mandator.BUCKET_OWNER or not call.authorization.denies(access):
+    access = _access(call, actions.OBJECT_WRITE, policy_action, ExtraValues(request_tags=tags))
+    if calls.mandate.mandator is MandateKind.BUCKET_OWNER or not call.authorization.denies(access):
         return
-    async with replace(calls, principal=None).checking("PutObject", call.bucket, call.key) as anybody:
-        is_general = anybody.authorization.denies(access)
+    async with replace(calls, principal=None).check_call("PutObject", call.bucket, call.key) as anonymous:
+        is_general = anonymous.authorization.denies(access)
     if not is_general:
         raise S3Error("AccessDenied", f"A policy denies {policy_action}.")
 
 
-def _require_no_deny(call: Call, action: str, policy_action: str, known: Known) -> None:
+def _require_no_deny(call: Call, action: str, policy_action: str, known: ExtraValues) -> None:
     if call.authorization.denies(_access(call, action, policy_action, known)):
         raise S3Error("AccessDenied", f"A policy denies {policy_action}.")
 
 
 def _require_lockable(call: Call, retention: Retention | None, *, hold: bool) -> None:
     """Raise if a policy denies setting this lock."""
-    known = Known(lock=Lock(retention, hold or None))
+    known = ExtraValues(lock=RequestedLock(retention, hold or None))
     if retention is not None:
         _require_no_deny(call, actions.OBJECT_WRITE, "s3:PutObjectRetention", known)
     if hold:
@@ -107,8 +109,10 @@ def _require_lockable(call: Call, retention: Retention | None, *, hold: bool) ->
 
 
 async def put_marker(call: Call, version_id: str) -> None:
-    await _require(call, actions.OBJECT_DELETE, _DELETE, Known())
-    [outcome] = await call.objects.delete(call.bucket, [DeleteItem(call.key, conditions=Guards(replica_of=version_id))])
+    await _require(call, actions.OBJECT_DELETE, _DELETE, ExtraValues())
+    [outcome] = await call.objects.delete(
+        call.bucket, [DeleteItem(call.key, conditions=WriteGuards(replica_of=version_id))]
+    )
     if isinstance(outcome, DomainError):
         raise outcome
 
@@ -120,15 +124,15 @@ async def update_replica(
 
     Each change is a separate operation, so that a denied one does not block a new protection.
     """
-    async with calls.checking("PutObject", bucket, source.key) as call:
-        await _require(call, actions.OBJECT_WRITE, _WRITE, Known(request_tags=source.tags))
+    async with calls.check_call("PutObject", bucket, source.key) as call:
+        await _require(call, actions.OBJECT_WRITE, _WRITE, ExtraValues(request_tags=source.tags))
         replica = await call.objects.head(bucket, source.key, version_id)
-        wanted, omitted = await _attributes(call, source, replica.owner or bucket.tenant_name, replica)
+        desired, omitted = await _attributes(call, source, replica.owner or bucket.tenant_name, replica)
     refusals: list[DomainError] = []
-    for operation, update in _updates(replica, wanted):
+    for operation, update in _updates(replica, desired):
         try:
-            async with calls.making(operation, bucket, source.key) as call:
-                await update(call, replica, wanted)
+            async with calls.logged_call(operation, bucket, source.key) as call:
+                await update(call, replica, desired)
         except Unavailable:
             raise
         except DomainError as refusal:
@@ -147,22 +151,24 @@ async def _attributes(
     retained = _retention(source) is not None
     if not has_lock and (retained or source.legal_hold):
         raise ObjectLockDisabled(bucket.name)
-    acl = read_acl(source.acl, source.owner or owner) if source.acl else private(owner)
+    acl = read_acl(source.acl, source.owner or owner) if source.acl else private_acl(owner)
     if await ownership_of(call.directory, bucket) is Ownership.ENFORCED:
         if source.acl:
             omitted.append(f"The ACL was left out because {bucket.name!r} has ACLs disabled (BucketOwnerEnforced).")
         owner = owner if replica is not None else bucket.tenant_name
-        acl = private(owner)
+        acl = private_acl(owner)
     elif call.public_access.block_public_acls and (allowed := without_public(acl)) != acl:
         omitted.append(f"The public grants of the ACL were left out because {bucket.name!r} has BlockPublicAcls.")
         acl = allowed
-    kept = private(owner) if replica is None else (*private(owner), *read_acl(replica.acl, owner))
-    if not set(acl) <= set(kept) and call.authorization.denies(_access(call, actions.OBJECT_ACL, _ACL, Known())):
+    existing_grants = private_acl(owner) if replica is None else (*private_acl(owner), *read_acl(replica.acl, owner))
+    if not set(acl) <= set(existing_grants) and call.authorization.denies(
+        _access(call, actions.OBJECT_ACL, _ACL, ExtraValues())
+    ):
         omitted.append(f"Grants of the ACL were left out because a policy denies {_ACL} in {bucket.name!r}.")
-        acl = tuple(grant for grant in acl if grant in kept)
+        acl = tuple(grant for grant in acl if grant in existing_grants)
     tags = source.tags
     present_tags = {} if replica is None else replica.tags
-    known = Known(request_tags=tags, existing_tags=present_tags)
+    known = ExtraValues(request_tags=tags, existing_tags=present_tags)
     if tags != present_tags and call.authorization.denies(_access(call, actions.OBJECT_WRITE, _TAG, known)):
         omitted.append(f"The tags were left out because a policy denies {_TAG} in {bucket.name!r}.")
         tags = present_tags
@@ -179,49 +185,49 @@ async def _attributes(
     return attributes, omitted
 
 
-def _updates(replica: ObjectVersion, wanted: ObjectAttributes) -> list[tuple[str, Update]]:
+def _updates(replica: ObjectVersion, desired: ObjectAttributes) -> list[tuple[str, ReplicaUpdater]]:
     """Return the S3 operations that bring the replica up to date."""
-    updates: list[tuple[str, Update]] = []
-    if wanted.legal_hold is not None and wanted.legal_hold != bool(replica.legal_hold):
+    updates: list[tuple[str, ReplicaUpdater]] = []
+    if desired.legal_hold is not None and desired.legal_hold != bool(replica.legal_hold):
         updates.append(("PutObjectLegalHold", _update_legal_hold))
     # A replica that is retained for longer keeps its date: it may have the destination's default retention.
-    retention, present = _retention(wanted), _retention(replica)
-    if retention is not None and strongest(retention, present) != present:
+    retention, present = _retention(desired), _retention(replica)
+    if retention is not None and strongest_retention(retention, present) != present:
         updates.append(("PutObjectRetention", _update_retention))
-    if wanted.acl != replica.acl:
+    if desired.acl != replica.acl:
         updates.append(("PutObjectAcl", _update_acl))
-    if wanted.tags != replica.tags:
+    if desired.tags != replica.tags:
         updates.append(("PutObjectTagging", _update_tags))
     return updates
 
 
-async def _update_legal_hold(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
-    if not wanted.legal_hold:
-        await _require_to_loosen(call, replica, actions.OBJECT_LEGAL_HOLD, "s3:PutObjectLegalHold")
-    _require_lockable(call, None, hold=bool(wanted.legal_hold))
-    await call.objects.put_legal_hold(call.bucket, call.key, replica.version_id, on=bool(wanted.legal_hold))
+async def _update_legal_hold(call: Call, replica: ObjectVersion, desired: ObjectAttributes) -> None:
+    if not desired.legal_hold:
+        await _authorize_weakening(call, replica, actions.OBJECT_LEGAL_HOLD, "s3:PutObjectLegalHold")
+    _require_lockable(call, None, hold=bool(desired.legal_hold))
+    await call.objects.put_legal_hold(call.bucket, call.key, replica.version_id, on=bool(desired.legal_hold))
 
 
-async def _update_retention(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
-    retention = _retention(wanted)
+async def _update_retention(call: Call, replica: ObjectVersion, desired: ObjectAttributes) -> None:
+    retention = _retention(desired)
     if retention is not None:
         present = _retention(replica)
-        stronger = strongest(retention, present)
+        stronger = strongest_retention(retention, present)
         _require_lockable(call, stronger, hold=False)
         # The engine needs the bypass to turn GOVERNANCE into COMPLIANCE. The date is never earlier than before.
         hardens = present is not None and present.mode is not stronger.mode
         await call.objects.put_retention(call.bucket, call.key, replica.version_id, stronger, bypass_governance=hardens)
 
 
-async def _update_acl(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
-    present = {*read_acl(replica.acl, wanted.owner), *private(wanted.owner)}
-    if not present.issuperset(read_acl(wanted.acl, wanted.owner)):
-        await _require_to_loosen(call, replica, actions.OBJECT_ACL, "s3:PutObjectVersionAcl")
-    await call.objects.put_acl(call.bucket, replica, wanted.acl)
+async def _update_acl(call: Call, replica: ObjectVersion, desired: ObjectAttributes) -> None:
+    present = {*read_acl(replica.acl, desired.owner), *private_acl(desired.owner)}
+    if not present.issuperset(read_acl(desired.acl, desired.owner)):
+        await _authorize_weakening(call, replica, actions.OBJECT_ACL, "s3:PutObjectVersionAcl")
+    await call.objects.put_acl(call.bucket, replica, desired.acl)
 
 
-async def _update_tags(call: Call, replica: ObjectVersion, wanted: ObjectAttributes) -> None:
-    await call.objects.put_tags(call.bucket, call.key, replica.version_id, wanted.tags)
+async def _update_tags(call: Call, replica: ObjectVersion, desired: ObjectAttributes) -> None:
+    await call.objects.put_tags(call.bucket, call.key, replica.version_id, desired.tags)
 
 
 def _retention(version: ObjectVersion | ObjectAttributes) -> Retention | None:
@@ -232,23 +238,23 @@ def _retention(version: ObjectVersion | ObjectAttributes) -> Retention | None:
     return Retention(LockMode(version.lock_mode), until)
 
 
-def _access(call: Call, action: str, policy_action: str, known: Known) -> Access:
-    return Access(action, (policy_action,), call.bucket, call.key, known)
+def _access(call: Call, action: str, policy_action: str, known: ExtraValues) -> ResourceAccess:
+    return ResourceAccess(action, (policy_action,), call.bucket, call.key, known)
 
 
-async def _require(call: Call, action: str, policy_action: str, known: Known) -> Access:
+async def _require(call: Call, action: str, policy_action: str, known: ExtraValues) -> ResourceAccess:
     access = _access(call, action, policy_action, known)
     if not await call.authorization.allows(access):
         raise S3Error("AccessDenied", f"Replication needs the grant {action} or {policy_action}, and no Deny.")
     return access
 
 
-async def _require_to_loosen(call: Call, replica: ObjectVersion, action: str, policy_action: str) -> None:
+async def _authorize_weakening(call: Call, replica: ObjectVersion, action: str, policy_action: str) -> None:
     """Authorize a change that weakens a replica's protection.
 
     As on AWS, `s3:ReplicateObject` covers it in policies. Grants must allow `action`, and a Deny of `policy_action`
     applies.
     """
-    known = Known(replica.version_id, existing_tags=replica.tags)
+    known = ExtraValues(replica.version_id, existing_tags=replica.tags)
     await _require(call, action, _WRITE, known)
     _require_no_deny(call, action, policy_action, known)

@@ -15,14 +15,14 @@ _FORWARDED_PROTOCOL: Final = b"x-forwarded-proto"
 FORWARDED: Final = (_FORWARDED_FOR, _FORWARDED_PROTOCOL, b"forwarded")
 
 
-class Origin(NamedTuple):
+class ClientOrigin(NamedTuple):
     """A client's IP address and whether it used TLS. A field is None if it cannot be determined."""
 
     address: str | None
     secure: bool | None
 
 
-def origin_of(request: S3Request, proxies: Sequence[Network]) -> Origin:
+def origin_of(request: S3Request, proxies: Sequence[Network]) -> ClientOrigin:
     """Return the origin of a request.
 
     Only `proxies` are trusted, since other peers can forge forwarding headers or pass on forged ones. The client is the
@@ -30,25 +30,25 @@ def origin_of(request: S3Request, proxies: Sequence[Network]) -> Origin:
     """
     peer = _address(request.client_host)
     headers = request.headers
-    if peer is None or not _is_known(peer, proxies):
+    if peer is None or not _is_trusted(peer, proxies):
         if any(name in headers for name in FORWARDED):
-            return Origin(None, None)
-        return Origin(None if peer is None else str(peer), request.scheme == "https")
+            return ClientOrigin(None, None)
+        return ClientOrigin(None if peer is None else str(peer), request.scheme == "https")
     client: IPv4Address | IPv6Address | None = peer
     for text in reversed(headers.get(_FORWARDED_FOR, b"").decode("latin-1").split(",")):
         if text.strip():
             client = _address(text.strip())
-        if client is None or not _is_known(client, proxies):
+        if client is None or not _is_trusted(client, proxies):
             break
     protocol = headers.get(_FORWARDED_PROTOCOL)
     scheme = request.scheme if protocol is None else protocol.decode("latin-1").rpartition(",")[2].strip().lower()
-    return Origin(None if client is None else str(client), scheme == "https")
+    return ClientOrigin(None if client is None else str(client), scheme == "https")
 
 
-def scheme_of_client(request: S3Request) -> str:
+def client_scheme(request: S3Request) -> str:
     """Return the client's URL scheme as reported by any proxy. Use it only for URLs sent back to the same client."""
-    said = (request.header(_FORWARDED_PROTOCOL) or request.scheme).partition(",")[0]
-    return "https" if said.strip().lower() == "https" else "http"
+    reported = (request.header(_FORWARDED_PROTOCOL) or request.scheme).partition(",")[0]
+    return "https" if reported.strip().lower() == "https" else "http"
 
 
 def _address(text: str) -> IPv4Address | IPv6Address | None:
@@ -60,5 +60,5 @@ def _address(text: str) -> IPv4Address | IPv6Address | None:
     return mapped or address
 
 
-def _is_known(address: IPv4Address | IPv6Address, proxies: Sequence[Network]) -> bool:
+def _is_trusted(address: IPv4Address | IPv6Address, proxies: Sequence[Network]) -> bool:
     return any(address in network for network in proxies)

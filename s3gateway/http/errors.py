@@ -242,7 +242,7 @@ def no_object_lock() -> S3Error:
     return S3Error("InvalidRequest", "Bucket is missing Object Lock Configuration")
 
 
-def sealed_object() -> S3Error:
+def customer_key_required() -> S3Error:
     """Build the error for reading an SSE-C object without the customer's key."""
     return S3Error(
         "InvalidRequest",

@@ -52,7 +52,7 @@ _CHARSETS: Final = frozenset(
 
 Some of Python's other codecs run their own algorithms (punycode) or produce lone surrogates (utf-7).
 """
-_UNSENDABLE: Final = re.compile(r"[^\x20-\x7e]")
+_NON_PRINTABLE: Final = re.compile(r"[^\x20-\x7e]")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _ISO_DATE: Final = re.compile(r"\d{4}-\d{2}-\d{2}T")
 
@@ -78,7 +78,7 @@ def _iso_date_of(epoch_seconds: int) -> str:
     return f"{datetime.fromtimestamp(epoch_seconds, UTC):%Y-%m-%dT%H:%M:%S}.000Z"
 
 
-def written_date(moment: datetime) -> str:
+def last_modified_text(moment: datetime) -> str:
     """Format a modification time for an XML document, truncated to seconds to match the Last-Modified header."""
     return _iso_date_of(int(moment.timestamp()))
 
@@ -100,7 +100,7 @@ def version_text(version_id: str) -> str:
     return "null" if version_id == NULL_VERSION else version_id
 
 
-def named_version(request: S3Request) -> str | None:
+def requested_version(request: S3Request) -> str | None:
     """Return the query's `versionId` in its stored form, or None if the query has none."""
     query = request.query
     return parse_version_id(query.get("versionId")) if "versionId" in query else None
@@ -139,7 +139,7 @@ def user_metadata(headers: Mapping[bytes, bytes], limit_bytes: int) -> dict[str,
     for name, raw in headers.items():
         if name.startswith(USER_METADATA_PREFIX):
             value = header_text(raw)
-            found[_metadata_name(name)] = decode_words(value) if "=?" in value else value
+            found[_metadata_name(name)] = decode_rfc2047(value) if "=?" in value else value
     if EXTRACT_METADATA in found and found[EXTRACT_METADATA].strip().lower() == "true":
         del found[EXTRACT_METADATA]
     size = len("".join((*found, *found.values())).encode())
@@ -157,7 +157,7 @@ def _metadata_name(header: bytes) -> str:
     return header_text(header[_USER_METADATA_PREFIX_BYTES:])
 
 
-def decode_words(value: str) -> str:
+def decode_rfc2047(value: str) -> str:
     """Decode a value that consists only of RFC 2047 encoded words. Return other or malformed values unchanged."""
     if _ENCODED_WORDS.fullmatch(value) is None:
         return value
@@ -173,16 +173,16 @@ def decode_words(value: str) -> str:
     return value if _CONTROL.search(decoded) else decoded
 
 
-def encode_words(value: str) -> str:
+def encode_rfc2047(value: str) -> str:
     """Encode a value that is not printable ASCII as one RFC 2047 word, so that any HTTP client accepts it."""
-    if _UNSENDABLE.search(value) is None:
+    if _NON_PRINTABLE.search(value) is None:
         return value
     return f"=?UTF-8?B?{base64.b64encode(value.encode()).decode()}?="
 
 
 def user_metadata_headers(metadata: Mapping[str, str]) -> Iterable[Header]:
     for name, value in metadata.items():
-        sendable = value if value.isascii() and value.isprintable() else encode_words(value)
+        sendable = value if value.isascii() and value.isprintable() else encode_rfc2047(value)
         yield USER_METADATA_PREFIX + name.encode(), sendable.encode("latin-1")
 
 
@@ -208,8 +208,8 @@ def content_headers(headers: Mapping[bytes, bytes]) -> ObjectHeaders:
 
 
 def without_aws_chunked(encoding: str) -> str:
-    kept = (coding.strip() for coding in encoding.split(","))
-    return ",".join(coding for coding in kept if coding and coding.lower() != "aws-chunked")
+    codings = (coding.strip() for coding in encoding.split(","))
+    return ",".join(coding for coding in codings if coding and coding.lower() != "aws-chunked")
 
 
 @lru_cache(maxsize=1024)
@@ -221,12 +221,12 @@ def content_header_lines(headers: ObjectHeaders) -> tuple[Header, ...]:
     for name, attribute in _CONTENT_HEADERS:
         value: str = getattr(headers, attribute)
         if value:
-            lines.append((name, sendable(value)))
+            lines.append((name, safe_header_value(value)))
         elif name == b"content-type":
             lines.append(_DEFAULT_CONTENT_TYPE_HEADER)
     return tuple(lines)
 
 
-def sendable(value: str) -> bytes:
+def safe_header_value(value: str) -> bytes:
     """Encode a header value as UTF-8, removing control characters to prevent header injection."""
     return _CONTROL.sub("", value).encode()

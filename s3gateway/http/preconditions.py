@@ -23,15 +23,15 @@ _SPACE: Final = re.compile(r"\s*")
 _MAX_ETAGS: Final = 64
 """The maximum number of ETags parsed from one header. Clients send one, and caches send a few."""
 
-_LARGEST_SIZE: Final = 2**63 - 1
+_MAX_SIZE: Final = 2**63 - 1
 """The value to which size conditions are clamped. It matches no object, and the database can still compare it."""
 
 IF_MATCH: Final = b"if-match"
 IF_NONE_MATCH: Final = b"if-none-match"
 IF_MODIFIED_SINCE: Final = b"if-modified-since"
 IF_UNMODIFIED_SINCE: Final = b"if-unmodified-since"
-OF_COPY_SOURCE: Final = b"x-amz-copy-source-"
-OF_RENAME_SOURCE: Final = b"x-amz-rename-source-"
+COPY_SOURCE_PREFIX: Final = b"x-amz-copy-source-"
+RENAME_SOURCE_PREFIX: Final = b"x-amz-rename-source-"
 """The prefix of the four If-* headers when they apply to the source of a rename."""
 
 
@@ -43,21 +43,21 @@ def parse_etags(value: str) -> tuple[str, ...]:
     if value.strip() == "*":
         return ("*",)
     found: list[str] = []
-    position = _end(_GAP, value, 0)
+    position = _skip(_GAP, value, 0)
     while position < len(value) and len(found) < _MAX_ETAGS:
         match = _ETAG.match(value, position)
         if match is not None:
-            position = _end(_SPACE, value, match.end())
+            position = _skip(_SPACE, value, match.end())
             if value[position : position + 1] in (",", ""):
                 found.append(match[1] if match[1] is not None else match[2])
         comma = value.find(",", position)
         if comma < 0:
             break
-        position = _end(_GAP, value, comma)
+        position = _skip(_GAP, value, comma)
     return tuple(found)
 
 
-def _end(pattern: re.Pattern[str], value: str, position: int) -> int:
+def _skip(pattern: re.Pattern[str], value: str, position: int) -> int:
     """Return the position after a match of `pattern`, which may be empty."""
     match = pattern.match(value, position)
     return position if match is None else match.end()
@@ -164,7 +164,7 @@ def parse_condition_date(value: str) -> datetime:
 def parse_condition_size(value: str) -> int:
     if not (value.isascii() and value.isdecimal() and len(value) <= 20):
         raise _invalid_condition("x-amz-if-match-size", value, "is not a size in bytes")
-    return min(int(value), _LARGEST_SIZE)
+    return min(int(value), _MAX_SIZE)
 
 
 def _matches(wanted: tuple[str, ...], etag: str) -> bool:

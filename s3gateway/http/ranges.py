@@ -10,7 +10,7 @@ import re
 from typing import Final
 
 from dataplane.errors import InvalidRange
-from dataplane.ports import FAR, Slice
+from dataplane.ports import MAX_OFFSET, Slice
 from s3gateway.http.errors import invalid_argument
 
 _ONE_RANGE: Final = re.compile(r"bytes=([0-9]{0,20})-([0-9]{0,20})", re.ASCII)
@@ -42,7 +42,7 @@ def as_slice(header: str) -> Slice | None:
     match = _ONE_RANGE.fullmatch(header.strip())
     if match is None:
         return None
-    start, stop = min(int(match[1] or 0), FAR), min(int(match[2] or 0) + 1, FAR)
+    start, stop = min(int(match[1] or 0), MAX_OFFSET), min(int(match[2] or 0) + 1, MAX_OFFSET)
     if not match[1]:
         return (1 - stop, None) if stop > 1 else None
     if not match[2]:

@@ -14,7 +14,7 @@ from s3gateway.http.percent import decode_query_component
 Header = tuple[bytes, bytes]
 
 
-class Query:
+class QueryParams:
     """An ordered multimap of decoded query parameters."""
 
     __slots__ = ("_first", "pairs")
@@ -44,10 +44,10 @@ class Query:
         return self._first.get(name)
 
 
-EMPTY_QUERY = Query(())
+EMPTY_QUERY = QueryParams(())
 
 
-def parse_query(raw: bytes, limit: int) -> Query:
+def parse_query(raw: bytes, limit: int) -> QueryParams:
     """Decode a query string such as `a=1&b&c=%20`.
 
     Raises InvalidURI for malformed escapes, invalid UTF-8 or more than `limit` parameters. Raises InvalidArgument for
@@ -65,10 +65,10 @@ def parse_query(raw: bytes, limit: int) -> Query:
         if item:
             name, _, value = item.partition(b"=")
             pairs.append((decode_query_component(name), decode_query_component(value)))
-    return Query(tuple(pairs))
+    return QueryParams(tuple(pairs))
 
 
-class Signature(NamedTuple):
+class SignatureInfo(NamedTuple):
     """How a request was authenticated, in the terms of S3's condition keys."""
 
     auth_type: str
@@ -122,13 +122,13 @@ class S3Request:
         """The headers as received. `headers` also includes those taken from the query of a presigned URL."""
         self.relayed = False
         """Whether a node in another region forwarded the request."""
-        self.signature: Signature | None = None
+        self.signature: SignatureInfo | None = None
         """The details of the S3 signature, set once it has been verified."""
         self.client_host = client_host
         self.scheme = scheme
         self.http_version = http_version
         self.query_limit = query_limit
-        self._query: Query | None = None if raw_query else EMPTY_QUERY
+        self._query: QueryParams | None = None if raw_query else EMPTY_QUERY
 
     @classmethod
     def from_scope(cls, scope: Mapping[str, Any], query_limit: int = 256) -> S3Request:
@@ -156,7 +156,7 @@ class S3Request:
         )
 
     @property
-    def query(self) -> Query:
+    def query(self) -> QueryParams:
         parsed = self._query
         if parsed is None:
             parsed = self._query = parse_query(self.raw_query, self.query_limit)
@@ -179,10 +179,10 @@ class S3Request:
 
 
 def header_text(value: bytes) -> str:
-    return text_as_sent(value).strip()
+    return raw_header_text(value).strip()
 
 
-def text_as_sent(value: bytes) -> str:
+def raw_header_text(value: bytes) -> str:
     """Decode a header value as UTF-8, which S3 clients use for user metadata, falling back to HTTP's Latin-1."""
     try:
         return value.decode()

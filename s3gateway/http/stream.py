@@ -11,8 +11,8 @@ from typing import Protocol
 
 from starlette.types import Message, Receive
 
-Touch = Callable[[], None]
-Pace = Callable[[int], Awaitable[None]]
+ActivityCallback = Callable[[], None]
+ThrottleCallback = Callable[[int], Awaitable[None]]
 
 
 class PieceSource(Protocol):
@@ -27,7 +27,7 @@ class ClientDisconnected(Exception):
     """The client disconnected before its request was complete, so no response can be sent."""
 
 
-def _untouched() -> None:
+def _noop() -> None:
     return None
 
 
@@ -39,7 +39,7 @@ class RequestStream:
 
     __slots__ = ("_receive", "_touch", "finished", "given_up", "pace", "received_bytes", "started", "waiting")
 
-    def __init__(self, receive: Receive, touch: Touch = _untouched) -> None:
+    def __init__(self, receive: Receive, touch: ActivityCallback = _noop) -> None:
         self._receive = receive
         self._touch = touch
         self.started = False
@@ -51,7 +51,7 @@ class RequestStream:
         self.given_up = False
         """Whether the request timed out, so that the rest of the body should not be awaited."""
         self.received_bytes = 0
-        self.pace: Pace | None = None
+        self.pace: ThrottleCallback | None = None
         """An optional callback that is awaited after each piece to throttle the sender."""
 
     async def read(self) -> bytes:

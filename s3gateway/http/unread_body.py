@@ -14,7 +14,7 @@ from s3gateway.http.stream import ClientDisconnected, RequestStream
 from s3gateway.settings import GatewaySettings
 
 
-class Remainder(enum.Enum):
+class UnreadBodyState(enum.Enum):
     NOTHING = "the body is read to its end: the connection can be used again"
     NOT_SENT = "the client waits for 100 Continue, or for nothing at all: what it will send nobody knows, so close"
     SENT_ON = "the client is still sending: reply, read on for a while, close"
@@ -31,24 +31,24 @@ def may_have_body(request: S3Request) -> bool:
     return request.http_version.startswith("2") and request.method in ("PUT", "POST")
 
 
-async def remainder(request: S3Request, stream: RequestStream, settings: GatewaySettings) -> Remainder:
+async def unread_body_state(request: S3Request, stream: RequestStream, settings: GatewaySettings) -> UnreadBodyState:
     """Return the state of the unread body.
 
     A short remainder is drained first, because most clients read the response only after sending everything.
     """
     if stream.given_up:
-        return Remainder.NOT_SENT
+        return UnreadBodyState.NOT_SENT
     headers = request.headers
     if not stream.started and headers.get(b"expect", b"").lower() == b"100-continue":
-        return Remainder.NOT_SENT
+        return UnreadBodyState.NOT_SENT
     length = headers.get(b"content-length", b"")
     if length.isdigit() and len(length) < 20:
         left_bytes = int(length) - stream.received_bytes
         if left_bytes <= settings.drain_before_reply_bytes and await drain(
             stream, settings.drain_before_reply_bytes, settings.drain_seconds
         ):
-            return Remainder.NOTHING
-    return Remainder.SENT_ON
+            return UnreadBodyState.NOTHING
+    return UnreadBodyState.SENT_ON
 
 
 async def drain(stream: RequestStream, limit_bytes: int, timeout_seconds: float) -> bool:

@@ -8,8 +8,8 @@ from typing import Final
 
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import AccountCall, Accounts
-from s3gateway.admission.body_buffer import read_whole
-from s3gateway.admission.inflight import Flight
+from s3gateway.admission.body_buffer import read_full_body
+from s3gateway.admission.inflight import InflightRequest
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
@@ -17,16 +17,16 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
 from s3gateway.iam.calls import parse_parameters
-from s3gateway.iam.error_codes import refusal
+from s3gateway.iam.error_codes import to_iam_error
 from s3gateway.iam.responses import error_document, result_document
-from s3gateway.routing.spec import Operation, Scope
+from s3gateway.routing.spec import Operation, ResourceScope
 from s3gateway.settings import KIB, GatewaySettings
 
 logger = logging.getLogger(__name__)
 
 MAX_BODY_BYTES: Final = 256 * KIB
 """The maximum size of a request body. It allows for an encoded policy of 6,144 characters plus whitespace."""
-_ROWS: Final = {name: Operation(name.upper(), "POST", Scope.SERVICE, "") for name in ("iam", "sts")}
+_OPERATIONS: Final = {name: Operation(name.upper(), "POST", ResourceScope.SERVICE, "") for name in ("iam", "sts")}
 """The placeholder operations that represent IAM and STS requests in metrics and the access log."""
 
 
@@ -39,15 +39,15 @@ class AccountAdapter:
         self._settings = settings
 
     async def answer(
-        self, service: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight
+        self, service: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
     ) -> Response:
         """Return the result or error response for a request. Only `ClientDisconnected` and unexpected errors escape."""
-        context.operation = _ROWS[service]
+        context.operation = _OPERATIONS[service]
         try:
-            body = await read_whole(
+            body = await read_full_body(
                 stream,
                 flight,
-                most_bytes=MAX_BODY_BYTES,
+                max_bytes=MAX_BODY_BYTES,
                 free_bytes=self._settings.small_body_bytes,
                 step_bytes=MAX_BODY_BYTES,
             )
@@ -64,6 +64,6 @@ class AccountAdapter:
         except (DomainError, S3Error) as error:
             if isinstance(error, Unavailable):
                 logger.warning("%s request failed: %s", service, error)
-            code, status, message = refusal(error, service)
+            code, status, message = to_iam_error(error, service)
             document = error_document(service, code, message, status, context.request_id)
             return Response(status, [(b"content-type", b"text/xml")], document)

@@ -12,13 +12,13 @@ from dataplane import errors
 from s3gateway.http.errors import S3Error
 
 
-class Refusal(NamedTuple):
+class IamErrorInfo(NamedTuple):
     code: str
     status: int
     message: str
 
 
-_KINDS: Final[Mapping[type[errors.DomainError], tuple[str, int]]] = {
+_DOMAIN_CODES: Final[Mapping[type[errors.DomainError], tuple[str, int]]] = {
     errors.NotFound: ("NoSuchEntity", 404),
     errors.AlreadyExists: ("EntityAlreadyExists", 409),
     errors.InUse: ("DeleteConflict", 409),
@@ -36,8 +36,8 @@ _KINDS: Final[Mapping[type[errors.DomainError], tuple[str, int]]] = {
     errors.IssuerUnreachable: ("IDPCommunicationError", 400),
     errors.Unavailable: ("ServiceUnavailable", 503),
 }
-_OF_STS: Final = {"LimitExceeded": ("PackedPolicyTooLarge", 400)}
-_OF_SIGNATURES: Final = {
+_STS_CODES: Final = {"LimitExceeded": ("PackedPolicyTooLarge", 400)}
+_SIGNATURE_CODES: Final = {
     "AuthorizationHeaderMalformed": ("IncompleteSignature", 400),
     "AuthorizationQueryParametersError": ("IncompleteSignature", 400),
     "ExpiredToken": ("ExpiredToken", 403),
@@ -47,13 +47,13 @@ _OF_SIGNATURES: Final = {
 }
 
 
-def refusal(error: errors.DomainError | S3Error, service: str) -> Refusal:
+def to_iam_error(error: errors.DomainError | S3Error, service: str) -> IamErrorInfo:
     """Return the code, status and message for an error. An `S3Error` indicates an invalid request or signature."""
     if isinstance(error, S3Error):
-        code, status = _OF_SIGNATURES.get(error.code, (error.code, error.status))
-        return Refusal(code, status, error.message)
-    code, status = next(_KINDS[kind] for kind in type(error).__mro__ if kind in _KINDS)
+        code, status = _SIGNATURE_CODES.get(error.code, (error.code, error.status))
+        return IamErrorInfo(code, status, error.message)
+    code, status = next(_DOMAIN_CODES[kind] for kind in type(error).__mro__ if kind in _DOMAIN_CODES)
     if service == "sts":
-        code, status = _OF_STS.get(code, (code, status))
+        code, status = _STS_CODES.get(code, (code, status))
     # The unavailable component is named only in the log.
-    return Refusal(code, status, "Try again later." if code == "ServiceUnavailable" else str(error))
+    return IamErrorInfo(code, status, "Try again later." if code == "ServiceUnavailable" else str(error))

@@ -39,14 +39,14 @@ def _write(xml: XmlWriter, name: str, value: Any) -> None:
         case _:
             xml.open(name)
             if isinstance(value, Mapping):
-                for key, one in value.items():
-                    _write(xml, key, one)
+                for key, item in value.items():
+                    _write(xml, key, item)
             elif isinstance(value, tuple):
-                for key, one in value:
-                    _write(xml, "entry", {"key": key, "value": one})
+                for key, item in value:
+                    _write(xml, "entry", {"key": key, "value": item})
             else:
-                for one in value:
-                    _write(xml, "member", one)
+                for item in value:
+                    _write(xml, "member", item)
             xml.close(name)
 
 

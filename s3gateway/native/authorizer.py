@@ -14,14 +14,14 @@ from typing import Final
 from urllib.parse import urlencode
 
 from anvil.s3.request_signing import encoded_path
-from dataplane.access.policy.patterns import Values
+from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
-from dataplane.native.authorizer import Caller, Wanted, Watchable
+from dataplane.native.authorizer import AccessRequest, NativeCaller, WatchScope
 from dataplane.telemetry import metrics
 from s3gateway.access_logs.lines import is_change
-from s3gateway.accounting import Outcome
-from s3gateway.admission.inflight import Ending, Flight, Flights
+from s3gateway.accounting import RequestOutcome
+from s3gateway.admission.inflight import CancelReason, InflightRequest, InflightRequests
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.errors import S3Error
@@ -29,41 +29,44 @@ from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.http.stream import no_body
 from s3gateway.native.admitted_call import AdmittedCall
-from s3gateway.native.errors import raise_refusal, refusing
+from s3gateway.native.errors import raise_domain_error, translate_errors
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_list import VisibleObjects
 from s3gateway.routing.addressing import check_bucket_name, check_key
-from s3gateway.routing.spec import Scope
+from s3gateway.routing.spec import ResourceScope
 from s3gateway.routing.table import OPERATIONS
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 
 logger = logging.getLogger(__name__)
 
-_ROWS: Final = {row.name: row for row in OPERATIONS}
+_OPERATIONS: Final = {row.name: row for row in OPERATIONS}
 
 
 class NativeAuthorizer:
     """A worker's `dataplane.native.authorizer.Authorizer`. It shares its request limits with the S3 gateway."""
 
-    def __init__(self, services: Services, flights: Flights) -> None:
+    def __init__(self, services: GatewayServices, flights: InflightRequests) -> None:
         self._services = services
         self.flights = flights
         self.access_logs = services.access_logs
 
-    def admit(self, wanted: Wanted) -> _Admission:
+    def admit(self, wanted: AccessRequest) -> _Admission:
         return _Admission(self, wanted)
 
-    async def check(self, wanted: Wanted) -> BucketRecord:
-        return (await self._permitted(wanted, partly=False)).bucket
+    async def check(self, wanted: AccessRequest) -> BucketRecord:
+        return (await self._authorize(wanted, allow_partial=False)).bucket
 
-    async def _permitted(self, wanted: Wanted, *, partly: bool) -> Call:
-        """Authorize a call without taking a request slot. With `partly`, permission to see some keys is enough."""
-        call, outcome = self.call(wanted, self.flights.loose()), Outcome()
+    async def _authorize(self, wanted: AccessRequest, *, allow_partial: bool) -> Call:
+        """Authorize a call without taking a request slot.
+
+        With `allow_partial`, permission to see some keys is enough.
+        """
+        call, outcome = self.call(wanted, self.flights.untracked()), RequestOutcome()
         try:
-            with refusing(call):
+            with translate_errors(call):
                 await self.allow(call)
                 call.authorization.after_handler()
-                if call.authorization.visible is not None and not partly:
+                if call.authorization.visible is not None and not allow_partial:
                     raise S3Error("AccessDenied")
             outcome.code = "200"
         except DomainError as error:
@@ -75,13 +78,13 @@ class NativeAuthorizer:
                 self.access_logs.note(call.context, outcome, 0)
         return call
 
-    async def watch(self, wanted: Wanted) -> Watchable:
-        call = await self._permitted(wanted, partly=True)
+    async def watch(self, wanted: AccessRequest) -> WatchScope:
+        call = await self._authorize(wanted, allow_partial=True)
         if call.authorization.visible is None:
-            return Watchable(call.bucket, call.objects)
-        return Watchable(call.bucket, VisibleObjects(call), call.authorization.listed)
+            return WatchScope(call.bucket, call.objects)
+        return WatchScope(call.bucket, VisibleObjects(call), call.authorization.listed)
 
-    def condition_values(self, caller: Caller) -> Values:
+    def condition_values(self, caller: NativeCaller) -> ConditionLookup:
         request = S3Request(
             "POST", b"/", b"", caller.headers, client_host=caller.address, scheme=caller.scheme, http_version="2"
         )
@@ -93,13 +96,13 @@ class NativeAuthorizer:
         operation = context.operation
         assert operation is not None, "every call has one"
         self._check_size(context.request)
-        if operation.scope is not Scope.SERVICE:
+        if operation.scope is not ResourceScope.SERVICE:
             check_bucket_name(context.bucket_name)
         if operation.needs_bucket:
             context.bucket = await call.find_bucket(context.bucket_name)
-        if operation.scope is not Scope.OBJECT or context.key:
+        if operation.scope is not ResourceScope.OBJECT or context.key:
             check_key(context.key)
-            await call.authorization.before_look_up()
+            await call.authorization.before_lookup()
 
     def _check_size(self, request: S3Request) -> None:
         """Apply S3's header size limit to the message fields that correspond to headers and query parameters."""
@@ -108,8 +111,8 @@ class NativeAuthorizer:
         if size > limit:
             raise InvalidArgument("message", f"{size} bytes", f"all but keys and data has at most {limit} together")
 
-    def call(self, wanted: Wanted, flight: Flight) -> Call:
-        caller, operation = wanted.caller, _ROWS[wanted.operation]
+    def call(self, wanted: AccessRequest, flight: InflightRequest) -> Call:
+        caller, operation = wanted.caller, _OPERATIONS[wanted.operation]
         path, query, headers = f"/{wanted.bucket}/{wanted.key}", b"", caller.headers
         if wanted.query:
             query = urlencode(wanted.query).encode()
@@ -138,7 +141,7 @@ class _Admission:
 
     __slots__ = ("_admitted", "_authorizer", "_call", "_flight", "_outcome", "_wanted")
 
-    def __init__(self, authorizer: NativeAuthorizer, wanted: Wanted) -> None:
+    def __init__(self, authorizer: NativeAuthorizer, wanted: AccessRequest) -> None:
         self._authorizer = authorizer
         self._wanted = wanted
 
@@ -148,18 +151,18 @@ class _Admission:
         refused = flights.full
         flight = self._flight = flights.enter()
         call = self._call = authorizer.call(wanted, flight)
-        self._admitted, self._outcome = AdmittedCall(call), Outcome()
+        self._admitted, self._outcome = AdmittedCall(call), RequestOutcome()
         try:
             if refused:
-                flights.turn_away(flight)
+                flights.release_slot(flight)
                 metrics.S3_REFUSALS_REQUESTS.inc()
                 raise Overloaded("The number of requests that this node serves at once")
             principal = wanted.caller.principal
-            flight.belongs_to(principal.tenant_id, principal.tenant_name, principal.rates)
+            flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
             try:
                 await authorizer.allow(call)
             except Exception as error:
-                raise_refusal(call, error)
+                raise_domain_error(call, error)
                 raise
         except BaseException as error:
             self._end(error)
@@ -179,7 +182,7 @@ class _Admission:
                 if logs is not None and is_change(call.context.operation):
                     await logs.write_change(call.context, Response(200), self._admitted.received_bytes)
             except Exception as refusal:
-                raise_refusal(call, refusal)
+                raise_domain_error(call, refusal)
                 raise
         except BaseException as failure:
             self._end(failure)
@@ -195,7 +198,7 @@ class _Admission:
                 outcome.fail(error)
             elif isinstance(error, asyncio.CancelledError):
                 outcome.code = "499"
-                if flight.ending is not None and flight.ending is not Ending.CLIENT_GONE:
+                if flight.ending is not None and flight.ending is not CancelReason.CLIENT_GONE:
                     flight.task.uncancel()
                     operation = self._wanted.operation
                     logger.warning("Native call aborted: %s", flight.ending.value, extra={"operation": operation})

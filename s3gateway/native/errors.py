@@ -55,7 +55,7 @@ def to_domain_error(error: S3Error, key: str = "") -> errors.DomainError:
     return errors.Unavailable(error.message) if error.status >= 500 else errors.BadInput(error.message)
 
 
-def raise_refusal(call: Call, error: Exception) -> None:
+def raise_domain_error(call: Call, error: Exception) -> None:
     """Raise the domain error for `error`, or return if it can propagate unchanged.
 
     A not-found error becomes `AccessDenied` if the caller may not learn which keys exist.
@@ -64,7 +64,7 @@ def raise_refusal(call: Call, error: Exception) -> None:
         return
     failure = to_s3_error(error) if isinstance(error, errors.DomainError) else error
     try:
-        call.authorization.hide_absence(failure)
+        call.authorization.mask_not_found(failure)
     except S3Error:
         raise errors.AccessDenied from None
     if isinstance(error, S3Error):
@@ -72,10 +72,13 @@ def raise_refusal(call: Call, error: Exception) -> None:
 
 
 @contextmanager
-def refusing(call: Call) -> Iterator[None]:
-    """Translate errors in the block with `raise_refusal`. Hot paths use a plain `except`, which has no overhead."""
+def translate_errors(call: Call) -> Iterator[None]:
+    """Translate errors in the block with `raise_domain_error`.
+
+    Hot paths use a plain `except`, which has no overhead.
+    """
     try:
         yield
     except Exception as error:
-        raise_refusal(call, error)
+        raise_domain_error(call, error)
         raise

@@ -2,27 +2,27 @@
 
 from __future__ import annotations
 
-from dataplane.access.acl import AclGrant, Group, Permission, read_acl, write_acl
+from dataplane.access.acl import AclGrant, AclGroup, AclPermission, read_acl, write_acl
 from dataplane.contracts.values import DocumentKind
-from s3gateway.authorization.policies import bucket_acl_now, sole_owner
+from s3gateway.authorization.policies import enforced_owner, fetch_bucket_acl
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_headers import read_version_headers
-from s3gateway.operations.request_acl import asked_acl
+from s3gateway.operations.request_acl import read_request_acl
 from s3gateway.shapes.acl import acl_document
 
 
 async def get_bucket_acl(call: Call) -> Response:
     """Return the bucket's ACL, which by default grants FULL_CONTROL to its tenant."""
-    return xml_response(acl_document(call.bucket.tenant_name, await bucket_acl_now(call.directory, call.bucket)))
+    return xml_response(acl_document(call.bucket.tenant_name, await fetch_bucket_acl(call.directory, call.bucket)))
 
 
 async def put_bucket_acl(call: Call) -> Response:
     """Replace the bucket's ACL. Responds with 400 if object ownership is BucketOwnerEnforced."""
     await _require_acls(call)
     owner = call.bucket.tenant_name
-    text = write_acl(await asked_acl(call, owner=owner), owner)
+    text = write_acl(await read_request_acl(call, owner=owner), owner)
     await call.store_document(DocumentKind.ACL, text.encode() or None)
     return Response(200)
 
@@ -36,13 +36,13 @@ async def get_object_acl(call: Call) -> Response:
     named = call.version_id
     bucket = call.bucket
     version = await call.find_object()
-    enforced = await sole_owner(call.directory, bucket)
+    enforced = await enforced_owner(call.directory, bucket)
     owner = enforced or version.owner or bucket.tenant_name
-    everyone = AclGrant(Group.ALL_USERS, Permission.READ)
+    public_grant = AclGrant(AclGroup.ALL_USERS, AclPermission.READ)
     grants = read_acl("" if enforced else version.acl, owner)
     is_public = bucket.public_read and owner == bucket.tenant_name and b"x-anvil-stored-acl" not in call.request.headers
-    if is_public and everyone not in grants:
-        grants = (everyone, *grants)
+    if is_public and public_grant not in grants:
+        grants = (public_grant, *grants)
     return xml_response(acl_document(owner, grants), headers=read_version_headers(version, named=named is not None))
 
 
@@ -50,14 +50,14 @@ async def put_object_acl(call: Call) -> Response:
     """Replace the ACL of the current or the named version, without changing its owner."""
     await _require_acls(call)
     named = call.version_id
-    with call.refusing_markers():
+    with call.reject_delete_markers():
         version = await call.find_object()
     owner = version.owner or call.bucket.tenant_name
-    acl = write_acl(await asked_acl(call, owner=owner), owner)
+    acl = write_acl(await read_request_acl(call, owner=owner), owner)
     await call.objects.put_acl(call.bucket, version, acl)
     return Response(200, read_version_headers(version, named=named is not None))
 
 
 async def _require_acls(call: Call) -> None:
-    if await sole_owner(call.directory, call.bucket):
+    if await enforced_owner(call.directory, call.bucket):
         raise S3Error("AccessControlListNotSupported")

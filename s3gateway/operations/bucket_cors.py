@@ -16,7 +16,7 @@ _MAX_EXPOSED_BYTES: Final = 4096
 
 async def get_bucket_cors(call: Call) -> Response:
     """Return the bucket's CORS rules, or 404 if it has none."""
-    return await call.stored_document(DocumentKind.CORS, "NoSuchCORSConfiguration")
+    return await call.document_response(DocumentKind.CORS, "NoSuchCORSConfiguration")
 
 
 async def put_bucket_cors(call: Call) -> Response:

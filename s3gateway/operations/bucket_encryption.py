@@ -7,7 +7,7 @@ from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.shapes.default_encryption import (
-    PLAIN_DEFAULT,
+    SSE_S3_DEFAULT,
     default_encryption_document,
     parse_default_encryption,
 )
@@ -19,7 +19,7 @@ async def get_bucket_encryption(call: Call) -> Response:
     document = await call.directory.read_document(call.bucket, DocumentKind.ENCRYPTION)
     if document is None and not call.settings.encrypts_at_rest:
         raise S3Error(absent, fields={"BucketName": call.bucket.name})
-    return xml_response(default_encryption_document(PLAIN_DEFAULT) if document is None else document.encode())
+    return xml_response(default_encryption_document(SSE_S3_DEFAULT) if document is None else document.encode())
 
 
 async def put_bucket_encryption(call: Call) -> Response:

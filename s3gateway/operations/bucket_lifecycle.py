@@ -14,22 +14,22 @@ from uuid import uuid4
 from dataplane.contracts.values import DocumentKind, UploadRecord
 from dataplane.errors import DomainError
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration, write_configuration
-from dataplane.lifecycle.rules import Configuration, Rule, expiry, upload_expiry
+from dataplane.lifecycle.rules import LifecycleConfig, LifecycleRule, expiry, upload_expiry
 from s3gateway.http.errors import S3Error
-from s3gateway.http.headers import http_date, sendable
+from s3gateway.http.headers import http_date, safe_header_value
 from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.shapes.rules.lifecycle import parse_lifecycle
 from s3gateway.shapes.rules.lifecycle_document import lifecycle_document
 
-_MINIMUM: Final = b"x-amz-transition-default-minimum-object-size"
+_MIN_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
 
 
 async def put_bucket_lifecycle_configuration(call: Call) -> Response:
     """Replace all lifecycle rules of the bucket."""
-    configuration = parse_lifecycle(await call.xml_body(), call.request.header(_MINIMUM), new_rule_id)
+    configuration = parse_lifecycle(await call.xml_body(), call.request.header(_MIN_SIZE_HEADER), new_rule_id)
     await call.store_document(DocumentKind.LIFECYCLE, write_configuration(configuration).encode())
-    return Response(200, _minimum(configuration))
+    return Response(200, _min_size_headers(configuration))
 
 
 async def get_bucket_lifecycle_configuration(call: Call) -> Response:
@@ -38,7 +38,7 @@ async def get_bucket_lifecycle_configuration(call: Call) -> Response:
     if text is None:
         raise S3Error("NoSuchLifecycleConfiguration", fields={"BucketName": call.bucket.name})
     configuration = read_configuration(text)
-    return xml_response(lifecycle_document(configuration), headers=_minimum(configuration))
+    return xml_response(lifecycle_document(configuration), headers=_min_size_headers(configuration))
 
 
 async def delete_bucket_lifecycle(call: Call) -> Response:
@@ -55,7 +55,7 @@ async def expiration_headers(
     if found is None:
         return []
     moment, rule_id = found
-    return [(b"x-amz-expiration", b'expiry-date="%b", rule-id="%b"' % (http_date(moment), sendable(rule_id)))]
+    return [(b"x-amz-expiration", b'expiry-date="%b", rule-id="%b"' % (http_date(moment), safe_header_value(rule_id)))]
 
 
 async def abort_headers(call: Call, upload: UploadRecord) -> Headers:
@@ -63,10 +63,10 @@ async def abort_headers(call: Call, upload: UploadRecord) -> Headers:
     found = upload_expiry(await _rules(call), upload.key, upload.initiated_at)
     if found is None:
         return []
-    return [(b"x-amz-abort-date", http_date(found[0])), (b"x-amz-abort-rule-id", sendable(found[1]))]
+    return [(b"x-amz-abort-date", http_date(found[0])), (b"x-amz-abort-rule-id", safe_header_value(found[1]))]
 
 
-async def _rules(call: Call) -> Sequence[Rule]:
+async def _rules(call: Call) -> Sequence[LifecycleRule]:
     bucket, kind = call.bucket, DocumentKind.LIFECYCLE
     try:
         text = await call.directory.document(bucket, kind)
@@ -76,8 +76,8 @@ async def _rules(call: Call) -> Sequence[Rule]:
         return ()
 
 
-def _minimum(configuration: Configuration) -> Headers:
-    return [(_MINIMUM, configuration.transition_minimum.encode())]
+def _min_size_headers(configuration: LifecycleConfig) -> Headers:
+    return [(_MIN_SIZE_HEADER, configuration.transition_minimum.encode())]
 
 
 def new_rule_id() -> str:

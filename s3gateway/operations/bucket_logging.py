@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Final
 
-from dataplane.contracts.log_lines import Source
+from dataplane.contracts.log_lines import LogSource
 from dataplane.contracts.values import BucketRecord, DocumentKind
-from s3gateway.access_logs.delivery import TargetRefusesError
+from s3gateway.access_logs.delivery import LogTargetError
 from s3gateway.access_logs.permission import SERVICE, may_receive_logs
-from s3gateway.access_logs.recorder import AccessLogs, rule_of
-from s3gateway.authorization.policies import rules_of
+from s3gateway.access_logs.recorder import AccessLogRecorder, rule_of
+from s3gateway.authorization.policies import load_bucket_rules
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
@@ -18,7 +18,7 @@ from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
 from s3gateway.shapes.default_encryption import read_default_encryption
 from s3gateway.shapes.logging import flushed_document, logging_document, parse_logging
-from s3gateway.shapes.rules.logging_rule import LoggingRule, allows_keys, read_rule, write_rule
+from s3gateway.shapes.rules.logging_rule import LoggingRule, has_valid_keys, read_rule, write_rule
 from s3gateway.xml.reader import parse
 
 _REQUESTER_PAYS: Final = "Requester"
@@ -44,7 +44,7 @@ async def put_bucket_logging(call: Call) -> Response:
     await call.store_document(DocumentKind.LOGGING, None if rule is None else write_rule(rule).encode())
     if before is None:
         return Response(200)
-    key = await _flushed(call, before, even_empty=rule is not None and before.extended)
+    key = await _try_flush(call, before, even_empty=rule is not None and before.extended)
     for target_id, _ in await call.directory.list_documents(call.bucket, DocumentKind.LOGGING_TARGET):
         if target is None or target_id != str(target.id):
             await call.store_document(DocumentKind.LOGGING_TARGET, None, target_id)
@@ -58,7 +58,7 @@ async def post_bucket_logging(call: Call) -> Response:
         raise S3Error("InvalidArgument", f"Logging is not enabled for the bucket '{call.bucket.name}'.")
     try:
         key = await _logs(call).flush(call.bucket, rule, even_empty=True)
-    except TargetRefusesError as error:
+    except LogTargetError as error:
         raise S3Error("AccessDenied", str(error)) from error
     return xml_response(flushed_document("PostBucketLoggingOutput", key))
 
@@ -67,23 +67,23 @@ async def deliver_before_deletion(call: Call) -> None:
     """Deliver a bucket's pending log lines before it is deleted with its rule. This must not block the deletion."""
     rule = None if call.services.access_logs is None else await rule_of(call.directory, call.bucket)
     if rule is not None and rule.target_bucket != call.bucket.name:  # Logs would make the bucket non-empty.
-        await _flushed(call, rule, even_empty=False)
+        await _try_flush(call, rule, even_empty=False)
 
 
-async def forget_after_deletion(call: Call) -> None:
+async def discard_after_deletion(call: Call) -> None:
     """Discard the lines destined for a deleted bucket, so that a new bucket with its name does not receive them."""
     if call.services.access_logs is not None:
         await call.services.access_logs.delivery.forget(call.bucket.name)
 
 
-async def _flushed(call: Call, rule: LoggingRule, *, even_empty: bool) -> str | None:
+async def _try_flush(call: Call, rule: LoggingRule, *, even_empty: bool) -> str | None:
     try:
         return await _logs(call).flush(call.bucket, rule, even_empty=even_empty)
-    except TargetRefusesError:
+    except LogTargetError:
         return None  # The lines are discarded, and the request still succeeds.
 
 
-def _logs(call: Call) -> AccessLogs:
+def _logs(call: Call) -> AccessLogRecorder:
     if call.services.access_logs is None:
         raise not_implemented("Server access logging")
     return call.services.access_logs
@@ -100,7 +100,7 @@ async def _check_target(call: Call, rule: LoggingRule) -> BucketRecord:
         raise S3Error("AccessDenied", "Only the owner of a bucket can say where its logs go.")
     if target is None or target.region != source.region:
         raise S3Error("InvalidTargetBucketForLogging", fields={"TargetBucket": rule.target_bucket})
-    if not allows_keys(rule.destination(source, datetime.now(UTC))):
+    if not has_valid_keys(rule.destination(source, datetime.now(UTC))):
         raise invalid_argument(
             "TargetPrefix",
             rule.prefix,
@@ -109,18 +109,18 @@ async def _check_target(call: Call, rule: LoggingRule) -> BucketRecord:
         )
     encryption = await call.directory.document(target, DocumentKind.ENCRYPTION)
     if encryption is not None and read_default_encryption(encryption).algorithm != "AES256":
-        raise _unfit(rule, "its default encryption is with a key of KMS, which the logging service cannot use")
+        raise _invalid_target(rule, "its default encryption is with a key of KMS, which the logging service cannot use")
     if await _requester_pays(call, target):
-        raise _unfit(rule, "its requesters pay")
+        raise _invalid_target(rule, "its requesters pay")
     if target.tenant_id != source.tenant_id:
         await _require_permission(call, target, rule)
     return target
 
 
 async def _require_permission(call: Call, target: BucketRecord, rule: LoggingRule) -> None:
-    source, rules = call.bucket, await rules_of(call.directory, target)
+    source, rules = call.bucket, await load_bucket_rules(call.directory, target)
     destination = rule.destination(source, datetime.now(UTC))
-    if not may_receive_logs(rules, target.tenant_name, destination, Source(source.name, source.tenant_name)):
+    if not may_receive_logs(rules, target.tenant_name, destination, LogSource(source.name, source.tenant_name)):
         raise S3Error(
             "AccessDenied",
             f"The policy of the bucket '{target.name}' does not allow {SERVICE} to do s3:PutObject below "
@@ -133,5 +133,5 @@ async def _requester_pays(call: Call, target: BucketRecord) -> bool:
     return text is not None and parse(text.encode()).text_of("Payer") == _REQUESTER_PAYS
 
 
-def _unfit(rule: LoggingRule, reason: str) -> S3Error:
+def _invalid_target(rule: LoggingRule, reason: str) -> S3Error:
     return S3Error("InvalidArgument", f"The bucket '{rule.target_bucket}' cannot be the target of logs: {reason}.")

@@ -8,8 +8,8 @@ from typing import Final
 
 from dataplane.contracts.values import DocumentKind
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
-from dataplane.notifications.messages import greeting
-from dataplane.notifications.subscriptions import Destination, Subscription, replacing
+from dataplane.notifications.messages import build_test_event
+from dataplane.notifications.subscriptions import NotificationDestination, Subscription, carry_over_start_times
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import new_rule_id
@@ -28,27 +28,27 @@ async def put_bucket_notification_configuration(call: Call) -> Response:
     """Replace the bucket's notification configuration and send a test event to each destination."""
     document = await call.xml_body()
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
-    wanted = parse_notifications(document, new_rule_id, now)
-    if not wanted:
-        await settle(call)
+    requested = parse_notifications(document, new_rule_id, now)
+    if not requested:
+        await flush_notifications(call)
         await call.store_document(DocumentKind.NOTIFICATION, None)
         return Response(200)
     if call.services.webhooks is None:
         raise not_implemented("Event notifications")
     webhooks = await call.services.webhooks.ids(call.bucket)
-    found = {each.destination: each.destination.among(webhooks, call.bucket) for each in wanted}
+    found = {each.destination: each.destination.among(webhooks, call.bucket) for each in requested}
     if (call.request.header(_SKIP_VALIDATION) or "").lower() != "true":
         _require_destinations(call, [destination for destination, webhook_id in found.items() if webhook_id is None])
-    await settle(call)
-    subscriptions = replacing(await _subscriptions(call), wanted)
+    await flush_notifications(call)
+    subscriptions = carry_over_start_times(await _subscriptions(call), requested)
     await call.store_document(DocumentKind.NOTIFICATION, write_subscriptions(subscriptions).encode())
-    message = greeting(call.bucket, now, call.context.request_id, call.settings.host_id)
-    there = {webhook_id for webhook_id in found.values() if webhook_id is not None}
-    await call.services.webhooks.send(there, call.context.request_id, message)
+    message = build_test_event(call.bucket, now, call.context.request_id, call.settings.host_id)
+    webhook_ids = {webhook_id for webhook_id in found.values() if webhook_id is not None}
+    await call.services.webhooks.send(webhook_ids, call.context.request_id, message)
     return Response(200)
 
 
-async def settle(call: Call) -> None:
+async def flush_notifications(call: Call) -> None:
     """Wait for past events to be queued under the current configuration, before it is replaced or deleted."""
     if call.services.webhooks is not None and DocumentKind.NOTIFICATION in call.bucket.documents:
         await call.services.webhooks.settle()
@@ -59,7 +59,7 @@ async def _subscriptions(call: Call) -> Sequence[Subscription]:
     return () if text is None else read_subscriptions(text)
 
 
-def _require_destinations(call: Call, missing: Sequence[Destination]) -> None:
+def _require_destinations(call: Call, missing: Sequence[NotificationDestination]) -> None:
     """Raise InvalidArgument for missing destinations.
 
     AWS lists them only in fields that clients do not display, so the message names them too.

@@ -8,7 +8,7 @@ from dataplane.access.acl import is_public
 from dataplane.access.policy.parse import MAX_TEXT_BYTES
 from dataplane.contracts.values import DocumentKind
 from dataplane.errors import MalformedPolicy
-from s3gateway.authorization.policies import bucket_acl_now, parse_beside, public_access_now, read_policy
+from s3gateway.authorization.policies import fetch_bucket_acl, fetch_public_access, parse_policy_async, read_policy
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
@@ -29,8 +29,8 @@ async def put_bucket_policy(call: Call) -> Response:
         text = document.decode(json.detect_encoding(document))
     except UnicodeDecodeError:
         raise MalformedPolicy("This policy contains invalid Json") from None
-    policy = await parse_beside(text, call.bucket.name, accountless=bool(call.settings.accountless_tenant))
-    if policy.is_public and (await public_access_now(call.directory, call.bucket)).block_public_policy:
+    policy = await parse_policy_async(text, call.bucket.name, accountless=bool(call.settings.accountless_tenant))
+    if policy.is_public and (await fetch_public_access(call.directory, call.bucket)).block_public_policy:
         raise S3Error("AccessDenied", "The bucket's public access block (BlockPublicPolicy) forbids this policy.")
     await call.store_document(DocumentKind.POLICY, text.encode())
     return Response(204)
@@ -39,7 +39,7 @@ async def put_bucket_policy(call: Call) -> Response:
 async def get_bucket_policy(call: Call) -> Response:
     """Return the bucket's policy as it was submitted."""
     _require_own_tenant(call)
-    response = await call.stored_document(DocumentKind.POLICY, "NoSuchBucketPolicy")
+    response = await call.document_response(DocumentKind.POLICY, "NoSuchBucketPolicy")
     response.headers = [_JSON]
     return response
 
@@ -58,7 +58,7 @@ async def get_bucket_policy_status(call: Call) -> Response:
     policy = None if text is None else await read_policy(text, bucket.name)
     xml = XmlWriter("PolicyStatus")
     is_open = bucket.public_read or (policy is not None and policy.is_public)
-    xml.flag("IsPublic", is_open or is_public(await bucket_acl_now(call.directory, bucket)))
+    xml.flag("IsPublic", is_open or is_public(await fetch_bucket_acl(call.directory, bucket)))
     return xml_response(xml.document())
 
 

@@ -13,17 +13,17 @@ from typing import Final
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.access.mandates import write_mandate
 from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion, Versioning
-from dataplane.metadata.listings.key_ranges import KeyRange, without
+from dataplane.metadata.listings.key_ranges import KeyRange, difference
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.replication.rules import (
-    Replication,
+    ReplicationConfig,
     ReplicationRule,
     adds_existing,
+    carry_over_start_times,
     read_replication,
-    replacing,
     write_replication,
 )
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import Header
 from s3gateway.http.response import Response, xml_response
@@ -39,33 +39,35 @@ async def put_bucket_replication(call: Call) -> Response:
     """Replace all replication rules. The source and local destination buckets must exist and be versioned."""
     document = await call.xml_body(_MAX_BYTES)
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
-    wanted = parse_replication(document, now, new_rule_id)
-    await _require_versions(call, call.bucket)
-    ids = await _remote_ids(call, wanted)
-    for rule in wanted.rules:
+    requested = parse_replication(document, now, new_rule_id)
+    await _require_versioning(call, call.bucket)
+    ids = await _remote_ids(call, requested)
+    for rule in requested.rules:
         await _require_permission(call, OBJECT_READ, ("s3:GetObjectVersionForReplication",), call.bucket, rule)
-    for name in {rule.bucket for rule in wanted.rules if not rule.remote}:
-        ids[name] = (await _local_destination(call, wanted, name)).id
-    rules = tuple(replace(rule, destination_id=ids[rule.destination]) for rule in wanted.rules)
+    for name in {rule.bucket for rule in requested.rules if not rule.remote}:
+        ids[name] = (await _local_destination(call, requested, name)).id
+    rules = tuple(replace(rule, destination_id=ids[rule.destination]) for rule in requested.rules)
     text = await call.directory.read_document(call.bucket, DocumentKind.REPLICATION)
-    former = None if text is None else read_replication(text)
-    wanted = replacing(former, Replication(rules, wanted.document, write_mandate(call.mandate)))
-    await call.store_document(DocumentKind.REPLICATION, write_replication(wanted).encode())
+    previous = None if text is None else read_replication(text)
+    requested = carry_over_start_times(
+        previous, ReplicationConfig(rules, requested.document, write_mandate(call.mandate))
+    )
+    await call.store_document(DocumentKind.REPLICATION, write_replication(requested).encode())
     if call.services.webhooks is not None:  # The scan also retries what failed under the former rules.
-        await call.services.webhooks.replicate_existing(call.bucket, verify=adds_existing(former, wanted))
+        await call.services.webhooks.replicate_existing(call.bucket, verify=adds_existing(previous, requested))
     return Response(200)
 
 
-async def _local_destination(call: Call, wanted: Replication, name: str) -> BucketRecord:
+async def _local_destination(call: Call, requested: ReplicationConfig, name: str) -> BucketRecord:
     target = await call.directory.bucket(name)
     if target is None or target.region != call.bucket.region or target.id == call.bucket.id:
         raise S3Error("InvalidRequest", f"Destination bucket must exist in this region, and be another one: '{name}'.")
-    await call.authorization.learn_rules(target)
-    for rule in wanted.rules:
+    await call.authorization.load_rules(target)
+    for rule in requested.rules:
         if rule.destination == name:
             written = ("s3:ReplicateObject", *(["s3:ReplicateDelete"] if rule.markers else ()))
             await _require_permission(call, OBJECT_WRITE, written, target, rule)
-    await _require_versions(call, target)
+    await _require_versioning(call, target)
     return target
 
 
@@ -111,7 +113,7 @@ async def require_no_replication(call: Call) -> None:
         )
 
 
-async def _require_versions(call: Call, bucket: BucketRecord) -> None:
+async def _require_versioning(call: Call, bucket: BucketRecord) -> None:
     if (await call.objects.bucket_state(bucket)).versioning is not Versioning.ENABLED:
         raise S3Error(
             "InvalidRequest",
@@ -120,9 +122,9 @@ async def _require_versions(call: Call, bucket: BucketRecord) -> None:
         )
 
 
-async def _remote_ids(call: Call, wanted: Replication) -> dict[str, int]:
+async def _remote_ids(call: Call, requested: ReplicationConfig) -> dict[str, int]:
     """Map each remote destination to the ID of its remote endpoint."""
-    rules = [rule for rule in wanted.rules if rule.remote]
+    rules = [rule for rule in requested.rules if rule.remote]
     webhooks = call.services.webhooks
     known = await webhooks.remotes(call.bucket) if rules and webhooks is not None else {}
     if missing := {rule.remote for rule in rules}.difference(known):
@@ -138,8 +140,8 @@ async def _require_permission(
     call: Call, action: str, policy_actions: tuple[str, ...], bucket: BucketRecord, rule: ReplicationRule
 ) -> None:
     prefix = rule.filter.prefix or ""
-    scope = await call.authorization.scope(Access(action, policy_actions, bucket), prefix)
-    if without((KeyRange.below(prefix),), scope.sure):
+    scope = await call.authorization.scope(ResourceAccess(action, policy_actions, bucket), prefix)
+    if difference((KeyRange.below(prefix),), scope.sure):
         raise S3Error(
             "AccessDenied",
             f"To replicate below '{prefix}' takes {' and '.join(policy_actions)} on all such keys of '{bucket.name}'.",

@@ -10,7 +10,7 @@ from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, parse_tagging, tagging_doc
 
 async def get_bucket_tagging(call: Call) -> Response:
     """Return the bucket's tags, or 404 if it has none."""
-    return await call.stored_document(DocumentKind.TAGGING, "NoSuchTagSet")
+    return await call.document_response(DocumentKind.TAGGING, "NoSuchTagSet")
 
 
 async def put_bucket_tagging(call: Call) -> Response:

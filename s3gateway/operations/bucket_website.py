@@ -10,7 +10,7 @@ from s3gateway.shapes.website import check_website, parse_website, website_docum
 
 async def get_bucket_website(call: Call) -> Response:
     """Return the bucket's website configuration, or 404 if it has none."""
-    return await call.stored_document(DocumentKind.WEBSITE, "NoSuchWebsiteConfiguration")
+    return await call.document_response(DocumentKind.WEBSITE, "NoSuchWebsiteConfiguration")
 
 
 async def put_bucket_website(call: Call) -> Response:

@@ -7,13 +7,13 @@ from typing import Final
 
 from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import BucketAlreadyOwnedByYou
-from s3gateway.authorization.bucket_lookup import ElsewhereError
+from s3gateway.authorization.bucket_lookup import RemoteRegionError
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response, xml_response
-from s3gateway.operations.bucket_logging import deliver_before_deletion, forget_after_deletion
-from s3gateway.operations.bucket_notifications import settle
+from s3gateway.operations.bucket_logging import deliver_before_deletion, discard_after_deletion
+from s3gateway.operations.bucket_notifications import flush_notifications
 from s3gateway.operations.call import Call
-from s3gateway.operations.request_acl import new_bucket_documents, resets_bucket_acl
+from s3gateway.operations.request_acl import new_bucket_documents, try_reset_bucket_acl
 from s3gateway.routing.addressing import check_bucket_name
 from s3gateway.shapes.buckets import buckets_document, location_document, parse_new_bucket
 from s3gateway.shapes.listing_tokens import BUCKETS, decode_token, encode_token
@@ -22,7 +22,7 @@ from s3gateway.xml.reader import parse
 
 MAX_BUCKETS_IN_PAGE: Final = 10_000
 """S3's upper limit for `max-buckets`, which is also the default page size."""
-_DECISIONS_AT_ONCE: Final = 50
+_DECISIONS_PER_YIELD: Final = 50
 """The number of buckets authorized before yielding to the event loop, about a millisecond of work."""
 _PARAMETERS: Final = ("prefix", "max-buckets", "continuation-token", "bucket-region")
 _MAX_CONFIGURATION_BYTES: Final = 64 * 1024
@@ -68,11 +68,11 @@ async def usable_buckets(call: Call, buckets: list[BucketRecord]) -> list[Bucket
     """Return those of the buckets that a listing may show to the caller."""
     if not call.authorization.lists_usable:
         return buckets
-    await call.authorization.learn_usable(buckets)
+    await call.authorization.load_usable_buckets(buckets)
     shown: list[BucketRecord] = []
-    for start in range(0, len(buckets), _DECISIONS_AT_ONCE):
+    for start in range(0, len(buckets), _DECISIONS_PER_YIELD):
         shown += [
-            each for each in buckets[start : start + _DECISIONS_AT_ONCE] if call.authorization.may_use_bucket(each)
+            each for each in buckets[start : start + _DECISIONS_PER_YIELD] if call.authorization.may_use_bucket(each)
         ]
         await asyncio.sleep(0)  # Let other requests run.
     return shown
@@ -121,7 +121,7 @@ async def create_bucket(call: Call) -> Response:
             actor=call.actor,
         )
     except BucketAlreadyOwnedByYou:
-        if call.settings.region != "us-east-1" or not await resets_bucket_acl(call, name, documents):
+        if call.settings.region != "us-east-1" or not await try_reset_bucket_acl(call, name, documents):
             raise
     return Response(200, [(b"location", b"/" + name.encode())])
 
@@ -139,17 +139,18 @@ def _check_region(call: Call, constraint: str, document: bytes) -> None:
     Clients send us-east-1 by default, so it is accepted unless another region has that name.
     """
     region = call.settings.region
-    wanted = "eu-west-1" if constraint == _EUROPE else constraint
-    if wanted in ("", region) or (wanted == "us-east-1" and wanted not in call.settings.region_endpoints):
+    requested = "eu-west-1" if constraint == _EUROPE else constraint
+    if requested in ("", region) or (requested == "us-east-1" and requested not in call.settings.region_endpoints):
         return
-    if wanted in call.settings.region_endpoints:
-        refusal = S3Error(
+    if requested in call.settings.region_endpoints:
+        error = S3Error(
             "IllegalLocationConstraintException",
-            f"The {wanted} location constraint is incompatible for the region specific endpoint this request was sent "
+            f"The {requested} location constraint is incompatible for the region specific endpoint this "
+            "request was sent "
             f"to ({region}).",
         )
         # A chunked body cannot be forwarded, because its decoded form no longer matches the signature.
-        raise refusal if call.context.payload.kind.chunked else ElsewhereError(wanted, refusal, document)
+        raise error if call.context.payload.kind.chunked else RemoteRegionError(requested, error, document)
     raise S3Error(
         "InvalidLocationConstraint",
         f"The specified location-constraint '{constraint}' is not valid; expecting '{region}' or none",
@@ -171,10 +172,10 @@ async def head_bucket(call: Call) -> Response:
 
 async def delete_bucket(call: Call) -> Response:
     """Delete the bucket and respond with 204, or with 409 BucketNotEmpty if it has versions or delete markers."""
-    await settle(call)
+    await flush_notifications(call)
     await deliver_before_deletion(call)
     await call.directory.delete_bucket(call.bucket, actor=call.actor)
-    await forget_after_deletion(call)
+    await discard_after_deletion(call)
     return Response(204)
 
 

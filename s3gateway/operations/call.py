@@ -10,19 +10,19 @@ from dataplane.access.rules import PublicAccessBlock
 from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion
 from dataplane.errors import MarkerNotAllowed, NoSuchKey
 from dataplane.ports import Portion
-from s3gateway.admission.inflight import Flight
+from s3gateway.admission.inflight import InflightRequest
 from s3gateway.authorization.bucket_lookup import find_bucket
 from s3gateway.authorization.context import RequestContext
 from s3gateway.authorization.stages import Authorization
 from s3gateway.body.reader import RequestBody, open_body
-from s3gateway.error_map import marker_refused
+from s3gateway.error_map import delete_marker_error
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error
-from s3gateway.http.headers import named_version
+from s3gateway.http.headers import requested_version
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response, xml_response
 from s3gateway.http.stream import RequestStream
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 from s3gateway.xml.reader import Element, parse
 
 
@@ -42,7 +42,9 @@ class Call:
         "stream",
     )
 
-    def __init__(self, context: RequestContext, services: Services, stream: RequestStream, flight: Flight) -> None:
+    def __init__(
+        self, context: RequestContext, services: GatewayServices, stream: RequestStream, flight: InflightRequest
+    ) -> None:
         self.context = context
         self.request: S3Request = context.request
         self.services = services
@@ -68,7 +70,7 @@ class Call:
     @property
     def version_id(self) -> str | None:
         """The `versionId` parameter in its stored form, or None if the request has none."""
-        return named_version(self.request)
+        return requested_version(self.request)
 
     @property
     def tenant_id(self) -> int | None:
@@ -116,7 +118,7 @@ class Call:
             raise S3Error("MissingRequestBodyError")
         return parse(data)
 
-    async def stored_document(self, kind: DocumentKind, absent: str, name: str = "") -> Response:
+    async def document_response(self, kind: DocumentKind, absent: str, name: str = "") -> Response:
         """Respond with a current configuration document of the bucket, or raise the error code `absent`."""
         document = await self.directory.read_document(self.bucket, kind, name)
         if document is None:
@@ -142,7 +144,7 @@ class Call:
         `wanted` is the only part of the content that will be read. Handlers must use this method for the lookup,
         because the version's owner, ACL and tags are not known before it.
         """
-        version_id = named_version(self.request) if self.request.raw_query else None
+        version_id = requested_version(self.request) if self.request.raw_query else None
         if with_content:
             version = await self.objects.open(self.bucket, self.context.key, version_id, wanted=wanted)
         else:
@@ -151,16 +153,16 @@ class Call:
         return version
 
     @contextmanager
-    def refusing_markers(self) -> Iterator[None]:
+    def reject_delete_markers(self) -> Iterator[None]:
         """Raise MethodNotAllowed if the block finds a delete marker as the named or the latest version."""
         try:
             yield
         except MarkerNotAllowed as error:
-            raise marker_refused(self.request.method, error.version_id) from error
+            raise delete_marker_error(self.request.method, error.version_id) from error
         except NoSuchKey as error:
-            if error.delete_marker_version_id is None or not self.authorization.may_see_absence():
+            if error.delete_marker_version_id is None or not self.authorization.may_see_not_found():
                 raise
-            raise marker_refused(self.request.method, error.delete_marker_version_id) from error
+            raise delete_marker_error(self.request.method, error.delete_marker_version_id) from error
 
     async def find_bucket(self, name: str) -> BucketRecord:
         """Look up another bucket, such as a copy source. Raises NoSuchBucket, or a 301 if it is in another region.
@@ -168,5 +170,5 @@ class Call:
         This does not authorize anything, so call `authorization.require` next.
         """
         bucket = await find_bucket(self.directory, self.settings, name)
-        await self.authorization.learn_rules(bucket)
+        await self.authorization.load_rules(bucket)
         return bucket

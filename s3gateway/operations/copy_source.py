@@ -15,17 +15,17 @@ from dataplane.errors import BrokenLink, MarkerNotAllowed, NotFound
 from dataplane.ports import Portion
 from s3gateway.access_logs.lines import SubrequestKind
 from s3gateway.authorization.bucket_lookup import EXPECTED_SOURCE_OWNER, check_expected_owner
-from s3gateway.authorization.condition_values import Known
+from s3gateway.authorization.condition_values import ExtraValues
 from s3gateway.authorization.context import CopiedObject
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.headers import Header, parse_version_id, version_header
-from s3gateway.http.preconditions import OF_COPY_SOURCE, check_source, read_conditions
+from s3gateway.http.preconditions import COPY_SOURCE_PREFIX, check_source, read_conditions
 from s3gateway.operations.call import Call
 from s3gateway.operations.extensions.links import is_link, target_name
-from s3gateway.operations.object_headers import names_version
-from s3gateway.operations.sse import unsealed
-from s3gateway.operations.subrequest_log import failed, log_subrequests, read_of
+from s3gateway.operations.object_headers import includes_version_id
+from s3gateway.operations.sse import unseal_version
+from s3gateway.operations.subrequest_log import failed_subrequest, log_subrequests, read_subrequest
 from s3gateway.routing.addressing import parse_copy_source
 from s3gateway.shapes.encryption import COPY_SOURCE_CUSTOMER
 
@@ -42,7 +42,7 @@ class CopySource(NamedTuple):
     """Whether the header named a version. Copying an old version onto its own key counts as a change."""
 
     def headers(self) -> list[Header]:
-        if not names_version(self.version, named=self.named_version):
+        if not includes_version_id(self.version, named=self.named_version):
             return []
         return [(b"x-amz-copy-source-version-id", version_header(self.version.version_id))]
 
@@ -54,22 +54,22 @@ async def open_copy_source(call: Call, wanted: Portion | None = None) -> CopySou
     `PreconditionFailed`.
     """
     _refuse_range(call)
-    sources = [parse_copy_source(text) for text in spellings(call.request.header(b"x-amz-copy-source") or "")]
+    sources = [parse_copy_source(text) for text in source_candidates(call.request.header(b"x-amz-copy-source") or "")]
     name, _, version_text = sources[0]
     version_id = None if version_text is None else parse_version_id(version_text)
     bucket = call.bucket if name == call.bucket.name else await call.find_bucket(name)
     check_expected_owner(call.request, bucket, EXPECTED_SOURCE_OWNER)
-    version = await read_first(call, bucket, [key for _, key, _ in sources], version_text, wanted)
+    version = await read_first_source(call, bucket, [key for _, key, _ in sources], version_text, wanted)
     if is_link(version):
-        version = await read_target(call, bucket, version, wanted=wanted)
-    version = await unsealed(call, bucket, version, COPY_SOURCE_CUSTOMER)
-    require_conditions(call, version, OF_COPY_SOURCE)
+        version = await read_link_target(call, bucket, version, wanted=wanted)
+    version = await unseal_version(call, bucket, version, COPY_SOURCE_CUSTOMER)
+    require_conditions(call, version, COPY_SOURCE_PREFIX)
     if DocumentKind.LOGGING in bucket.documents:
         call.context.copied = CopiedObject(bucket, version.key, version.version_id, version.size)
     return CopySource(bucket, version, version_id is not None)
 
 
-def spellings(source: str) -> tuple[str, ...]:
+def source_candidates(source: str) -> tuple[str, ...]:
     """Return the possible interpretations of a percent-encoded source, the most likely first.
 
     `+` means a space to S3 and to clients that use form encoding (Go's `url.QueryEscape`, Java's `URLEncoder`). It is a
@@ -82,7 +82,7 @@ def spellings(source: str) -> tuple[str, ...]:
     return (spaced, source) if _ENCODED_AS_FORM.search(path) else (source, spaced)
 
 
-async def read_first(
+async def read_first_source(
     call: Call,
     bucket: BucketRecord,
     keys: Sequence[str],
@@ -126,7 +126,7 @@ async def read_source(
     version_id = None if version_text is None else parse_version_id(version_text)
     actions = ("s3:GetObject" if version_id is None else "s3:GetObjectVersion",)
     tags = await call.authorization.existing_tags(bucket, key, version_id, actions)
-    access = Access(OBJECT_READ, actions, bucket, key, Known(version_text, existing_tags=tags))
+    access = ResourceAccess(OBJECT_READ, actions, bucket, key, ExtraValues(version_text, existing_tags=tags))
     awaits_acl = not await call.authorization.allows(access)
     try:
         if with_content:
@@ -144,13 +144,13 @@ async def read_source(
         ) from None
     # Check again, because the tags may have changed and the owner is only known now.
     if awaits_acl or version.tags != tags or version.owner != bucket.tenant_name:
-        access = replace(access, known=Known(version_text, existing_tags=version.tags))
-        if not await call.authorization.may_use(access, version):
+        access = replace(access, known=ExtraValues(version_text, existing_tags=version.tags))
+        if not await call.authorization.may_access_version(access, version):
             raise S3Error("AccessDenied")
     return version
 
 
-async def read_target(
+async def read_link_target(
     call: Call, bucket: BucketRecord, link: ObjectVersion, *, with_content: bool = True, wanted: Portion | None = None
 ) -> ObjectVersion:
     """Look up and authorize the target of a link. Raises `BrokenLink` or AccessDenied."""
@@ -158,13 +158,13 @@ async def read_target(
     try:
         target = await read_source(call, bucket, key, version_text, with_content=with_content, wanted=wanted)
     except (NotFound, S3Error) as error:
-        await log_subrequests(call, bucket, [failed(SubrequestKind.LINK_TARGET, key, error)])
+        await log_subrequests(call, bucket, [failed_subrequest(SubrequestKind.LINK_TARGET, key, error)])
         if isinstance(error, S3Error):
             raise
         raise BrokenLink(link.key, key, "does not exist") from None
     if is_link(target):
         raise BrokenLink(link.key, key, "is a link itself")
-    await log_subrequests(call, bucket, [read_of(SubrequestKind.LINK_TARGET, target)])
+    await log_subrequests(call, bucket, [read_subrequest(SubrequestKind.LINK_TARGET, target)])
     return target
 
 
@@ -179,14 +179,18 @@ def require_conditions(call: Call, version: ObjectVersion, prefix: bytes) -> Non
 async def require_tagging(call: Call, source: CopySource) -> None:
     """Require permission to read the source's tags and to set them on the copy, since policies can restrict either."""
     tags = source.version.tags
-    reading = ("s3:GetObjectVersionTagging" if source.named_version else "s3:GetObjectTagging",)
-    known = Known(source.version.version_id or "null", existing_tags=tags)
-    here = Access(OBJECT_WRITE, ("s3:PutObjectTagging",), call.bucket, call.key, Known(request_tags=tags))
-    await call.authorization.require(Access(OBJECT_READ, reading, source.bucket, source.version.key, known))
-    await call.authorization.require(here)
+    read_actions = ("s3:GetObjectVersionTagging" if source.named_version else "s3:GetObjectTagging",)
+    known = ExtraValues(source.version.version_id or "null", existing_tags=tags)
+    destination_access = ResourceAccess(
+        OBJECT_WRITE, ("s3:PutObjectTagging",), call.bucket, call.key, ExtraValues(request_tags=tags)
+    )
+    await call.authorization.require(
+        ResourceAccess(OBJECT_READ, read_actions, source.bucket, source.version.key, known)
+    )
+    await call.authorization.require(destination_access)
 
 
-def too_large(limit_bytes: int = MAX_COPY_BYTES) -> S3Error:
+def source_too_large(limit_bytes: int = MAX_COPY_BYTES) -> S3Error:
     return S3Error(
         "InvalidRequest",
         f"The specified copy source is larger than the maximum allowable size for a copy source: {limit_bytes}",

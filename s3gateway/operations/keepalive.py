@@ -19,48 +19,48 @@ from s3gateway.operations.call import Call
 from s3gateway.xml.error_document import error_document
 from s3gateway.xml.writer import DECLARATION
 
-PATIENCE_SECONDS: Final = 5.0
+KEEPALIVE_DELAY_SECONDS: Final = 5.0
 """How long to wait for the result before sending status 200. Load balancers may time out after 30 idle seconds."""
-BLANK_SECONDS: Final = 5.0
+KEEPALIVE_INTERVAL_SECONDS: Final = 5.0
 
-Work = Callable[[], Awaitable[Response]]
+SlowOperation = Callable[[], Awaitable[Response]]
 
 
-async def answer_patiently(
+async def respond_with_keepalive(
     call: Call,
-    work: Work,
+    work: SlowOperation,
     *,
-    patience_seconds: float = PATIENCE_SECONDS,
-    blank_seconds: float = BLANK_SECONDS,
+    delay_seconds: float = KEEPALIVE_DELAY_SECONDS,
+    interval_seconds: float = KEEPALIVE_INTERVAL_SECONDS,
 ) -> Response:
     """Return the buffered XML response of `work` or, if it is slow, one that streams whitespace until it finishes."""
     task = asyncio.ensure_future(work())
     try:
-        done, _ = await asyncio.wait({task}, timeout=patience_seconds)
+        done, _ = await asyncio.wait({task}, timeout=delay_seconds)
     except asyncio.CancelledError:
         await _cancel(task)
         raise
     if done:
         return task.result()
     headers: Headers = [XML_CONTENT_TYPE]
-    return Response(200, headers, _blanks_then(call, task, blank_seconds))
+    return Response(200, headers, _keepalive_body(call, task, interval_seconds))
 
 
-async def _blanks_then(call: Call, task: asyncio.Future[Response], blank_seconds: float) -> AsyncIterator[bytes]:
+async def _keepalive_body(call: Call, task: asyncio.Future[Response], interval_seconds: float) -> AsyncIterator[bytes]:
     """Yield the XML declaration, which must come first, then whitespace, and then the rest of the document."""
     try:
         yield DECLARATION.encode()
         while True:
-            done, _ = await asyncio.wait({task}, timeout=blank_seconds)
+            done, _ = await asyncio.wait({task}, timeout=interval_seconds)
             if done:
                 break
             yield b" "
-        yield _document_of(call, task).removeprefix(DECLARATION.encode())
+        yield _result_document(call, task).removeprefix(DECLARATION.encode())
     finally:
         await _cancel(task)
 
 
-def _document_of(call: Call, task: asyncio.Future[Response]) -> bytes:
+def _result_document(call: Call, task: asyncio.Future[Response]) -> bytes:
     try:
         body = task.result().body
     except DomainError as error:

@@ -27,18 +27,18 @@ from s3gateway.body.checksums import (
     upload_checksum,
 )
 from s3gateway.body.reader import open_body
-from s3gateway.http.client_address import scheme_of_client
+from s3gateway.http.client_address import client_scheme
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.request import header_text
 from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.bucket_lifecycle import abort_headers, expiration_headers
 from s3gateway.operations.call import Call
-from s3gateway.operations.keepalive import answer_patiently
+from s3gateway.operations.keepalive import respond_with_keepalive
 from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_headers import checksum_headers, encryption_headers, written_version_headers
 from s3gateway.operations.replicas import replica_checksum, replica_of
-from s3gateway.operations.sse import is_customers, unsealed, unsealed_upload
+from s3gateway.operations.sse import is_sse_c, unseal_upload, unseal_version
 from s3gateway.shapes.encryption import CUSTOMER_ALGORITHM
 from s3gateway.shapes.multipart import (
     MAX_PART_NUMBER,
@@ -59,19 +59,19 @@ async def create_multipart_upload(call: Call) -> Response:
     """Start a multipart upload. The object's attributes are fixed at this point."""
     headers = call.request.headers
     attributes = await new_object(call, headers, size=None)
-    asked = upload_checksum(
+    requested = upload_checksum(
         call.request.header(b"x-amz-checksum-algorithm") or "", call.request.header(b"x-amz-checksum-type") or ""
     )
     algorithm: ChecksumAlgorithm | None = DEFAULT_ALGORITHM
     kind: ChecksumType | None = ChecksumType.FULL_OBJECT
-    if asked is not None:
-        algorithm, kind = asked
-    elif is_customers(attributes.seal):
+    if requested is not None:
+        algorithm, kind = requested
+    elif is_sse_c(attributes.seal):
         # Combining part checksums needs the SSE-C key, which clients without checksum support omit on completion.
         algorithm = kind = None
     upload = await call.objects.create_upload(call.bucket, call.key, attributes, algorithm, kind)
     reply: Headers = encryption_headers(attributes.seal, encrypts=call.settings.encrypts_at_rest, written=True)
-    if algorithm is not None and kind is not None and asked is not None:
+    if algorithm is not None and kind is not None and requested is not None:
         reply.append((b"x-amz-checksum-algorithm", algorithm.name.encode()))
         reply.append((b"x-amz-checksum-type", kind.value.encode()))
     if DocumentKind.LIFECYCLE in call.bucket.documents:
@@ -94,7 +94,7 @@ async def upload_part(call: Call) -> Response:
     number, upload_id = parse_part_number(query.get("partNumber")), query.get("uploadId")
     body = call.body
     upload = await call.objects.upload(call.bucket, call.key, upload_id)
-    seal = await unsealed_upload(call, upload)
+    seal = await unseal_upload(call, upload)
     if upload.checksum_algorithm is None:
         body.expect_object(default=None)
     else:
@@ -104,7 +104,7 @@ async def upload_part(call: Call) -> Response:
         (b"etag", b'"%b"' % part.etag.encode()),
         *encryption_headers(seal, encrypts=call.settings.encrypts_at_rest),
     ]
-    shown = body.announced_value() or part.checksum
+    shown = body.declared_value() or part.checksum
     if shown is not None:
         reply += checksum_headers(shown)[:1]
     return Response(200, reply)
@@ -116,15 +116,16 @@ def _stored_algorithm(upload: UploadRecord, sent: ChecksumAlgorithm | None) -> C
     A part needs no checksum unless the upload's checksum is composite. A CRC64NVME upload also accepts parts with any
     other checksum, which is verified while the CRC64NVME is computed alongside it.
     """
-    wanted = upload.checksum_algorithm or DEFAULT_ALGORITHM
+    expected = upload.checksum_algorithm or DEFAULT_ALGORITHM
     composite = upload.checksum_type is ChecksumType.COMPOSITE
-    if (sent is None and composite) or (sent not in (None, wanted) and wanted is not DEFAULT_ALGORITHM):
+    if (sent is None and composite) or (sent not in (None, expected) and expected is not DEFAULT_ALGORITHM):
         actual = "null" if sent is None else sent.value
         raise S3Error(
             "InvalidRequest",
-            f"Checksum Type mismatch occurred, expected checksum Type: {wanted.value}, actual checksum Type: {actual}",
+            f"Checksum Type mismatch occurred, expected checksum Type: {expected.value}, "
+            f"actual checksum Type: {actual}",
         )
-    return wanted
+    return expected
 
 
 async def complete_multipart_upload(call: Call) -> Response:
@@ -132,9 +133,9 @@ async def complete_multipart_upload(call: Call) -> Response:
     headers = call.request.headers
     upload_id = call.request.query.get("uploadId")
     conditions = await replica_of(call, write_conditions(headers))
-    object_size = _announced_size(call)
-    kind = _announced_type(call)
-    announced = _announced_checksum(call, kind)
+    object_size = _declared_size(call)
+    kind = _declared_type(call)
+    declared = _declared_checksum(call, kind)
     body = open_body(call.stream, call.request, call.context.payload, call.settings, checksum_headers=False)
     parts = parse_complete(parse(await body.read_all(MAX_COMPLETE_BYTES)))
     try:
@@ -145,9 +146,9 @@ async def complete_multipart_upload(call: Call) -> Response:
         upload = None
     seal = None
     if upload is not None:
-        seal = await unsealed_upload(call, upload, needed=False)
-        parts = _checked_parts(upload, parts)
-        announced = replica_checksum(call) or _checked_announcement(upload, announced, kind)
+        seal = await unseal_upload(call, upload, needed=False)
+        parts = _validate_parts(upload, parts)
+        declared = replica_checksum(call) or _validate_checksum(upload, declared, kind)
 
     async def work() -> Response:
         try:
@@ -157,7 +158,7 @@ async def complete_multipart_upload(call: Call) -> Response:
                 upload_id,
                 parts,
                 conditions,
-                checksum=announced,
+                checksum=declared,
                 object_size=object_size,
                 seal=seal,
             )
@@ -167,35 +168,35 @@ async def complete_multipart_upload(call: Call) -> Response:
             raise S3Error("InvalidRequest", error.reason) from error
         context = call.context
         location = object_location(
-            scheme_of_client(call.request),
+            client_scheme(call.request),
             call.request.header(b"host") or "",
             call.bucket.name,
             call.key,
             virtual_host=context.virtual_host,
         )
         if upload is None:
-            made = await _made_before(call, result.version_id)
-            checksum, kept = made.checksum, made.seal
+            version = await _completed_version(call, result.version_id)
+            checksum, object_seal = version.checksum, version.seal
         else:
-            checksum, kept = result.checksum, seal or upload.attributes.seal
+            checksum, object_seal = result.checksum, seal or upload.attributes.seal
         document = upload_completed_document(location, call.bucket.name, call.key, result.etag, checksum)
         reply = written_version_headers(result.version_id)
-        if kept is None or kept.object_key:
-            reply += encryption_headers(kept, encrypts=call.settings.encrypts_at_rest)
+        if object_seal is None or object_seal.object_key:
+            reply += encryption_headers(object_seal, encrypts=call.settings.encrypts_at_rest)
         if upload is not None and DocumentKind.LIFECYCLE in call.bucket.documents:
             tags = upload.attributes.tags
             reply += await expiration_headers(call, call.key, result.size, tags, result.last_modified)
         return xml_response(document, headers=reply)
 
-    return await answer_patiently(call, work)
+    return await respond_with_keepalive(call, work)
 
 
-async def _made_before(call: Call, version_id: str | None) -> ObjectVersion:
+async def _completed_version(call: Call, version_id: str | None) -> ObjectVersion:
     """Return the version that an earlier completion created, unsealed unless its SSE-C key was not sent."""
     version = await call.objects.open(call.bucket, call.key, version_id or NULL_VERSION)
-    if is_customers(version.seal) and CUSTOMER_ALGORITHM not in call.request.headers:
+    if is_sse_c(version.seal) and CUSTOMER_ALGORITHM not in call.request.headers:
         return version
-    return await unsealed(call, call.bucket, version)
+    return await unseal_version(call, call.bucket, version)
 
 
 async def abort_multipart_upload(call: Call) -> Response:
@@ -204,7 +205,7 @@ async def abort_multipart_upload(call: Call) -> Response:
     return Response(204)
 
 
-def _announced_size(call: Call) -> int | None:
+def _declared_size(call: Call) -> int | None:
     value = call.request.header(MP_OBJECT_SIZE.encode())
     if value is None:
         return None
@@ -215,7 +216,7 @@ def _announced_size(call: Call) -> int | None:
     return int(value)
 
 
-def _announced_type(call: Call) -> ChecksumType | None:
+def _declared_type(call: Call) -> ChecksumType | None:
     value = call.request.header(b"x-amz-checksum-type")
     if value is None:
         return None
@@ -225,7 +226,7 @@ def _announced_type(call: Call) -> ChecksumType | None:
         raise S3Error("InvalidRequest", "Value for x-amz-checksum-type header is invalid.") from None
 
 
-def _announced_checksum(call: Call, kind: ChecksumType | None) -> Checksum | None:
+def _declared_checksum(call: Call, kind: ChecksumType | None) -> Checksum | None:
     """Return the checksum declared in the headers, which describes the finished object and not the XML body."""
     prefix = CHECKSUM_HEADER_PREFIX.encode()
     found = [
@@ -240,18 +241,18 @@ def _announced_checksum(call: Call, kind: ChecksumType | None) -> Checksum | Non
     return parse_object_checksum(found[0][0].decode("latin-1"), header_text(found[0][1]), kind) if found else None
 
 
-def _checked_parts(upload: UploadRecord, parts: tuple[CompletedPart, ...]) -> tuple[CompletedPart, ...]:
+def _validate_parts(upload: UploadRecord, parts: tuple[CompletedPart, ...]) -> tuple[CompletedPart, ...]:
     """Check that the listed part checksums use the upload's algorithm, and return the parts to complete.
 
     Unlike AWS, Anvil completes a composite upload even if the request omits the part checksums, because they were
     verified and stored when the parts arrived.
     """
-    wanted = upload.checksum_algorithm or DEFAULT_ALGORITHM
+    expected = upload.checksum_algorithm or DEFAULT_ALGORITHM
     checked = []
     for part in parts:
-        if part.checksum is None or part.checksum.algorithm is wanted:
+        if part.checksum is None or part.checksum.algorithm is expected:
             checked.append(part)
-        elif wanted is DEFAULT_ALGORITHM:
+        elif expected is DEFAULT_ALGORITHM:
             # This checksum was verified on upload. Only the part's CRC64NVME is stored.
             checked.append(CompletedPart(part.number, part.etag))
         else:
@@ -263,22 +264,20 @@ def _checked_parts(upload: UploadRecord, parts: tuple[CompletedPart, ...]) -> tu
     return tuple(checked)
 
 
-def _checked_announcement(
-    upload: UploadRecord, announced: Checksum | None, kind: ChecksumType | None
-) -> Checksum | None:
+def _validate_checksum(upload: UploadRecord, declared: Checksum | None, kind: ChecksumType | None) -> Checksum | None:
     if kind is not None and upload.checksum_type is not None and kind is not upload.checksum_type:
         raise S3Error(
             "InvalidRequest",
             f"The upload was created using the {upload.checksum_type.value} checksum mode. The complete request must "
             "use the same checksum mode.",
         )
-    if announced is None:
+    if declared is None:
         return None
-    wanted = upload.checksum_algorithm or DEFAULT_ALGORITHM
-    if announced.algorithm is not wanted:
-        if wanted is DEFAULT_ALGORITHM:
+    expected = upload.checksum_algorithm or DEFAULT_ALGORITHM
+    if declared.algorithm is not expected:
+        if expected is DEFAULT_ALGORITHM:
             return None
         raise S3Error(
-            "BadDigest", f"The {announced.algorithm.value} you specified did not match the calculated checksum."
+            "BadDigest", f"The {declared.algorithm.value} you specified did not match the calculated checksum."
         )
-    return Checksum(announced.algorithm, announced.value, upload.checksum_type or announced.type)
+    return Checksum(declared.algorithm, declared.value, upload.checksum_type or declared.type)

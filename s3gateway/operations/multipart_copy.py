@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from s3gateway.admission.memory import memory_of_copy
+from s3gateway.admission.memory import copy_memory
 from s3gateway.http.ranges import as_slice, parse_copy_range
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
-from s3gateway.operations.copy_source import MAX_COPY_BYTES, open_copy_source, too_large
+from s3gateway.operations.copy_source import MAX_COPY_BYTES, open_copy_source, source_too_large
 from s3gateway.operations.multipart import parse_part_number
 from s3gateway.operations.object_headers import encryption_headers
 from s3gateway.operations.object_restore import require_restored_source
-from s3gateway.operations.sse import unsealed_upload
+from s3gateway.operations.sse import unseal_upload
 from s3gateway.shapes.copy_result import copy_document
 
 
@@ -21,14 +21,14 @@ async def upload_part_copy(call: Call) -> Response:
     query = call.request.query
     number = parse_part_number(query.get("partNumber"))
     upload = await call.objects.upload(call.bucket, call.key, query.get("uploadId"))
-    seal = await unsealed_upload(call, upload)
+    seal = await unseal_upload(call, upload)
     header = call.request.header(b"x-amz-copy-source-range")
     source = await open_copy_source(call, None if header is None else as_slice(header))
     require_restored_source(call.settings, source.version)
     start, stop = (0, source.version.size) if header is None else parse_copy_range(header, source.version.size)
     if stop - start > MAX_COPY_BYTES:
-        raise too_large()
-    await call.hold(memory_of_copy(stop - start, call.settings))
+        raise source_too_large()
+    await call.hold(copy_memory(stop - start, call.settings))
     part = await call.objects.upload_part_copy(
         call.bucket, call.key, upload.upload_id, number, source.version, start, stop, seal
     )

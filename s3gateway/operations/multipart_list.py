@@ -6,13 +6,13 @@ from typing import Final
 
 from dataplane.contracts.pages import PartPage, UploadPage
 from dataplane.contracts.values import DocumentKind
-from s3gateway.authorization.policies import sole_owner
+from s3gateway.authorization.policies import enforced_owner
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import abort_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_list import parse_encoding, parse_limit
-from s3gateway.operations.sse import unsealed_upload
+from s3gateway.operations.sse import unseal_upload
 from s3gateway.shapes.listing import ListingRequest
 from s3gateway.shapes.multipart import UploadMarkers, parts_document, uploads_document
 
@@ -25,12 +25,12 @@ async def list_parts(call: Call) -> Response:
     limit = parse_limit(query, "max-parts", "max-parts")
     after = _part_number_marker(query.get("part-number-marker"))
     upload = await call.objects.upload(call.bucket, call.key, query.get("uploadId"))
-    seal = await unsealed_upload(call, upload, needed=False)
+    seal = await unseal_upload(call, upload, needed=False)
     page = PartPage((), None)
     if limit:
         page = await call.objects.list_parts(call.bucket, upload.upload_id, after=after, limit=limit, seal=seal)
     reply = await abort_headers(call, upload) if DocumentKind.LIFECYCLE in call.bucket.documents else []
-    owner = await sole_owner(call.directory, call.bucket)
+    owner = await enforced_owner(call.directory, call.bucket)
     document = parts_document(call.bucket.name, upload, page, after=after, limit=limit, sole_owner=owner)
     return xml_response(document, headers=reply)
 
@@ -68,5 +68,5 @@ async def list_multipart_uploads(call: Call) -> Response:
             after_upload_id=markers.upload_id,
             limit=request.limit,
         )
-    owner = await sole_owner(call.directory, call.bucket)
+    owner = await enforced_owner(call.directory, call.bucket)
     return xml_response(uploads_document(request, page, markers, sole_owner=owner))

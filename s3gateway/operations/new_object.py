@@ -13,9 +13,9 @@ from dataplane.errors import BrokenLink, NotFound
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_source
-from s3gateway.operations.extensions.links import LINK, target_name
+from s3gateway.operations.extensions.links import LINK_METADATA, target_name
 from s3gateway.operations.request_acl import new_attributes
-from s3gateway.operations.sse import asks_for_seal, sealed
+from s3gateway.operations.sse import needs_seal, seal_attributes
 
 
 async def new_object(call: Call, headers: Mapping[bytes, bytes], *, size: int | None) -> ObjectAttributes:
@@ -32,10 +32,10 @@ async def admit_object(
     source: ObjectVersion | None = None,
 ) -> ObjectAttributes:
     """Finish `new_object` for a caller that has changed the result of `new_attributes`, as a copy of `source` does."""
-    if not size and LINK in attributes.user_metadata:
+    if not size and LINK_METADATA in attributes.user_metadata:
         await require_link_target(call, attributes.user_metadata)
-    if asks_for_seal(headers, call.bucket):
-        return await sealed(call, headers, attributes, source=source)
+    if needs_seal(headers, call.bucket):
+        return await seal_attributes(call, headers, attributes, source=source)
     return attributes
 
 
@@ -57,6 +57,7 @@ async def require_link_target(call: Call, metadata: Mapping[str, str]) -> None:
             raise
         raise S3Error(
             "AccessDenied",
-            f"The metadata '{LINK}' makes an empty object a link to '{key}', which you may not read. Remove that "
+            f"The metadata '{LINK_METADATA}' makes an empty object a link to '{key}', "
+            "which you may not read. Remove that "
             "metadata, or ask for the permission to read the target.",
         ) from None

@@ -8,7 +8,7 @@ from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_headers import read_version_headers
 from s3gateway.operations.object_list import MAX_KEYS
-from s3gateway.operations.sse import unsealed
+from s3gateway.operations.sse import unseal_version
 from s3gateway.shapes.attributes import PartWindow, attributes_document, parse_attribute_names
 
 
@@ -22,7 +22,7 @@ async def get_object_attributes(call: Call) -> Response:
     )
     named = call.version_id
     version = await call.find_object(with_content=True)
-    version = await unsealed(call, call.bucket, version)
+    version = await unseal_version(call, call.bucket, version)
     headers = [
         (b"last-modified", http_date(version.last_modified)),
         *read_version_headers(version, named=named is not None),

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from dataplane.contracts.values import ChecksumAlgorithm, DocumentKind, ObjectAttributes
-from s3gateway.admission.memory import memory_of_copy
+from s3gateway.admission.memory import copy_memory
 from s3gateway.body.checksums import parse_algorithm
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
@@ -15,12 +15,18 @@ from s3gateway.http.request import header_text
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
-from s3gateway.operations.copy_source import MAX_COPY_BYTES, CopySource, open_copy_source, require_tagging, too_large
+from s3gateway.operations.copy_source import (
+    MAX_COPY_BYTES,
+    CopySource,
+    open_copy_source,
+    require_tagging,
+    source_too_large,
+)
 from s3gateway.operations.new_object import admit_object
 from s3gateway.operations.object_headers import encryption_headers, is_encrypted, written_version_headers
 from s3gateway.operations.object_restore import require_restored_source
 from s3gateway.operations.request_acl import new_attributes
-from s3gateway.operations.sse import asks_for_seal
+from s3gateway.operations.sse import needs_seal
 from s3gateway.shapes.copy_result import copy_document
 
 _METADATA_DIRECTIVE = b"x-amz-metadata-directive"
@@ -65,21 +71,21 @@ async def copy_object(call: Call) -> Response:
 async def plan_copy(call: Call) -> PlannedCopy:
     """Validate and authorize the copy that the headers describe, and reserve the memory for it."""
     headers = call.request.headers
-    replace_metadata = _directive(headers, _METADATA_DIRECTIVE)
-    replace_tags = _directive(headers, _TAGGING_DIRECTIVE)
-    asked = await new_attributes(call, headers)
+    replace_metadata = _is_replace(headers, _METADATA_DIRECTIVE)
+    replace_tags = _is_replace(headers, _TAGGING_DIRECTIVE)
+    requested = await new_attributes(call, headers)
     algorithm = _checksum_algorithm(headers)
     source = await open_copy_source(call)
     require_restored_source(call.settings, source.version)
     if source.version.size > MAX_COPY_BYTES:
-        raise too_large()
+        raise source_too_large()
     becomes_encrypted = call.settings.encrypts_at_rest and not is_encrypted(source.version, default=True)
-    if _onto_itself(call, source) and not (
+    if _is_self_copy(call, source) and not (
         replace_metadata
         or replace_tags
         or algorithm
-        or _changes(headers)
-        or asks_for_seal(headers, call.bucket)
+        or _has_changes(headers)
+        or needs_seal(headers, call.bucket)
         or source.version.seal is not None  # The copy removes the seal.
         or becomes_encrypted
     ):
@@ -90,15 +96,15 @@ async def plan_copy(call: Call) -> PlannedCopy:
         )
     if source.version.tags and not replace_tags:
         await require_tagging(call, source)
-    attributes = _attributes(asked, source, replace_metadata=replace_metadata, replace_tags=replace_tags)
+    attributes = _attributes(requested, source, replace_metadata=replace_metadata, replace_tags=replace_tags)
     attributes = await admit_object(call, headers, attributes, size=source.version.size, source=source.version)
     if algorithm is not None or becomes_encrypted or (attributes.seal is None) != (source.version.seal is None):
         # The whole source may have to be read to compute a new checksum or to re-encrypt it.
-        await call.hold(memory_of_copy(source.version.size, call.settings))
+        await call.hold(copy_memory(source.version.size, call.settings))
     return PlannedCopy(source, attributes, algorithm)
 
 
-def _directive(headers: Mapping[bytes, bytes], name: bytes) -> bool:
+def _is_replace(headers: Mapping[bytes, bytes], name: bytes) -> bool:
     """Return whether a directive header is REPLACE rather than the default, COPY."""
     raw = headers.get(name)
     if raw is None:
@@ -114,16 +120,16 @@ def _checksum_algorithm(headers: Mapping[bytes, bytes]) -> ChecksumAlgorithm | N
     return None if raw is None else parse_algorithm(header_text(raw))
 
 
-def _onto_itself(call: Call, source: CopySource) -> bool:
+def _is_self_copy(call: Call, source: CopySource) -> bool:
     return source.bucket.id == call.bucket.id and source.version.key == call.key and not source.named_version
 
 
-def _changes(headers: Mapping[bytes, bytes]) -> bool:
+def _has_changes(headers: Mapping[bytes, bytes]) -> bool:
     return any(name in headers for name in _CHANGES)
 
 
 def _attributes(
-    asked: ObjectAttributes, source: CopySource, *, replace_metadata: bool, replace_tags: bool
+    requested: ObjectAttributes, source: CopySource, *, replace_metadata: bool, replace_tags: bool
 ) -> ObjectAttributes:
     """Return the copy's attributes, taking metadata and tags from the source unless their directive is REPLACE.
 
@@ -131,10 +137,10 @@ def _attributes(
     copied.
     """
     version = source.version
-    kept = asked
+    attributes = requested
     if not replace_metadata:
-        content = replace(version.headers, website_redirect=asked.headers.website_redirect)
-        kept = replace(kept, headers=content, user_metadata=version.user_metadata)
+        content = replace(version.headers, website_redirect=requested.headers.website_redirect)
+        attributes = replace(attributes, headers=content, user_metadata=version.user_metadata)
     if not replace_tags:
-        kept = replace(kept, tags=version.tags)
-    return kept
+        attributes = replace(attributes, tags=version.tags)
+    return attributes

@@ -7,10 +7,10 @@ from dataclasses import replace
 from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE
-from dataplane.contracts.values import Deleted, DeleteItem, DocumentKind
+from dataplane.contracts.values import DeleteItem, DeleteResult, DocumentKind
 from dataplane.errors import DomainError, NoSuchVersion
-from s3gateway.authorization.condition_values import Known
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.condition_values import ExtraValues
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import delete_conditions
@@ -49,7 +49,7 @@ async def delete_object(call: Call) -> Response:
 
 async def delete_objects(call: Call) -> Response:
     """Delete up to 1,000 keys, authorizing each separately, and return a DeleteResult."""
-    if not call.body.vouched_for:
+    if not call.body.has_integrity_check:
         raise S3Error("InvalidRequest", "Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
     request = parse_delete(await call.xml_body(_MAX_DELETE_BYTES))
     refused = await refused_deletions(call, request.items)
@@ -58,14 +58,14 @@ async def delete_objects(call: Call) -> Response:
         for position, item in enumerate(request.items)
         if position not in refused
     ]
-    outcomes: list[Deleted | DomainError] = []
+    outcomes: list[DeleteResult | DomainError] = []
     if allowed:
         outcomes = await call.objects.delete(call.bucket, allowed)
         if DocumentKind.LOGGING in call.bucket.documents:
             call.context.deleted = [
                 (item.key, item.version_id or outcome.version_id)
                 for item, outcome in zip(allowed, outcomes, strict=True)
-                if isinstance(outcome, Deleted)
+                if isinstance(outcome, DeleteResult)
             ]
     writer = DeleteResultWriter(quiet=request.quiet)
     _write_outcomes(writer, request.items, refused, outcomes)
@@ -75,10 +75,10 @@ async def delete_objects(call: Call) -> Response:
 async def refused_deletions(call: Call, items: Sequence[DeleteItem]) -> dict[int, S3Error]:
     """Return the errors for the items that the caller may not delete, keyed by position."""
     refused: dict[int, S3Error] = {}
-    deletions: dict[int, Access] = {}
+    deletions: dict[int, ResourceAccess] = {}
     for position, item in enumerate(items):
         try:
-            deletions[position] = _deletion(call, item)
+            deletions[position] = _delete_access(call, item)
         except S3Error as error:
             refused[position] = error
     allowed = await call.authorization.allows_each(list(deletions.values()))
@@ -93,24 +93,24 @@ def _write_outcomes(
     writer: DeleteResultWriter,
     items: tuple[DeleteItem, ...],
     refused: Mapping[int, S3Error],
-    outcomes: list[Deleted | DomainError],
+    outcomes: list[DeleteResult | DomainError],
 ) -> None:
     remaining = iter(outcomes)
     for position, item in enumerate(items):
         error = refused.get(position)
         if error is None:
             outcome = next(remaining)
-            if isinstance(outcome, Deleted):
+            if isinstance(outcome, DeleteResult):
                 writer.deleted(item, outcome)
                 continue
             error = to_s3_error(outcome)
         writer.failed(item, error.code, error.message)
 
 
-def _deletion(call: Call, item: DeleteItem) -> Access:
+def _delete_access(call: Call, item: DeleteItem) -> ResourceAccess:
     key = check_key(item.key)
     etag = item.conditions.if_match
     if item.version_id is None:
-        return Access(OBJECT_DELETE, ("s3:DeleteObject",), call.bucket, key, Known(if_match=etag))
-    known = Known(item.version_id or "null", if_match=etag)
-    return Access(OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, key, known)
+        return ResourceAccess(OBJECT_DELETE, ("s3:DeleteObject",), call.bucket, key, ExtraValues(if_match=etag))
+    known = ExtraValues(item.version_id or "null", if_match=etag)
+    return ResourceAccess(OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, key, known)

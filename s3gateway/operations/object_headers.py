@@ -10,8 +10,8 @@ from datetime import datetime
 from typing import Final
 
 from dataplane.contracts.seals import ObjectSeal, SealKind
-from dataplane.contracts.values import NO_HEADERS, Checksum, ChecksumAlgorithm, ObjectVersion, restored_at
-from s3gateway.body.checksums import HEADER_OF
+from dataplane.contracts.values import NO_HEADERS, Checksum, ChecksumAlgorithm, ObjectVersion, restore_expiry
+from s3gateway.body.checksums import HEADER_BY_ALGORITHM
 from s3gateway.http.headers import (
     DEFAULT_CONTENT_TYPE_LINES,
     Header,
@@ -28,7 +28,7 @@ SSE_S3: Final = (SSE, b"AES256")
 _CUSTOMER_KEY: Final = (CUSTOMER_ALGORITHM, b"AES256")
 DELETE_MARKER: Final = (b"x-amz-delete-marker", b"true")
 _VERSION_ID: Final = b"x-amz-version-id"
-_CHECKSUM_NAME: Final = {algorithm: HEADER_OF[algorithm].encode() for algorithm in ChecksumAlgorithm}
+_CHECKSUM_NAME: Final = {algorithm: HEADER_BY_ALGORITHM[algorithm].encode() for algorithm in ChecksumAlgorithm}
 
 
 def is_encrypted(version: ObjectVersion, default: bool) -> bool:
@@ -78,7 +78,7 @@ def object_headers(version: ObjectVersion, *, encrypts: bool, named: bool = Fals
         headers += encryption_headers(version.seal, encrypts=encrypts)
     elif is_encrypted(version, encrypts):
         headers.append(SSE_S3)
-    if names_version(version, named=named):
+    if includes_version_id(version, named=named):
         headers.append((_VERSION_ID, version_header(version.version_id)))
     if version.user_metadata:
         headers += user_metadata_headers(version.user_metadata)
@@ -96,7 +96,7 @@ def object_headers(version: ObjectVersion, *, encrypts: bool, named: bool = Fals
 
 def restore_headers(version: ObjectVersion, now: datetime) -> list[Header]:
     """Return the x-amz-restore header if the version is archived and currently restored."""
-    until = restored_at(now, version.storage_class, version.restored_until)
+    until = restore_expiry(now, version.storage_class, version.restored_until)
     if until is None:
         return []
     return [(b"x-amz-restore", b'ongoing-request="false", expiry-date="%b"' % http_date(until))]
@@ -109,14 +109,14 @@ def checksum_headers(checksum: Checksum) -> list[Header]:
     ]
 
 
-def names_version(version: ObjectVersion, *, named: bool) -> bool:
+def includes_version_id(version: ObjectVersion, *, named: bool) -> bool:
     """Return whether a response includes the version ID. In a never-versioned bucket, only if the request did."""
     return named or bool(version.version_id) or version.in_versioned_bucket
 
 
 def read_version_headers(version: ObjectVersion, *, named: bool) -> list[Header]:
     """Return the x-amz-version-id header for a read, if it applies."""
-    return version_headers(version.version_id) if names_version(version, named=named) else []
+    return version_headers(version.version_id) if includes_version_id(version, named=named) else []
 
 
 def version_headers(version_id: str | None) -> list[Header]:
@@ -124,7 +124,7 @@ def version_headers(version_id: str | None) -> list[Header]:
     return [] if version_id is None else [(_VERSION_ID, version_header(version_id))]
 
 
-def stored_headers(
+def write_response_headers(
     etag: str, checksum: Checksum | None, version_id: str | None, *, encrypts: bool, seal: ObjectSeal | None = None
 ) -> list[Header]:
     """Return the response headers for a write of a whole object."""

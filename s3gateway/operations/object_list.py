@@ -8,10 +8,10 @@ from typing import Any, Final
 from dataplane.contracts.pages import ObjectPage, VersionPage
 from dataplane.contracts.values import BucketRecord
 from dataplane.objects.partial_listing import list_visible
-from s3gateway.authorization.policies import sole_owner
+from s3gateway.authorization.policies import enforced_owner
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.headers import parse_version_id
-from s3gateway.http.request import Query
+from s3gateway.http.request import QueryParams
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.shapes.listing import (
@@ -26,7 +26,7 @@ MAX_KEYS: Final = 1000
 _MAX_INTEGER: Final = 2**31 - 1
 
 
-def parse_limit(query: Query, name: str, argument: str) -> int:
+def parse_limit(query: QueryParams, name: str, argument: str) -> int:
     """Parse a page size such as `max-keys`. Values from 0 to 2147483647 are accepted and capped at 1,000."""
     value = query.get(name)
     if not value:
@@ -37,7 +37,7 @@ def parse_limit(query: Query, name: str, argument: str) -> int:
     return min(number, MAX_KEYS)
 
 
-def parse_encoding(query: Query) -> bool:
+def parse_encoding(query: QueryParams) -> bool:
     """Return whether `encoding-type` requests percent-encoded keys in the response."""
     value = query.get("encoding-type")
     if value and value.lower() != "url":
@@ -70,10 +70,10 @@ async def _page(call: Call, request: ListingRequest, after: str) -> ObjectPage:
 async def visible_page(call: Call, *, prefix: str, delimiter: str, after: str, limit: int) -> ObjectPage:
     """Return a page of the objects that the caller may see."""
     visible = call.authorization.visible
-    wanted: Any = {"prefix": prefix, "delimiter": delimiter, "after": after, "limit": limit}
+    arguments: Any = {"prefix": prefix, "delimiter": delimiter, "after": after, "limit": limit}
     if visible is not None:
-        return await list_visible(call.objects, call.bucket, visible, **wanted)
-    page: ObjectPage = await call.objects.list_objects(call.bucket, **wanted)
+        return await list_visible(call.objects, call.bucket, visible, **arguments)
+    page: ObjectPage = await call.objects.list_objects(call.bucket, **arguments)
     return page
 
 
@@ -95,7 +95,7 @@ async def list_objects(call: Call) -> Response:
     marker = call.request.query.get("marker")
     page = await _page(call, request, marker)
     return xml_response(
-        objects_document_v1(request, page, marker=marker, sole_owner=await sole_owner(call.directory, call.bucket))
+        objects_document_v1(request, page, marker=marker, sole_owner=await enforced_owner(call.directory, call.bucket))
     )
 
 
@@ -114,7 +114,7 @@ async def list_objects_v2(call: Call) -> Response:
         token=token,
         next_token=None if page.next_after is None else encode_token(OBJECTS, page.next_after),
         with_owner=fetch_owner,
-        sole_owner=await sole_owner(call.directory, call.bucket) if fetch_owner else "",
+        sole_owner=await enforced_owner(call.directory, call.bucket) if fetch_owner else "",
     )
     return xml_response(document)
 
@@ -144,6 +144,6 @@ async def list_object_versions(call: Call) -> Response:
         key_marker=key_marker,
         version_id_marker=version_marker,
         bucket_owner=call.bucket.tenant_name,
-        sole_owner=await sole_owner(call.directory, call.bucket),
+        sole_owner=await enforced_owner(call.directory, call.bucket),
     )
     return xml_response(document)

@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 
 from dataplane.access.actions import OBJECT_BYPASS_GOVERNANCE
 from dataplane.contracts.values import ObjectVersion
-from s3gateway.authorization.condition_values import Known, Lock
-from s3gateway.authorization.policy_actions import asked_actions
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.condition_values import ExtraValues, RequestedLock
+from s3gateway.authorization.policy_actions import required_actions
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, no_object_lock
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
@@ -24,9 +24,9 @@ from s3gateway.shapes.object_lock import (
 
 def bypasses_governance(call: Call, key: str) -> bool:
     """Return whether the request asks to bypass governance retention and the caller is allowed to do so."""
-    asked = (call.request.header(b"x-amz-bypass-governance-retention") or "").lower() == "true"
-    access = Access(OBJECT_BYPASS_GOVERNANCE, ("s3:BypassGovernanceRetention",), call.bucket, key)
-    return asked and call.authorization.may(access)
+    requested = (call.request.header(b"x-amz-bypass-governance-retention") or "").lower() == "true"
+    access = ResourceAccess(OBJECT_BYPASS_GOVERNANCE, ("s3:BypassGovernanceRetention",), call.bucket, key)
+    return requested and call.authorization.may(access)
 
 
 async def get_object_retention(call: Call) -> Response:
@@ -40,7 +40,7 @@ async def get_object_retention(call: Call) -> Response:
 async def put_object_retention(call: Call) -> Response:
     """Set or extend a retention. With the bypass, GOVERNANCE can also be shortened, removed or changed in mode."""
     retention = parse_retention(await call.xml_body(), datetime.now(UTC))
-    await _require_lock(call, Lock(retention))
+    await _authorize_lock(call, RequestedLock(retention))
     await call.objects.put_retention(
         call.bucket, call.key, call.version_id, retention, bypass_governance=bypasses_governance(call, call.key)
     )
@@ -58,7 +58,7 @@ async def get_object_legal_hold(call: Call) -> Response:
 async def put_object_legal_hold(call: Call) -> Response:
     """Place or remove a legal hold on a version."""
     on = parse_legal_hold(await call.xml_body())
-    await _require_lock(call, Lock(legal_hold=on))
+    await _authorize_lock(call, RequestedLock(legal_hold=on))
     await call.objects.put_legal_hold(call.bucket, call.key, call.version_id, on=on)
     return Response(200)
 
@@ -81,13 +81,15 @@ async def put_object_lock_configuration(call: Call) -> Response:
     return Response(200)
 
 
-async def _require_lock(call: Call, lock: Lock) -> None:
+async def _authorize_lock(call: Call, lock: RequestedLock) -> None:
     """Authorize the request again with the lock from its body, which was unknown during the first check."""
     operation = call.context.operation
     assert operation is not None, "it was found before its handler"
     if call.authorization.evaluates_policies:
-        actions = asked_actions(operation, call.request)
-        await call.authorization.require(Access(operation.action, actions, call.bucket, call.key, Known(lock=lock)))
+        actions = required_actions(operation, call.request)
+        await call.authorization.require(
+            ResourceAccess(operation.action, actions, call.bucket, call.key, ExtraValues(lock=lock))
+        )
 
 
 async def _locked_version(call: Call) -> ObjectVersion:

@@ -13,21 +13,21 @@ from typing import Final
 from dataplane.contracts.values import Checksum, DocumentKind, ObjectVersion
 from dataplane.errors import NotModified
 from dataplane.ports import Portion
-from s3gateway.admission.memory import memory_of_reply
+from s3gateway.admission.memory import response_memory
 from s3gateway.http.errors import S3Error, invalid_argument
-from s3gateway.http.headers import Header, etag_header, http_date, parse_http_date, sendable
+from s3gateway.http.headers import Header, etag_header, http_date, parse_http_date, safe_header_value
 from s3gateway.http.preconditions import check_read, parse_etags, read_conditions
 from s3gateway.http.ranges import as_slice, content_range, parse_range
-from s3gateway.http.request import Query, S3Request, header_text
+from s3gateway.http.request import QueryParams, S3Request, header_text
 from s3gateway.http.response import Piece, Response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.bucket_replication import replication_headers
 from s3gateway.operations.call import Call
-from s3gateway.operations.copy_source import read_target
-from s3gateway.operations.extensions.links import is_link, seen_through
+from s3gateway.operations.copy_source import read_link_target
+from s3gateway.operations.extensions.links import is_link, linked_version
 from s3gateway.operations.object_headers import checksum_headers, object_headers, read_version_headers, restore_headers
 from s3gateway.operations.object_restore import require_restored
-from s3gateway.operations.sse import unsealed
+from s3gateway.operations.sse import unseal_version
 from s3gateway.shapes.encryption import CUSTOMER_ALGORITHM, SSE
 from s3gateway.shapes.multipart import MAX_PART_NUMBER
 
@@ -43,18 +43,18 @@ _OVERRIDES: Final = {
 
 async def get_object(call: Call) -> Response:
     """Return an object (200) or a range or part of it (206). Other statuses include 304, 404, 405, 412 and 416."""
-    return await _answer(call, with_body=True)
+    return await _respond(call, with_body=True)
 
 
 async def head_object(call: Call) -> Response:
     """Return the same status and headers as GetObject, without the body."""
-    return await _answer(call, with_body=False)
+    return await _respond(call, with_body=False)
 
 
-async def _answer(call: Call, *, with_body: bool) -> Response:
+async def _respond(call: Call, *, with_body: bool) -> Response:
     request = call.request
     if SSE in request.headers:
-        raise _encryption_asked(request)
+        raise _sse_header_error(request)
     query = request.query if request.raw_query else None
     named = query is not None and "versionId" in query
     part_number = None if query is None else query.find("partNumber")
@@ -89,7 +89,7 @@ async def _answer(call: Call, *, with_body: bool) -> Response:
             start, stop = interval
             status = 206
             headers.append((b"content-range", content_range(start, stop, version.size)))
-    if checksum is not None and _asks_for_checksum(request):
+    if checksum is not None and _checksum_requested(request):
         headers += checksum_headers(checksum)
     if query is not None:
         headers = _override(call, query, headers)
@@ -100,42 +100,42 @@ async def _answer(call: Call, *, with_body: bool) -> Response:
         return Response(status, headers, data if status == 200 else data[start:stop])
     if start == stop:
         return Response(status, headers)
-    await call.hold(memory_of_reply(version.size, stop - start, call.settings))
+    await call.hold(response_memory(version.size, stop - start, call.settings))
     pieces = call.objects.read(version, start, stop)
     # Read the first piece now, so that an unreadable object still gets an error status.
-    return Response(status, headers, Begun(await anext(pieces), pieces), stop - start)
+    return Response(status, headers, PrefetchedIterator(await anext(pieces), pieces), stop - start)
 
 
 async def _find(call: Call, *, with_body: bool, part_number: str | None) -> ObjectVersion:
     """Look up and authorize the version to read, following a link. Its content is loaded only if needed."""
     headers = call.request.headers
-    reads = with_body or _asks_for_checksum(call.request)
+    reads = with_body or _checksum_requested(call.request)
     # An encrypted checksum may have to be computed from the part checksums.
     needs_content = with_body or part_number is not None or (reads and CUSTOMER_ALGORITHM in headers)
-    wanted = _wanted(headers, part_number) if with_body or part_number is not None else None
+    wanted = _requested_portion(headers, part_number) if with_body or part_number is not None else None
     version = await call.find_object(with_content=needs_content, wanted=wanted)
     link = version if version.user_metadata and is_link(version) else None
     if link is not None:
-        version = await read_target(call, call.bucket, link, with_content=needs_content, wanted=wanted)
+        version = await read_link_target(call, call.bucket, link, with_content=needs_content, wanted=wanted)
     if version.seal is not None or CUSTOMER_ALGORITHM in headers:
-        version = await unsealed(call, call.bucket, version, reads=reads)
+        version = await unseal_version(call, call.bucket, version, reads=reads)
     if with_body:
         require_restored(call.settings, version)
-    return version if link is None else seen_through(link, version)
+    return version if link is None else linked_version(link, version)
 
 
-def _wanted(headers: Mapping[bytes, bytes], part_number: str | None) -> Portion | None:
+def _requested_portion(headers: Mapping[bytes, bytes], part_number: str | None) -> Portion | None:
     """Return the part or range to load, or None if the whole object may be needed.
 
     Malformed values are rejected later, after authorization.
     """
     if part_number is not None:
         return _as_number(part_number)
-    asked = headers.get(b"range")
-    return None if asked is None or b"if-range" in headers else as_slice(header_text(asked))
+    range_header = headers.get(b"range")
+    return None if range_header is None or b"if-range" in headers else as_slice(header_text(range_header))
 
 
-class Begun:
+class PrefetchedIterator:
     """An async iterator that yields a prefetched first piece and then the rest of a generator."""
 
     __slots__ = ("_first", "_rest")
@@ -157,11 +157,11 @@ class Begun:
         await self._rest.aclose()
 
 
-def _asks_for_checksum(request: S3Request) -> bool:
+def _checksum_requested(request: S3Request) -> bool:
     return request.headers.get(b"x-amz-checksum-mode", b"").strip().upper() == b"ENABLED"
 
 
-def _encryption_asked(request: S3Request) -> S3Error:
+def _sse_header_error(request: S3Request) -> S3Error:
     """Build the error for an x-amz-server-side-encryption header on a read. It is valid only on writes."""
     name = SSE.decode()
     return invalid_argument(name, request.header(SSE) or "", f"{name} header is not supported for this operation.")
@@ -173,9 +173,9 @@ def _not_modified(version: ObjectVersion, *, named: bool) -> Response:
         (b"last-modified", http_date(version.last_modified)),
     ]
     if version.headers.cache_control:
-        headers.append((b"cache-control", sendable(version.headers.cache_control)))
+        headers.append((b"cache-control", safe_header_value(version.headers.cache_control)))
     if version.headers.expires:
-        headers.append((b"expires", sendable(version.headers.expires)))
+        headers.append((b"expires", safe_header_value(version.headers.expires)))
     return Response(304, headers + read_version_headers(version, named=named))
 
 
@@ -226,9 +226,9 @@ def _same_representation(version: ObjectVersion, validator: str) -> bool:
     return not validator.startswith("W/") and parse_etags(validator) == (version.etag,)
 
 
-def _override(call: Call, query: Query, headers: list[Header]) -> list[Header]:
+def _override(call: Call, query: QueryParams, headers: list[Header]) -> list[Header]:
     """Apply the response-* query parameters to the response headers. Anonymous requests may not use them."""
-    overrides = {_OVERRIDES[name]: sendable(value) for name, value in query.pairs if name in _OVERRIDES}
+    overrides = {_OVERRIDES[name]: safe_header_value(value) for name, value in query.pairs if name in _OVERRIDES}
     if not overrides:
         return headers
     if call.context.principal is None:

@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE, OBJECT_WRITE
-from dataplane.contracts.values import NO_READ_CONDITIONS, Rename
-from s3gateway.authorization.condition_values import NOTHING_MORE
-from s3gateway.authorization.stages import Access
+from dataplane.contracts.values import NO_READ_CONDITIONS, RenameRequest
+from s3gateway.authorization.condition_values import NO_EXTRA_VALUES
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.percent import decode
 from s3gateway.http.preconditions import (
@@ -22,7 +22,7 @@ from s3gateway.http.preconditions import (
     IF_MODIFIED_SINCE,
     IF_NONE_MATCH,
     IF_UNMODIFIED_SINCE,
-    OF_RENAME_SOURCE,
+    RENAME_SOURCE_PREFIX,
     read_conditions,
 )
 from s3gateway.http.request import header_text
@@ -30,20 +30,20 @@ from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import (
     CopySource,
-    read_first,
+    read_first_source,
     read_source,
     require_conditions,
     require_tagging,
-    spellings,
+    source_candidates,
 )
 from s3gateway.operations.extensions.links import is_link
 from s3gateway.operations.new_object import require_link_target
-from s3gateway.operations.sse import resealed
+from s3gateway.operations.sse import reseal_version
 from s3gateway.routing.addressing import check_key
 
 _SOURCE: Final = b"x-amz-rename-source"
 _TOKEN: Final = b"x-amz-client-token"
-_TOKEN_FORM: Final = re.compile(r"[!-~]{1,64}")
+_TOKEN_PATTERN: Final = re.compile(r"[!-~]{1,64}")
 _CONDITIONS: Final = (IF_MATCH, IF_NONE_MATCH, IF_MODIFIED_SINCE, IF_UNMODIFIED_SINCE)
 
 
@@ -55,19 +55,23 @@ async def rename_object(call: Call) -> Response:
     request = _digest(headers, literal, call.key)
     if token and await call.objects.was_renamed(bucket, token, request):
         return Response(200)
-    old_key = literal if len(keys) == 1 else (await read_first(call, bucket, keys)).key
-    await call.authorization.require(Access(OBJECT_DELETE, ("s3:DeleteObject",), bucket, old_key, NOTHING_MORE))
+    old_key = literal if len(keys) == 1 else (await read_first_source(call, bucket, keys)).key
+    await call.authorization.require(
+        ResourceAccess(OBJECT_DELETE, ("s3:DeleteObject",), bucket, old_key, NO_EXTRA_VALUES)
+    )
     version = await read_source(call, bucket, old_key)
     if version.tags:
         await require_tagging(call, CopySource(bucket, version, named_version=False))
     if version.acl:
-        await call.authorization.require(Access(OBJECT_WRITE, ("s3:PutObjectAcl",), bucket, call.key, NOTHING_MORE))
+        await call.authorization.require(
+            ResourceAccess(OBJECT_WRITE, ("s3:PutObjectAcl",), bucket, call.key, NO_EXTRA_VALUES)
+        )
     if is_link(version):
         await require_link_target(call, version.user_metadata)
-    require_conditions(call, version, OF_RENAME_SOURCE)
-    seal = await resealed(call, version, call.key)
+    require_conditions(call, version, RENAME_SOURCE_PREFIX)
+    seal = await reseal_version(call, version, call.key)
     conditions = read_conditions(headers) or NO_READ_CONDITIONS
-    await call.objects.rename(bucket, Rename(version, call.key, conditions, seal, token, request))
+    await call.objects.rename(bucket, RenameRequest(version, call.key, conditions, seal, token, request))
     if old_key != call.key:
         call.context.deleted = [(old_key, None)]
     return Response(200)
@@ -81,7 +85,7 @@ def _source_keys(headers: Mapping[bytes, bytes]) -> tuple[str, list[str]]:
     raw = headers.get(_SOURCE, b"")
     if not raw:
         raise invalid_argument(_SOURCE.decode(), "", "x-amz-rename-source must name the key of the object to rename.")
-    texts = spellings(raw.decode("latin-1"))
+    texts = source_candidates(raw.decode("latin-1"))
     return check_key(decode(raw)), [check_key(decode(text.encode("latin-1"))) for text in texts]
 
 
@@ -91,12 +95,12 @@ def _client_token(headers: Mapping[bytes, bytes]) -> str:
     if raw is None:
         return ""
     token = header_text(raw)
-    if _TOKEN_FORM.fullmatch(token) is None:
+    if _TOKEN_PATTERN.fullmatch(token) is None:
         raise invalid_argument(_TOKEN.decode(), token, "x-amz-client-token must be 1 to 64 printable ASCII characters.")
     return token
 
 
 def _digest(headers: Mapping[bytes, bytes], old_key: str, new_key: str) -> bytes:
     """Hash the keys and preconditions of a rename, to detect reuse of a client token for another request."""
-    asked = [headers.get(prefix + name, b"") for prefix in (b"", OF_RENAME_SOURCE) for name in _CONDITIONS]
-    return hashlib.sha256(b"\0".join((old_key.encode(), new_key.encode(), *asked))).digest()
+    conditions = [headers.get(prefix + name, b"") for prefix in (b"", RENAME_SOURCE_PREFIX) for name in _CONDITIONS]
+    return hashlib.sha256(b"\0".join((old_key.encode(), new_key.encode(), *conditions))).digest()

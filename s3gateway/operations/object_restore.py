@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from dataplane.contracts.values import ARCHIVES, ObjectVersion, restored_at
+from dataplane.contracts.values import ARCHIVE_CLASSES, ObjectVersion, restore_expiry
 from dataplane.lifecycle.rules import REAL_DAYS
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
@@ -17,15 +17,15 @@ from s3gateway.settings import GatewaySettings
 from s3gateway.shapes.restore import parse_restore
 
 
-def require_restored(settings: GatewaySettings, version: ObjectVersion, of_source: str = "") -> None:
+def require_restored(settings: GatewaySettings, version: ObjectVersion, message: str = "") -> None:
     """Raise InvalidObjectState if the version must be restored first.
 
-    Call this before reading its data. `of_source` replaces the error message for the source of a copy.
+    Call this before reading its data. `message` replaces the error message for the source of a copy.
     """
-    if not settings.archives_need_restore or version.storage_class not in ARCHIVES:
+    if not settings.archives_need_restore or version.storage_class not in ARCHIVE_CLASSES:
         return
-    if restored_at(datetime.now(UTC), version.storage_class, version.restored_until) is None:
-        raise S3Error("InvalidObjectState", of_source, fields={"StorageClass": version.storage_class})
+    if restore_expiry(datetime.now(UTC), version.storage_class, version.restored_until) is None:
+        raise S3Error("InvalidObjectState", message, fields={"StorageClass": version.storage_class})
 
 
 def require_restored_source(settings: GatewaySettings, version: ObjectVersion) -> None:
@@ -40,7 +40,7 @@ async def restore_object(call: Call) -> Response:
     """
     days = parse_restore(await call.xml_body())
     version = await call.find_object()
-    if version.storage_class not in ARCHIVES:
+    if version.storage_class not in ARCHIVE_CLASSES:
         raise S3Error(
             "InvalidObjectState",
             "Restore is not allowed for the object's current storage class",
@@ -48,4 +48,4 @@ async def restore_object(call: Call) -> Response:
         )
     now = datetime.now(UTC)
     await call.objects.restore(call.bucket, version, REAL_DAYS.after(now, days))
-    return Response(202 if restored_at(now, version.storage_class, version.restored_until) is None else 200)
+    return Response(202 if restore_expiry(now, version.storage_class, version.restored_until) is None else 200)

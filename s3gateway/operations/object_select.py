@@ -9,25 +9,25 @@ from typing import Final
 
 from dataplane.errors import DomainError
 from s3gateway.accounting import log_fields
-from s3gateway.admission.memory import memory_of_reply
+from s3gateway.admission.memory import response_memory
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
-from s3gateway.operations.object_read import Begun
+from s3gateway.operations.object_read import PrefetchedIterator
 from s3gateway.operations.object_restore import require_restored
-from s3gateway.operations.sse import unsealed
+from s3gateway.operations.sse import unseal_version
 from s3gateway.select import event_stream
 from s3gateway.select.channel import PAIR, FrameKind
-from s3gateway.select.queries import QueryLost
-from s3gateway.select.selection import Selection
+from s3gateway.select.queries import QueryProcessError
+from s3gateway.select.selection import SelectRequest
 from s3gateway.shapes.select import parse_selection
 
 logger = logging.getLogger(__name__)
 
 MAX_REQUEST_BYTES: Final = 512 << 10
 """The maximum size of a request body. It allows for a 256 KiB expression plus XML escaping."""
-BEATS_BEFORE_HEAD: Final = 5
+HEARTBEATS_BEFORE_HEADERS: Final = 5
 """The number of one-second heartbeats for which the headers are withheld, so an error can still set the status."""
 
 
@@ -41,30 +41,32 @@ async def select_object_content(call: Call) -> Response:
         )
     selection = parse_selection(await call.xml_body(MAX_REQUEST_BYTES))
     version = await call.find_object(with_content=True)
-    version = await unsealed(call, call.bucket, version)
+    version = await unseal_version(call, call.bucket, version)
     require_restored(call.settings, version)
-    await call.hold(memory_of_reply(version.size, version.size, call.settings))
+    await call.hold(response_memory(version.size, version.size, call.settings))
     frames = queries.run(selection, version.size, lambda start, stop: call.objects.read(version, start, stop))
     events = _events(call, selection, frames)
-    return Response(200, [(b"content-type", b"application/octet-stream")], Begun(await anext(events), events))
+    return Response(
+        200, [(b"content-type", b"application/octet-stream")], PrefetchedIterator(await anext(events), events)
+    )
 
 
 async def _events(
-    call: Call, selection: Selection, frames: AsyncGenerator[tuple[FrameKind, bytes], None]
+    call: Call, selection: SelectRequest, frames: AsyncGenerator[tuple[FrameKind, bytes], None]
 ) -> AsyncGenerator[bytes, None]:
     """Yield the encoded events. An error before the first event is raised, and a later one becomes the last event."""
-    returned = beats = 0
-    begun = False
+    returned = heartbeats = 0
+    started = False
     try:
         async with aclosing(frames):
             async for kind, payload in frames:
                 if kind is FrameKind.REFUSED:
                     code, _, message = payload.decode().partition("\0")
                     raise S3Error(code, message)
-                if kind is FrameKind.COUNTED and not begun and beats < BEATS_BEFORE_HEAD:
-                    beats += 1
+                if kind is FrameKind.COUNTED and not started and heartbeats < HEARTBEATS_BEFORE_HEADERS:
+                    heartbeats += 1
                     continue
-                begun = True
+                started = True
                 if kind is FrameKind.RECORDS:
                     returned += len(payload)
                     yield event_stream.records(payload)
@@ -76,14 +78,14 @@ async def _events(
                     yield event_stream.CONTINUATION
                 if kind is FrameKind.DONE:
                     yield event_stream.stats(scanned, processed, returned) + event_stream.END
-    except (S3Error, DomainError, QueryLost) as error:
+    except (S3Error, DomainError, QueryProcessError) as error:
         failure = _failure(call, error)
-        if not begun:
+        if not started:
             raise failure from error
         yield event_stream.failure(failure.code, failure.message)
 
 
-def _failure(call: Call, error: S3Error | DomainError | QueryLost) -> S3Error:
+def _failure(call: Call, error: S3Error | DomainError | QueryProcessError) -> S3Error:
     if isinstance(error, S3Error):
         return error
     if isinstance(error, DomainError):

@@ -11,7 +11,7 @@ from s3gateway.shapes.tagging import parse_tagging, tagging_document
 async def get_object_tagging(call: Call) -> Response:
     """Return the tag set of the current or the named version, which may be empty."""
     named = call.version_id
-    with call.refusing_markers():
+    with call.reject_delete_markers():
         version = await call.find_object()
     return xml_response(tagging_document(version.tags), headers=read_version_headers(version, named=named is not None))
 
@@ -20,13 +20,13 @@ async def put_object_tagging(call: Call) -> Response:
     """Replace all tags of the current or the named version."""
     tags = parse_tagging(await call.xml_body())
     await call.authorization.with_tags(tags)
-    with call.refusing_markers():
+    with call.reject_delete_markers():
         version_id = await call.objects.put_tags(call.bucket, call.key, call.version_id, tags)
     return Response(200, version_headers(version_id))
 
 
 async def delete_object_tagging(call: Call) -> Response:
     """Delete all tags of the current or the named version and respond with 204."""
-    with call.refusing_markers():
+    with call.reject_delete_markers():
         version_id = await call.objects.delete_tags(call.bucket, call.key, call.version_id)
     return Response(204, version_headers(version_id))

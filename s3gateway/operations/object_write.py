@@ -10,16 +10,16 @@ from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.response import Response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
-from s3gateway.operations.extensions.object_extract import EXTRACT, asks_to_extract, extract_archive
+from s3gateway.operations.extensions.object_extract import EXTRACT, extract_archive, is_extract_request
 from s3gateway.operations.new_object import new_object
-from s3gateway.operations.object_headers import stored_headers
+from s3gateway.operations.object_headers import write_response_headers
 from s3gateway.operations.replicas import IMPORT, REPLICA, replica_of
 
 
 async def put_object(call: Call) -> Response:
     """Store an object and return its ETag, checksum and version ID. Nothing is stored if an integrity check fails."""
     headers = call.request.headers
-    if EXTRACT in headers and asks_to_extract(headers) and REPLICA not in headers:
+    if EXTRACT in headers and is_extract_request(headers) and REPLICA not in headers:
         return await extract_archive(call)
     body = call.body
     attributes = await new_object(call, headers, size=body.length)
@@ -29,7 +29,9 @@ async def put_object(call: Call) -> Response:
     body.expect_object()
     result = await call.objects.put(call.bucket, call.key, body, attributes, conditions)
     encrypts = call.settings.encrypts_at_rest
-    reply = stored_headers(result.etag, result.checksum, result.version_id, encrypts=encrypts, seal=attributes.seal)
+    reply = write_response_headers(
+        result.etag, result.checksum, result.version_id, encrypts=encrypts, seal=attributes.seal
+    )
     if DocumentKind.LIFECYCLE in call.bucket.documents:
         reply += await expiration_headers(call, call.key, result.size, attributes.tags, result.last_modified)
     return Response(200, reply)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataplane.access.acl import Ownership
 from dataplane.contracts.values import DocumentKind
-from s3gateway.authorization.policies import bucket_acl_now
+from s3gateway.authorization.policies import fetch_bucket_acl
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
@@ -15,7 +15,7 @@ async def put_bucket_ownership_controls(call: Call) -> Response:
     """Set the bucket's object ownership. ACLs can be disabled only if the bucket's ACL has no other grantee."""
     ownership = parse_ownership(await call.xml_body())
     if ownership is Ownership.ENFORCED:
-        acl = await bucket_acl_now(call.directory, call.bucket)
+        acl = await fetch_bucket_acl(call.directory, call.bucket)
         if any(grant.grantee != call.bucket.tenant_name for grant in acl):
             raise S3Error("InvalidBucketAclWithObjectOwnership")
     await call.store_document(DocumentKind.OWNERSHIP, ownership.encode())

@@ -18,19 +18,19 @@ from s3gateway.auth.authenticate import Authenticator, form_signature
 from s3gateway.auth.form import AUTHENTICATION_FIELDS, missing_field
 from s3gateway.auth.payload import UNSIGNED
 from s3gateway.auth.post_policy import parse_post_policy
-from s3gateway.authorization.condition_values import Known
-from s3gateway.authorization.policy_actions import asked_actions
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.condition_values import ExtraValues
+from s3gateway.authorization.policy_actions import required_actions
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.body.form import UploadForm, form_boundary
 from s3gateway.body.reader import open_file
-from s3gateway.http.client_address import scheme_of_client
+from s3gateway.http.client_address import client_scheme
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.new_object import admit_object
-from s3gateway.operations.object_headers import stored_headers
+from s3gateway.operations.object_headers import write_response_headers
 from s3gateway.operations.request_acl import new_attributes
 from s3gateway.routing.addressing import check_key
 from s3gateway.shapes.multipart import object_location
@@ -69,12 +69,12 @@ async def post_object(call: Call) -> Response:
     if "policy" in fields:
         policy = parse_post_policy(fields["policy"])
         policy.check({**fields, "bucket": call.bucket.name, "key": key}, now_seconds)
-        form.bound(policy.least_bytes, policy.most_bytes)
+        form.bound(policy.min_bytes, policy.most_bytes)
     call.context.principal, call.context.key = principal, key
     call.request.signature = form_signature(fields, now_seconds)
     headers = _headers(fields)
     tags = parse_tagging(parse(fields["tagging"].encode())) if fields.get("tagging") else None
-    await _require(call, headers, tags)
+    await _authorize(call, headers, tags)
 
     attributes = await new_attributes(call, headers)
     if tags is not None:
@@ -85,13 +85,15 @@ async def post_object(call: Call) -> Response:
     conditions = write_conditions(call.request.headers)
     result = await call.objects.put(call.bucket, key, body, attributes, conditions, kind=WriteKind.FORM)
     encrypts = call.settings.encrypts_at_rest
-    reply = stored_headers(result.etag, result.checksum, result.version_id, encrypts=encrypts, seal=attributes.seal)
+    reply = write_response_headers(
+        result.etag, result.checksum, result.version_id, encrypts=encrypts, seal=attributes.seal
+    )
     if DocumentKind.LIFECYCLE in call.bucket.documents:
         reply += await expiration_headers(call, key, result.size, attributes.tags, result.last_modified)
     return _reply(call, fields, result.etag, reply)
 
 
-async def _require(call: Call, headers: Mapping[bytes, bytes], tags: Mapping[str, str] | None) -> None:
+async def _authorize(call: Call, headers: Mapping[bytes, bytes], tags: Mapping[str, str] | None) -> None:
     """Authorize the upload by its form fields.
 
     The request's own x-amz-* headers are ignored, since they do not affect the object.
@@ -100,11 +102,11 @@ async def _require(call: Call, headers: Mapping[bytes, bytes], tags: Mapping[str
     assert operation is not None, "it was found before its handler"
     others = {name: value for name, value in request.headers.items() if not name.startswith(b"x-amz-")}
     request.headers = {**others, **{name: value for name, value in headers.items() if name.startswith(b"x-amz-")}}
-    wanted = asked_actions(operation, request)
+    actions = required_actions(operation, request)
     if tags is not None:
-        wanted = (*wanted, "s3:PutObjectTagging")
+        actions = (*actions, "s3:PutObjectTagging")
     await call.authorization.require(
-        Access(OBJECT_WRITE, wanted, call.bucket, call.context.key, Known(request_tags=tags))
+        ResourceAccess(OBJECT_WRITE, actions, call.bucket, call.context.key, ExtraValues(request_tags=tags))
     )
 
 
@@ -114,10 +116,10 @@ def _headers(fields: Mapping[str, str]) -> dict[bytes, bytes]:
     for name, value in fields.items():
         if name in AUTHENTICATION_FIELDS or not (name == "acl" or name in _HEADER_FIELDS or name.startswith("x-amz-")):
             continue
-        said = value.strip()  # Header values have no surrounding whitespace.
-        if _CONTROL.search(name + said):
-            raise invalid_argument(name, said, "A field that becomes a header cannot hold control characters.")
-        headers[b"x-amz-acl" if name == "acl" else name.encode()] = said.encode()
+        trimmed = value.strip()  # Header values have no surrounding whitespace.
+        if _CONTROL.search(name + trimmed):
+            raise invalid_argument(name, trimmed, "A field that becomes a header cannot hold control characters.")
+        headers[b"x-amz-acl" if name == "acl" else name.encode()] = trimmed.encode()
     return headers
 
 
@@ -129,7 +131,7 @@ def _reply(call: Call, fields: Mapping[str, str], etag: str, headers: Headers) -
         location = f"{redirect}{'&' if '?' in redirect else '?'}{query}"
         return Response(303, [(b"location", location.encode()), *headers])
     location = object_location(
-        scheme_of_client(call.request),
+        client_scheme(call.request),
         call.request.header(b"host") or "",
         bucket,
         key,

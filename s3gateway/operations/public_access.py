@@ -17,7 +17,7 @@ async def put_public_access_block(call: Call) -> Response:
 
 async def get_public_access_block(call: Call) -> Response:
     """Return the four settings of the bucket's public access block, or 404 if it has none."""
-    return await call.stored_document(DocumentKind.PUBLIC_ACCESS_BLOCK, "NoSuchPublicAccessBlockConfiguration")
+    return await call.document_response(DocumentKind.PUBLIC_ACCESS_BLOCK, "NoSuchPublicAccessBlockConfiguration")
 
 
 async def delete_public_access_block(call: Call) -> Response:

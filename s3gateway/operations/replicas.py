@@ -9,13 +9,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from dataplane.access.actions import BUCKET_WRITE, OBJECT_DELETE, OBJECT_IMPORT, OBJECT_WRITE
-from dataplane.contracts.guards import Guards
+from dataplane.contracts.guards import WriteGuards
 from dataplane.contracts.values import Checksum, ChecksumType, Versioning, WriteConditions
-from dataplane.metadata.versions.import_header import read_import
-from dataplane.metadata.versions.version_ids import created_of
+from dataplane.metadata.versions.import_header import parse_import_header
+from dataplane.metadata.versions.version_ids import id_timestamp
 from dataplane.replication.rules import IMPORT_OF, REPLICA_CHECKSUM, REPLICA_OF
-from s3gateway.authorization.condition_values import Known
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.condition_values import ExtraValues
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.body.checksums import CHECKSUM_HEADER_PREFIX, parse_object_checksum
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.operations.call import Call
@@ -32,32 +32,32 @@ A future version would stay current despite later local writes.
 async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions:
     """Return `conditions`, or the guards that a replica or import header asks for. Raises AccessDenied."""
     if (version_id := call.request.header(REPLICA)) is not None:
-        _require_own_id(REPLICA_OF, version_id, conditions)
-        await _require_replicating(call)
-        marker = Access(OBJECT_DELETE, ("s3:ReplicateDelete",), call.bucket, call.key)
+        _validate_version_id(REPLICA_OF, version_id, conditions)
+        await _authorize_replica(call)
+        marker = ResourceAccess(OBJECT_DELETE, ("s3:ReplicateDelete",), call.bucket, call.key)
         if call.request.method == "DELETE" and call.authorization.denies(marker):
             raise S3Error("AccessDenied")
-        return Guards(replica_of=version_id)
+        return WriteGuards(replica_of=version_id)
     if (value := call.request.header(IMPORT)) is not None:
-        await call.authorization.require(Access(OBJECT_IMPORT, ("s3:ReplicateObject",), call.bucket, call.key))
+        await call.authorization.require(ResourceAccess(OBJECT_IMPORT, ("s3:ReplicateObject",), call.bucket, call.key))
         if "=" in value:
             return await _import_guards(call, value, conditions)
-        _require_own_id(IMPORT_OF, value, conditions)  # Earlier releases of the command send a bare id.
-        return Guards(replica_of=value, is_moved=True)
+        _validate_version_id(IMPORT_OF, value, conditions)  # Earlier releases of the command send a bare id.
+        return WriteGuards(replica_of=value, is_moved=True)
     return conditions
 
 
-async def _require_replicating(call: Call) -> None:
+async def _authorize_replica(call: Call) -> None:
     """Raise AccessDenied for an ordinary writer.
 
     A replica has the date that its writer chooses. An old date lets lifecycle rules expire the key's other versions
     at once, so the writer needs the right to import, or must be allowed to delete those versions anyway.
     """
     authorization, bucket, key = call.authorization, call.bucket, call.key
-    await authorization.require(Access(OBJECT_WRITE, ("s3:ReplicateObject",), bucket, key))
-    may_import = await authorization.allows(Access(OBJECT_IMPORT, ("s3:ReplicateObject",), bucket, key))
+    await authorization.require(ResourceAccess(OBJECT_WRITE, ("s3:ReplicateObject",), bucket, key))
+    may_import = await authorization.allows(ResourceAccess(OBJECT_IMPORT, ("s3:ReplicateObject",), bucket, key))
     if not may_import and not await authorization.allows(
-        Access(OBJECT_DELETE, ("s3:DeleteObjectVersion",), bucket, key)
+        ResourceAccess(OBJECT_DELETE, ("s3:DeleteObjectVersion",), bucket, key)
     ):
         raise S3Error("AccessDenied", f"Writing a replica needs the grant {OBJECT_IMPORT} besides {OBJECT_WRITE}.")
 
@@ -71,33 +71,37 @@ def replica_checksum(call: Call) -> Checksum | None:
     return parse_object_checksum(f"{CHECKSUM_HEADER_PREFIX}{algorithm}", digest, ChecksumType.FULL_OBJECT)
 
 
-async def _import_guards(call: Call, value: str, conditions: WriteConditions) -> Guards:
+async def _import_guards(call: Call, value: str, conditions: WriteConditions) -> WriteGuards:
     try:
-        imported = read_import(value)
+        imported = parse_import_header(value)
     except ValueError as error:
         raise invalid_argument(IMPORT_OF, value, str(error)) from None
     if conditions or call.version_id is not None:
         raise invalid_argument(IMPORT_OF, value, "It allows no conditions and no versionId beside it.")
-    _require_past(imported.created)
+    _reject_future_date(imported.created)
     if imported.skips_default_retention:
         # A caller with this permission could remove the default retention, write, and restore it.
-        await call.authorization.require(Access(BUCKET_WRITE, ("s3:PutBucketObjectLockConfiguration",), call.bucket))
+        await call.authorization.require(
+            ResourceAccess(BUCKET_WRITE, ("s3:PutBucketObjectLockConfiguration",), call.bucket)
+        )
     if imported.replaces and (await call.objects.bucket_state(call.bucket)).versioning is Versioning.ENABLED:
         # No ordinary write destroys a version in such a bucket.
-        deletion = Access(OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, call.key, Known("null"))
+        deletion = ResourceAccess(
+            OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, call.key, ExtraValues("null")
+        )
         await call.authorization.require(deletion)
-    return Guards(imported=imported)
+    return WriteGuards(imported=imported)
 
 
-def _require_own_id(header: str, version_id: str, conditions: WriteConditions) -> None:
-    created = created_of(version_id)
+def _validate_version_id(header: str, version_id: str, conditions: WriteConditions) -> None:
+    created = id_timestamp(version_id)
     if created is None or conditions:
         raise invalid_argument(
             header, version_id, "It must be the id of a version, and allows no conditions beside it."
         )
-    _require_past(created)
+    _reject_future_date(created)
 
 
-def _require_past(created: datetime) -> None:
+def _reject_future_date(created: datetime) -> None:
     if created > datetime.now(UTC) + _SKEW:
         raise S3Error("RequestTimeTooSkewed")

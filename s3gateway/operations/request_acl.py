@@ -8,14 +8,14 @@ from datetime import UTC, datetime
 from typing import Final
 
 from dataplane.access.acl import (
-    CANNED_OF_BUCKETS,
-    CANNED_OF_OBJECTS,
+    CANNED_BUCKET_ACLS,
+    CANNED_OBJECT_ACLS,
     Acl,
     AclGrant,
     Ownership,
-    canned,
+    canned_acl,
     is_public,
-    private,
+    private_acl,
     read_acl,
     write_acl,
 )
@@ -23,13 +23,13 @@ from dataplane.access.actions import BUCKET_WRITE
 from dataplane.access.rules import PublicAccessBlock
 from dataplane.contracts.values import DocumentKind, ObjectAttributes
 from dataplane.ports import Directory
-from s3gateway.authorization.policies import ownership_of, public_access_now, sole_owner
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.policies import enforced_owner, fetch_public_access, ownership_of
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.request import header_text
 from s3gateway.operations.call import Call
 from s3gateway.operations.request_attributes import parse_attributes
-from s3gateway.shapes.acl import GRANT_HEADERS, GROUPS, AskedGrant, GranteeKind, parse_acl, parse_grant_headers
+from s3gateway.shapes.acl import GRANT_HEADERS, GROUPS, GranteeKind, RequestedGrant, parse_acl, parse_grant_headers
 
 _CANNED: Final = b"x-amz-acl"
 _OWNERSHIPS: Final = frozenset(Ownership)
@@ -47,19 +47,21 @@ async def new_attributes(call: Call, headers: Mapping[bytes, bytes]) -> ObjectAt
     )
     if call.tenant_id == bucket.tenant_id and _HEADERS.isdisjoint(headers):
         return attributes
-    return await _owned(call, headers, attributes)
+    return await _apply_ownership(call, headers, attributes)
 
 
-async def _owned(call: Call, headers: Mapping[bytes, bytes], attributes: ObjectAttributes) -> ObjectAttributes:
+async def _apply_ownership(
+    call: Call, headers: Mapping[bytes, bytes], attributes: ObjectAttributes
+) -> ObjectAttributes:
     bucket, principal = call.bucket, call.context.principal
     # Anonymous uploads belong to the bucket owner. Otherwise, no one could read or delete them.
     writer = bucket.tenant_name if principal is None else principal.tenant_name
-    acl = await acl_of_headers(
-        call.directory, headers, owner=writer, bucket_owner=bucket.tenant_name, names=CANNED_OF_OBJECTS
+    acl = await acl_from_headers(
+        call.directory, headers, owner=writer, bucket_owner=bucket.tenant_name, names=CANNED_OBJECT_ACLS
     )
     ownership = await ownership_of(call.directory, bucket)
     if ownership is Ownership.ENFORCED:
-        if acl is not None and not _says_what_is_enforced(acl, writer, bucket.tenant_name):
+        if acl is not None and not _matches_enforced_acl(acl, writer, bucket.tenant_name):
             raise S3Error("AccessControlListNotSupported")
         return attributes
     if acl is None:
@@ -73,20 +75,20 @@ async def _owned(call: Call, headers: Mapping[bytes, bytes], attributes: ObjectA
 async def new_bucket_documents(call: Call, owner: str) -> Mapping[DocumentKind, str]:
     """Return the ACL and ownership documents to store for the headers of a CreateBucket request."""
     headers = call.request.headers
-    acl = await acl_of_headers(call.directory, headers, owner=owner, bucket_owner=owner, names=CANNED_OF_BUCKETS)
+    acl = await acl_from_headers(call.directory, headers, owner=owner, bucket_owner=owner, names=CANNED_BUCKET_ACLS)
     text = "" if acl is None else write_acl(acl, owner)
     documents = {DocumentKind.ACL: text} if text else {}
-    asked = call.request.header(b"x-amz-object-ownership")
-    if asked is not None:
-        if asked not in _OWNERSHIPS:
-            raise invalid_argument("x-amz-object-ownership", asked)
-        if text and asked == Ownership.ENFORCED:
+    ownership = call.request.header(b"x-amz-object-ownership")
+    if ownership is not None:
+        if ownership not in _OWNERSHIPS:
+            raise invalid_argument("x-amz-object-ownership", ownership)
+        if text and ownership == Ownership.ENFORCED:
             raise S3Error("InvalidBucketAclWithObjectOwnership")
-        documents[DocumentKind.OWNERSHIP] = asked
+        documents[DocumentKind.OWNERSHIP] = ownership
     return documents
 
 
-async def resets_bucket_acl(call: Call, name: str, documents: Mapping[DocumentKind, str]) -> bool:
+async def try_reset_bucket_acl(call: Call, name: str, documents: Mapping[DocumentKind, str]) -> bool:
     """Apply a CreateBucket request's ACL to the existing bucket.
 
     Return False if that would change the ACL and the caller is not allowed to call PutBucketAcl.
@@ -95,50 +97,50 @@ async def resets_bucket_acl(call: Call, name: str, documents: Mapping[DocumentKi
     text = documents.get(DocumentKind.ACL)
     if await call.directory.read_document(bucket, DocumentKind.ACL) == text:
         return True
-    if not call.authorization.may(Access(BUCKET_WRITE, ("s3:PutBucketAcl",), bucket)):
+    if not call.authorization.may(ResourceAccess(BUCKET_WRITE, ("s3:PutBucketAcl",), bucket)):
         return False
     if text is not None:
-        if await sole_owner(call.directory, bucket):
+        if await enforced_owner(call.directory, bucket):
             raise S3Error("AccessControlListNotSupported")
-        _refuse_public(read_acl(text, bucket.tenant_name), await public_access_now(call.directory, bucket))
+        _refuse_public(read_acl(text, bucket.tenant_name), await fetch_public_access(call.directory, bucket))
     await call.directory.put_document(bucket, DocumentKind.ACL, text, actor=call.actor)
     return True
 
 
-def _says_what_is_enforced(acl: Acl, writer: str, bucket_owner: str) -> bool:
+def _matches_enforced_acl(acl: Acl, writer: str, bucket_owner: str) -> bool:
     """Return whether the ACL grants full control to the bucket owner, and otherwise at most to the writer."""
-    return set(private(bucket_owner)) <= set(acl) <= {*private(bucket_owner), *private(writer)}
+    return set(private_acl(bucket_owner)) <= set(acl) <= {*private_acl(bucket_owner), *private_acl(writer)}
 
 
-async def acl_of_headers(
+async def acl_from_headers(
     directory: Directory, headers: Mapping[bytes, bytes], *, owner: str, bucket_owner: str, names: Collection[str]
 ) -> Acl | None:
     """Return the ACL that the headers specify, or None. `names` holds the canned ACLs valid for the resource."""
     granted = parse_grant_headers(headers)
     if _CANNED not in headers:
-        return await _resolved(directory, granted, {owner, bucket_owner}) if granted else None
+        return await _resolve_grantees(directory, granted, {owner, bucket_owner}) if granted else None
     name = header_text(headers[_CANNED])
     if name not in names:
         raise invalid_argument(_CANNED.decode(), name)
     if granted:
         raise S3Error("InvalidRequest", "Specifying both Canned ACLs and Header Grants is not allowed")
-    return canned(name, owner, bucket_owner)
+    return canned_acl(name, owner, bucket_owner)
 
 
-async def asked_acl(call: Call, *, owner: str) -> Acl:
+async def read_request_acl(call: Call, *, owner: str) -> Acl:
     """Return the ACL from either the headers or the body of a PutBucketAcl or PutObjectAcl request."""
     headers = call.request.headers
-    names = CANNED_OF_OBJECTS if call.key else CANNED_OF_BUCKETS
+    names = CANNED_OBJECT_ACLS if call.key else CANNED_BUCKET_ACLS
     bucket_owner = call.bucket.tenant_name
-    acl = await acl_of_headers(call.directory, headers, owner=owner, bucket_owner=bucket_owner, names=names)
+    acl = await acl_from_headers(call.directory, headers, owner=owner, bucket_owner=bucket_owner, names=names)
     if acl is None:
         if not call.body.length and b"transfer-encoding" not in headers:
             raise S3Error("MissingSecurityHeader", fields={"MissingHeaderName": _CANNED.decode()})
         granted = parse_acl(await call.xml_body(), owner)
-        acl = await _resolved(call.directory, granted, {owner, bucket_owner})
+        acl = await _resolve_grantees(call.directory, granted, {owner, bucket_owner})
     elif call.body.length:
         raise S3Error("UnexpectedContent")
-    _refuse_public(acl, await public_access_now(call.directory, call.bucket))
+    _refuse_public(acl, await fetch_public_access(call.directory, call.bucket))
     return acl
 
 
@@ -147,13 +149,13 @@ def _refuse_public(acl: Acl, block: PublicAccessBlock) -> None:
         raise S3Error("AccessDenied", "The bucket's public access block (BlockPublicAcls) forbids this ACL.")
 
 
-async def _resolved(directory: Directory, granted: Sequence[AskedGrant], known: Collection[str]) -> Acl:
+async def _resolve_grantees(directory: Directory, granted: Sequence[RequestedGrant], known: Collection[str]) -> Acl:
     """Resolve the grantees to tenants and groups. `known` holds tenant names that need no lookup."""
     found = {name: name for name in known}
-    wanted = {value for kind, value, _ in granted if kind is not GranteeKind.URI} - found.keys()
-    wanted = {value for value in wanted if value.isascii() and value.isprintable()}  # Others cannot be valid.
-    if wanted:
-        found |= await directory.find_tenants(wanted)
+    unresolved = {value for kind, value, _ in granted if kind is not GranteeKind.URI} - found.keys()
+    unresolved = {value for value in unresolved if value.isascii() and value.isprintable()}  # Others cannot be valid.
+    if unresolved:
+        found |= await directory.find_tenants(unresolved)
     return tuple(AclGrant(_grantee(kind, value, found), permission) for kind, value, permission in granted)
 
 

@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Final
 
 from dataplane.contracts.values import NO_HEADERS, STORAGE_CLASSES, BucketRecord, ObjectAttributes, Retention
-from s3gateway.body.checksums import HEADER_OF
+from s3gateway.body.checksums import HEADER_BY_ALGORITHM
 from s3gateway.http.errors import S3Error, no_object_lock, not_implemented
 from s3gateway.http.headers import content_headers, user_metadata
 from s3gateway.http.request import header_text
@@ -27,7 +27,7 @@ from s3gateway.shapes.object_lock import (
 )
 from s3gateway.shapes.tagging import parse_tag_header
 
-_NOTHING_TO_STORE: Final = frozenset(
+_SKIPPED_HEADERS: Final = frozenset(
     (
         b"x-amz-date",
         b"x-amz-content-sha256",
@@ -36,7 +36,7 @@ _NOTHING_TO_STORE: Final = frozenset(
         b"x-amz-security-token",
         b"x-amz-user-agent",
         b"x-amz-sdk-checksum-algorithm",
-        *(header.encode() for header in HEADER_OF.values()),
+        *(header.encode() for header in HEADER_BY_ALGORITHM.values()),
         b"x-amz-checksum-algorithm",
         b"x-amz-checksum-type",
         b"x-amz-request-payer",
@@ -62,10 +62,10 @@ def parse_attributes(
     """
     content = content_headers(headers)
     for name in headers:
-        if name.startswith(b"x-amz-") and name not in _NOTHING_TO_STORE:
+        if name.startswith(b"x-amz-") and name not in _SKIPPED_HEADERS:
             break
     else:
-        return _plain(owner) if content is NO_HEADERS else ObjectAttributes(headers=content, owner=owner)
+        return _default_attributes(owner) if content is NO_HEADERS else ObjectAttributes(headers=content, owner=owner)
     check_encryption(headers)
     if _WRITE_OFFSET in headers:
         raise not_implemented("x-amz-write-offset-bytes")
@@ -84,7 +84,7 @@ def parse_attributes(
 
 
 @lru_cache(maxsize=1024)
-def _plain(owner: str) -> ObjectAttributes:
+def _default_attributes(owner: str) -> ObjectAttributes:
     """Return an owner's default attributes. They are cached because most small writes set no attributes."""
     return ObjectAttributes(owner=owner)
 

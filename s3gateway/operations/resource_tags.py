@@ -9,7 +9,14 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.s3_control import NAMESPACE
-from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, checked_tags, parse_tagging, tagging_document, tags_of, write_tags
+from s3gateway.shapes.tagging import (
+    MAX_BUCKET_TAGS,
+    parse_tag_set,
+    parse_tagging,
+    tagging_document,
+    validate_tags,
+    write_tags,
+)
 from s3gateway.xml.reader import parse
 from s3gateway.xml.writer import XmlWriter
 
@@ -27,8 +34,8 @@ async def tag_resource(call: Call) -> Response:
     tags = root.child("Tags")
     if root.name != "TagResourceRequest" or tags is None:
         raise S3Error("MalformedXML")
-    added = tags_of(tags, MAX_BUCKET_TAGS)
-    return await _change(call, lambda present: checked_tags({**present, **added}.items(), MAX_BUCKET_TAGS))
+    added = parse_tag_set(tags, MAX_BUCKET_TAGS)
+    return await _change(call, lambda present: validate_tags({**present, **added}.items(), MAX_BUCKET_TAGS))
 
 
 async def untag_resource(call: Call) -> Response:

@@ -13,9 +13,9 @@ from typing import Final
 from dataplane.contracts.seals import NamedKey, ObjectSeal, SealKind
 from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.errors import NamedKeyDisabled, NamedKeyMissing, WrongCustomerKey
-from s3gateway.http.errors import S3Error, invalid_argument, not_implemented, sealed_object
+from s3gateway.http.errors import S3Error, customer_key_required, invalid_argument, not_implemented
 from s3gateway.operations.call import Call
-from s3gateway.shapes.default_encryption import PLAIN_DEFAULT, DefaultEncryption, read_default_encryption
+from s3gateway.shapes.default_encryption import SSE_S3_DEFAULT, DefaultEncryption, read_default_encryption
 from s3gateway.shapes.encryption import (
     CUSTOMER,
     CUSTOMER_ALGORITHM,
@@ -33,26 +33,26 @@ DEFAULT_KEY: Final = "aws/s3"
 """The tenant key used for `aws:kms` without a key ID. As on AWS, it is created on first use."""
 
 
-def asks_for_seal(headers: Mapping[bytes, bytes], bucket: BucketRecord) -> bool:
-    """Return whether the request or the bucket specifies encryption. Most writes can skip `sealed`."""
+def needs_seal(headers: Mapping[bytes, bytes], bucket: BucketRecord) -> bool:
+    """Return whether the request or the bucket specifies encryption. Most writes can skip `seal_attributes`."""
     return SSE in headers or CUSTOMER_ALGORITHM in headers or DocumentKind.ENCRYPTION in bucket.documents
 
 
-def is_customers(seal: ObjectSeal | None) -> bool:
+def is_sse_c(seal: ObjectSeal | None) -> bool:
     return seal is not None and seal.kind is SealKind.CUSTOMER
 
 
-async def sealed(
+async def seal_attributes(
     call: Call, headers: Mapping[bytes, bytes], attributes: ObjectAttributes, *, source: ObjectVersion | None = None
 ) -> ObjectAttributes:
     """Return a new object's attributes with the encryption seal that the request or the bucket specifies.
 
-    Call this only if `asks_for_seal` is true. `source` is the version being copied, if any.
+    Call this only if `needs_seal` is true. `source` is the version being copied, if any.
     """
-    default = await _default_of(call)
+    default = await _default_encryption(call)
     like = None if source is None else source.seal
-    asked = server_side_algorithm(headers)
-    customer = None if asked is not None else customer_key(headers)
+    requested = server_side_algorithm(headers)
+    customer = None if requested is not None else customer_key(headers)
     if customer is not None:
         if default.refuses_customer_keys:
             raise S3Error(
@@ -60,25 +60,25 @@ async def sealed(
                 f"The default encryption of the bucket '{call.bucket.name}' blocks keys of clients (SSE-C).",
             )
         return replace(attributes, seal=call.objects.seals.make(customer, call.bucket, call.key, like=like))
-    algorithm = asked or default.algorithm
-    if not call.settings.encrypts_at_rest and (asked == "AES256" or algorithm == "aws:kms:dsse"):
+    algorithm = requested or default.algorithm
+    if not call.settings.encrypts_at_rest and (requested == "AES256" or algorithm == "aws:kms:dsse"):
         raise not_implemented(f"{SSE.decode()}: {algorithm} (this node runs with ENCRYPT_AT_REST=false)")
     if algorithm == "AES256":
         return attributes
     given = headers.get(KMS_KEY, b"").decode("latin-1")
-    key = await _named_key(call, call.bucket, given or default.key or DEFAULT_KEY)
+    key = await _kms_key(call, call.bucket, given or default.key or DEFAULT_KEY)
     seal = call.objects.seals.make(key, call.bucket, call.key, context=kms_context(headers), like=like)
     bucket_key = bucket_key_enabled(headers)
-    named = replace(
+    kms_seal = replace(
         seal,
         kind=SealKind(algorithm),
         holder_key=key_arn(call.bucket, key),
         bucket_key=default.bucket_key if bucket_key is None else bucket_key,
     )
-    return replace(attributes, seal=named)
+    return replace(attributes, seal=kms_seal)
 
 
-async def unsealed(
+async def unseal_version(
     call: Call, bucket: BucketRecord, version: ObjectVersion, prefix: bytes = CUSTOMER, *, reads: bool = True
 ) -> ObjectVersion:
     """Return the version, unlocked with the request's SSE-C key or the tenant's KMS key.
@@ -87,35 +87,35 @@ async def unsealed(
     key is not used.
     """
     customer, seal = customer_key(call.request.headers, prefix), version.seal
-    if customer is not None and not is_customers(seal):
+    if customer is not None and not is_sse_c(seal):
         raise S3Error("InvalidRequest", "The encryption parameters are not applicable to this object.")
     if seal is None:
         return version
     if customer is not None:
         return call.objects.seals.unlock(version, customer)
-    if is_customers(seal):
-        raise sealed_object()
-    return call.objects.seals.unlock(version, await _named_key(call, bucket, seal.holder_key)) if reads else version
+    if is_sse_c(seal):
+        raise customer_key_required()
+    return call.objects.seals.unlock(version, await _kms_key(call, bucket, seal.holder_key)) if reads else version
 
 
-async def resealed(call: Call, version: ObjectVersion, key: str) -> ObjectSeal | None:
+async def reseal_version(call: Call, version: ObjectVersion, key: str) -> ObjectSeal | None:
     """Return the version's seal, recreated for a new object name because a seal is bound to its name.
 
     This needs the object's encryption key and raises the same errors as reading the object.
     """
-    seal = (await unsealed(call, call.bucket, version)).seal
+    seal = (await unseal_version(call, call.bucket, version)).seal
     if seal is None:
         return None
-    holder = customer_key(call.request.headers) or await _named_key(call, call.bucket, seal.holder_key)
-    made = call.objects.seals.make(holder, call.bucket, key, context=seal.context, like=seal)
-    return replace(made, kind=seal.kind, holder_key=seal.holder_key, bucket_key=seal.bucket_key)
+    holder = customer_key(call.request.headers) or await _kms_key(call, call.bucket, seal.holder_key)
+    new_seal = call.objects.seals.make(holder, call.bucket, key, context=seal.context, like=seal)
+    return replace(new_seal, kind=seal.kind, holder_key=seal.holder_key, bucket_key=seal.bucket_key)
 
 
-async def unsealed_upload(call: Call, upload: UploadRecord, *, needed: bool = True) -> ObjectSeal | None:
+async def unseal_upload(call: Call, upload: UploadRecord, *, needed: bool = True) -> ObjectSeal | None:
     """Return an upload's opened seal, or None if it has none. Unless `needed`, a missing SSE-C key also gives None."""
     customer, seal = customer_key(call.request.headers), upload.attributes.seal
-    if seal is not None and not is_customers(seal):
-        holder = await _named_key(call, call.bucket, seal.holder_key)
+    if seal is not None and not is_sse_c(seal):
+        holder = await _kms_key(call, call.bucket, seal.holder_key)
         return call.objects.seals.open(seal, holder, upload.bucket_id, upload.key)
     if seal is None or customer is None:
         if customer is None and (seal is None or not needed):
@@ -133,13 +133,13 @@ async def unsealed_upload(call: Call, upload: UploadRecord, *, needed: bool = Tr
         ) from None
 
 
-async def _default_of(call: Call) -> DefaultEncryption:
+async def _default_encryption(call: Call) -> DefaultEncryption:
     bucket, kind = call.bucket, DocumentKind.ENCRYPTION
     text = await call.directory.document(bucket, kind)
-    return PLAIN_DEFAULT if text is None else read_default_encryption(text)
+    return SSE_S3_DEFAULT if text is None else read_default_encryption(text)
 
 
-async def _named_key(call: Call, bucket: BucketRecord, given: str) -> NamedKey:
+async def _kms_key(call: Call, bucket: BucketRecord, given: str) -> NamedKey:
     """Return a KMS key of the bucket's tenant.
 
     Raises `NamedKeyMissing`, `NamedKeyDisabled`, or InvalidArgument for an anonymous request.

@@ -11,7 +11,7 @@ from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
 
-__all__ = ["Subrequest", "SubrequestKind", "failed", "log_subrequests", "read_of"]
+__all__ = ["Subrequest", "SubrequestKind", "failed_subrequest", "log_subrequests", "read_subrequest"]
 
 
 async def log_subrequests(call: Call, bucket: BucketRecord, subrequests: Sequence[Subrequest]) -> None:
@@ -24,14 +24,14 @@ async def log_subrequests(call: Call, bucket: BucketRecord, subrequests: Sequenc
         await logs.note_subrequests(call.context, bucket, subrequests)
 
 
-def read_of(kind: SubrequestKind, version: ObjectVersion) -> Subrequest:
+def read_subrequest(kind: SubrequestKind, version: ObjectVersion) -> Subrequest:
     """Describe a successful read of `version`."""
     return Subrequest(
         kind, version.key, None if version.version_id == NULL_VERSION else version.version_id, version.size
     )
 
 
-def failed(kind: SubrequestKind, key: str, error: DomainError | S3Error) -> Subrequest:
+def failed_subrequest(kind: SubrequestKind, key: str, error: DomainError | S3Error) -> Subrequest:
     """Describe a subrequest that ended with `error`."""
     failure = to_s3_error(error) if isinstance(error, DomainError) else error
     return Subrequest(kind, key, status=failure.status, error_code=failure.code)

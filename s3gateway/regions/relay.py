@@ -14,23 +14,23 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
-from dataplane.net.resolver import LastingResolver
+from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session
 from dataplane.transport.cooldowns import Cooldowns
-from s3gateway.authorization.bucket_lookup import ElsewhereError
+from s3gateway.authorization.bucket_lookup import RemoteRegionError
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Headers, Piece, Response
 from s3gateway.http.stream import RequestStream
-from s3gateway.regions.relay_header import MARK, RelayKeys
+from s3gateway.regions.relay_header import RELAY_HEADER, RelayKeys
 from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger(__name__)
 
 CONNECT_SECONDS: Final = 3.0
-CONNECTIONS: Final = 256
+MAX_CONNECTIONS: Final = 256
 """A worker's limit on connections to all other regions. Further requests wait, subject to their usual timeout."""
 PIECE_BYTES: Final = 256 << 10
 MAX_HEADERS: Final = 4096
@@ -39,8 +39,8 @@ MAX_HEADERS: Final = 4096
 REQUEST_ID: Final = b"x-amz-request-id"
 _HOP_BY_HOP: Final = frozenset({b"connection", b"keep-alive", b"proxy-connection", b"te", b"trailer", b"upgrade"})
 """The hop-by-hop headers, which a proxy must not forward (RFC 9110, section 7.6.1)."""
-_NOT_SENT: Final = _HOP_BY_HOP | {b"expect", b"transfer-encoding", b"http2-settings", MARK}
-_NOT_ANSWERED: Final = _HOP_BY_HOP | {
+_DROPPED_REQUEST_HEADERS: Final = _HOP_BY_HOP | {b"expect", b"transfer-encoding", b"http2-settings", RELAY_HEADER}
+_DROPPED_RESPONSE_HEADERS: Final = _HOP_BY_HOP | {
     b"content-length",
     b"date",
     b"server",
@@ -51,16 +51,16 @@ _NOT_ANSWERED: Final = _HOP_BY_HOP | {
 """The response headers that are not forwarded, because this node sets its own."""
 
 
-class Relay:
+class RegionRelay:
     """A worker's cross-region proxy. Create it within the event loop and close it after the last request."""
 
     def __init__(self, settings: GatewaySettings, keys: RelayKeys) -> None:
         self._settings = settings
         self._keys = keys
-        self._names = LastingResolver()
-        self._unreached = Cooldowns()
+        self._resolver = CachingResolver()
+        self._cooldowns = Cooldowns()
         self._session = create_session(
-            aiohttp.TCPConnector(limit=CONNECTIONS, resolver=self._names),
+            aiohttp.TCPConnector(limit=MAX_CONNECTIONS, resolver=self._resolver),
             connect_seconds=CONNECT_SECONDS,  # The request has its own timeouts.
             read_bufsize=PIECE_BYTES,
             max_headers=MAX_HEADERS,
@@ -68,34 +68,36 @@ class Relay:
 
     async def close(self) -> None:
         await self._session.close()
-        await self._names.close()
+        await self._resolver.close()
 
-    async def pass_on(
-        self, context: RequestContext, stream: RequestStream, where: ElsewhereError, now_seconds: float
+    async def forward(
+        self, context: RequestContext, stream: RequestStream, remote: RemoteRegionError, now_seconds: float
     ) -> Response:
         """Forward the request and return the remote response, adopting its request ID. Raises ServiceUnavailable."""
         request = context.request
-        if where.document is not None:
-            body: AsyncGenerator[bytes, None] | bytes | None = where.document
+        if remote.document is not None:
+            body: AsyncGenerator[bytes, None] | bytes | None = remote.document
         else:
             body = None if stream.finished else _pieces(stream)
-        answer = await self._ask(request, body, where.region, now_seconds)
-        context.request_id = answer.headers.get(REQUEST_ID.decode(), context.request_id)
-        return _reply(request, answer)
+        response = await self._send(request, body, remote.region, now_seconds)
+        context.request_id = response.headers.get(REQUEST_ID.decode(), context.request_id)
+        return _reply(request, response)
 
-    async def _ask(
+    async def _send(
         self, request: S3Request, body: AsyncGenerator[bytes, None] | bytes | None, region: str, now_seconds: float
     ) -> aiohttp.ClientResponse:
         mark = self._keys.mark(request, origin_of(request, self._settings.trusted_proxies), now_seconds)
-        headers = [(name, value) for name, value in request.sent_headers.items() if name not in _NOT_SENT]
+        headers = [
+            (name, value) for name, value in request.sent_headers.items() if name not in _DROPPED_REQUEST_HEADERS
+        ]
         lines = [(name.decode("latin-1"), value.decode("utf-8", "surrogateescape")) for name, value in headers]
-        lines.append((MARK.decode(), mark.decode()))
+        lines.append((RELAY_HEADER.decode(), mark.decode()))
         target = request.raw_path.decode("latin-1") + ("?" + request.raw_query.decode("latin-1")) * bool(
             request.raw_query
         )
-        for endpoint in self._best_first(region):
+        for endpoint in self._ranked_endpoints(region):
             try:
-                answer = await self._session.request(
+                response = await self._session.request(
                     request.method,
                     URL(endpoint + target, encoded=True),
                     headers=lines,
@@ -103,23 +105,23 @@ class Relay:
                     allow_redirects=False,
                 )
             except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
-                self._unreached.fail(endpoint, asyncio.get_running_loop().time())
+                self._cooldowns.fail(endpoint, asyncio.get_running_loop().time())
                 logger.warning("Node of another region unreachable", extra={"region": region, "why": str(error)})
                 continue  # None of the body has been consumed.
             except (aiohttp.ClientError, UnicodeEncodeError, ValueError) as error:
                 logger.warning("Forwarding to another region failed", extra={"region": region, "why": str(error)})
                 break
-            self._unreached.work(endpoint)
-            return answer
+            self._cooldowns.work(endpoint)
+            return response
         raise S3Error(
             "ServiceUnavailable", f"The region {region!r}, where the bucket is, is unreachable. Please try again."
         )
 
-    def _best_first(self, region: str) -> list[str]:
+    def _ranked_endpoints(self, region: str) -> list[str]:
         """Return a region's endpoints with recently unreachable ones last, since each connect timeout costs seconds."""
         now = asyncio.get_running_loop().time()
         endpoints = self._settings.region_endpoints.get(region, ())
-        return sorted(endpoints, key=lambda endpoint: self._unreached.is_cooling(endpoint, now))
+        return sorted(endpoints, key=lambda endpoint: self._cooldowns.is_cooling(endpoint, now))
 
 
 async def _pieces(body: RequestStream) -> AsyncGenerator[bytes, None]:
@@ -127,23 +129,23 @@ async def _pieces(body: RequestStream) -> AsyncGenerator[bytes, None]:
         yield piece
 
 
-def _reply(request: S3Request, answer: aiohttp.ClientResponse) -> Response:
+def _reply(request: S3Request, response: aiohttp.ClientResponse) -> Response:
     headers: Headers = [
         (name, value)
-        for name, value in ((name.lower(), value) for name, value in answer.raw_headers)
-        if name not in _NOT_ANSWERED and not name.startswith(b"access-control-")  # This node adds its own.
+        for name, value in ((name.lower(), value) for name, value in response.raw_headers)
+        if name not in _DROPPED_RESPONSE_HEADERS and not name.startswith(b"access-control-")  # This node adds its own.
     ]
-    length = answer.headers.get("Content-Length")
-    if answer.status in (204, 304):
-        answer.release()
-        return Response(answer.status, headers)
+    length = response.headers.get("Content-Length")
+    if response.status in (204, 304):
+        response.release()
+        return Response(response.status, headers)
     size = int(length) if length is not None else None
-    return Response(answer.status, headers, _body(answer, empty=request.method == "HEAD"), size)
+    return Response(response.status, headers, _body(response, empty=request.method == "HEAD"), size)
 
 
-async def _body(answer: aiohttp.ClientResponse, *, empty: bool) -> AsyncIterator[Piece]:
+async def _body(response: aiohttp.ClientResponse, *, empty: bool) -> AsyncIterator[Piece]:
     """Yield the remote response body. If it is not read to the end, the connection is closed instead of reused."""
-    async with answer:
+    async with response:
         if not empty:
-            async for piece in answer.content.iter_any():
+            async for piece in response.content.iter_any():
                 yield piece

@@ -14,12 +14,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from s3gateway.http.client_address import FORWARDED, Origin
+from s3gateway.http.client_address import FORWARDED, ClientOrigin
 from s3gateway.http.request import S3Request
 
 logger = logging.getLogger(__name__)
 
-MARK: Final = b"x-anvil-relayed"
+RELAY_HEADER: Final = b"x-anvil-relayed"
 MAX_AGE_SECONDS: Final = 300
 """The maximum age of a relay header. It allows for clock skew between regions and limits replay."""
 
@@ -36,16 +36,16 @@ class RelayKeys:
     def of(cls, *secrets: str) -> RelayKeys:
         return cls(tuple(hmac.digest(secret.encode(), _LABEL, hashlib.sha256) for secret in secrets))
 
-    def mark(self, request: S3Request, origin: Origin, now_seconds: float) -> bytes:
+    def mark(self, request: S3Request, origin: ClientOrigin, now_seconds: float) -> bytes:
         """Return the relay header's value: timestamp, client address, TLS flag and signature."""
         claim = b"%d %s %d" % (now_seconds, (origin.address or "-").encode(), bool(origin.secure))
-        return claim + b" " + _proof(self.keys[0], request, claim)
+        return claim + b" " + _sign(self.keys[0], request, claim)
 
-    def recognise(self, request: S3Request, now_seconds: float) -> Mapping[bytes, bytes]:
+    def recognize(self, request: S3Request, now_seconds: float) -> Mapping[bytes, bytes]:
         """Remove the relay header and return the remaining headers. If it is valid, apply its origin to the request."""
-        origin = self.read(request.headers[MARK], request, now_seconds)
-        taken = (MARK,) if origin is None else (MARK, *FORWARDED)
-        request.headers = {name: value for name, value in request.headers.items() if name not in taken}
+        origin = self.read(request.headers[RELAY_HEADER], request, now_seconds)
+        removed = (RELAY_HEADER,) if origin is None else (RELAY_HEADER, *FORWARDED)
+        request.headers = {name: value for name, value in request.headers.items() if name not in removed}
         if origin is None:
             logger.warning("Rejected a request forwarded from another region: invalid or expired signature")
         else:
@@ -54,19 +54,19 @@ class RelayKeys:
             request.scheme = "https" if origin.secure else "http"
         return request.headers
 
-    def read(self, value: bytes, request: S3Request, now_seconds: float) -> Origin | None:
+    def read(self, value: bytes, request: S3Request, now_seconds: float) -> ClientOrigin | None:
         """Return the origin in a relay header, or None if the header is forged, expired or for another request."""
-        claim, _, proof = value.rpartition(b" ")
+        claim, _, signature = value.rpartition(b" ")
         parts = claim.split(b" ")
-        if len(parts) != 3 or not any(hmac.compare_digest(proof, _proof(key, request, claim)) for key in self.keys):
+        if len(parts) != 3 or not any(hmac.compare_digest(signature, _sign(key, request, claim)) for key in self.keys):
             return None
         if abs(now_seconds - int(parts[0])) > MAX_AGE_SECONDS:
             return None
         address = parts[1].decode()
-        return Origin(None if address == "-" else address, parts[2] == b"1")
+        return ClientOrigin(None if address == "-" else address, parts[2] == b"1")
 
 
-def _proof(key: bytes, request: S3Request, claim: bytes) -> bytes:
+def _sign(key: bytes, request: S3Request, claim: bytes) -> bytes:
     lines = (
         claim,
         request.method.encode(),

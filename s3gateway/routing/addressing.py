@@ -12,7 +12,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.memo import Memo
 from s3gateway.http.percent import decode
 from s3gateway.http.request import S3Request
-from s3gateway.routing.spec import Scope
+from s3gateway.routing.spec import ResourceScope
 from s3gateway.settings import MAX_KEY_BYTES
 
 RESERVED_PREFIX = "_anvil/"
@@ -21,14 +21,14 @@ RESERVED_PREFIX = "_anvil/"
 _BUCKET_NAME = re.compile(r"(?!.*\.\.)(?!\d+\.\d+\.\d+\.\d+\Z)[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]", re.ASCII)
 
 
-class Address(NamedTuple):
-    scope: Scope
+class RequestAddress(NamedTuple):
+    scope: ResourceScope
     bucket: str
     key: str
     virtual_host: bool
 
 
-SERVICE_ADDRESS = Address(Scope.SERVICE, "", "", False)
+SERVICE_ADDRESS = RequestAddress(ResourceScope.SERVICE, "", "", False)
 
 
 def check_bucket_name(name: str) -> str:
@@ -67,18 +67,18 @@ def parse_copy_source(value: str) -> tuple[str, str, str | None]:
     if question:
         name, _, version = query.partition("=")
         if name != "versionId" or not version:
-            raise _copy_source_fault(value)
+            raise _invalid_copy_source(value)
         version_id = decode(version.encode())
         if "\x00" in version_id:
-            raise _copy_source_fault(value)
+            raise _invalid_copy_source(value)
     # Decode before splitting, because clients also encode the slash after the bucket.
     bucket, slash, key = decode(path.encode()).removeprefix("/").partition("/")
     if not slash or not bucket or not key:
-        raise _copy_source_fault(value)
+        raise _invalid_copy_source(value)
     return check_bucket_name(bucket), check_key(key), version_id
 
 
-def _copy_source_fault(value: str) -> S3Error:
+def _invalid_copy_source(value: str) -> S3Error:
     return S3Error(
         "InvalidArgument",
         "Invalid copy source object key",
@@ -86,7 +86,7 @@ def _copy_source_fault(value: str) -> S3Error:
     )
 
 
-class Addressing:
+class AddressParser:
     """Parses request addresses for a set of base domains, which must be lowercase and have no port."""
 
     def __init__(self, domains: tuple[str, ...]) -> None:
@@ -96,7 +96,7 @@ class Addressing:
         self._bucket_of_host: Memo[bytes, str] = Memo(self._bucket_from_host)
         self._bucket_of_segment: Memo[bytes, str] = Memo(_bucket_from_segment)
 
-    def address(self, request: S3Request) -> Address:
+    def address(self, request: S3Request) -> RequestAddress:
         """Return the bucket and key that a request names.
 
         Raises InvalidURI, InvalidBucketName, KeyTooLongError or UnauthorizedReservedNamespace.
@@ -117,10 +117,10 @@ class Addressing:
                 return SERVICE_ADDRESS
             bucket = self._bucket_of_segment[segment]
         if not raw_key:
-            return Address(Scope.BUCKET, bucket, "", virtual_host)
-        return Address(Scope.OBJECT, bucket, check_key(decode(raw_key)), virtual_host)
+            return RequestAddress(ResourceScope.BUCKET, bucket, "", virtual_host)
+        return RequestAddress(ResourceScope.OBJECT, bucket, check_key(decode(raw_key)), virtual_host)
 
-    def names_bucket(self, request: S3Request) -> bool:
+    def has_bucket_host(self, request: S3Request) -> bool:
         """Return whether the Host header names a bucket. Raises InvalidBucketName if that name is empty."""
         return bool(self._bucket_of_host[request.headers.get(b"host", b"")])
 

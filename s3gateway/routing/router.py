@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from s3gateway.http.errors import S3Error
-from s3gateway.http.request import Query, S3Request
-from s3gateway.routing.spec import Operation, Scope
+from s3gateway.http.request import QueryParams, S3Request
+from s3gateway.routing.spec import Operation, ResourceScope
 
 COPY_SOURCE = b"x-amz-copy-source"
 
 
-class _Group:
+class _RouteGroup:
     """The operations of one method and scope: the default, its copy variant, and the rest, most specific first."""
 
     __slots__ = ("bare_required", "plain", "plain_copy", "rows")
@@ -43,7 +43,7 @@ class _Group:
 
 class Router:
     def __init__(self, operations: Sequence[Operation]) -> None:
-        self._groups: dict[tuple[str, Scope], _Group] = {}
+        self._groups: dict[tuple[str, ResourceScope], _RouteGroup] = {}
         self._paths: dict[tuple[str, bytes], Operation] = {}
         self._control: dict[str, Operation] = {}
         for row in operations:
@@ -54,7 +54,7 @@ class Router:
             elif row.path:
                 self._paths[row.method, row.path] = row
             else:
-                self._groups.setdefault((row.method, row.scope), _Group()).add(row)
+                self._groups.setdefault((row.method, row.scope), _RouteGroup()).add(row)
         for group in self._groups.values():
             group.seal()
         self._subresources = frozenset(row.subresource for row in operations if row.subresource)
@@ -74,7 +74,7 @@ class Router:
             )
         return row
 
-    def match(self, request: S3Request, scope: Scope) -> Operation:
+    def match(self, request: S3Request, scope: ResourceScope) -> Operation:
         """Return the request's operation.
 
         Raises MethodNotAllowed, or InvalidArgument for conflicting or missing parameters.
@@ -90,7 +90,9 @@ class Router:
             return row
         return self._match_query(request.method, scope, group, request.query, copy)
 
-    def _match_query(self, method: str, scope: Scope, group: _Group, query: Query, copy: bool) -> Operation:
+    def _match_query(
+        self, method: str, scope: ResourceScope, group: _RouteGroup, query: QueryParams, copy: bool
+    ) -> Operation:
         names = query.names
         subresources = self._subresources & names
         if len(subresources) > 1:
@@ -112,13 +114,15 @@ class Router:
         else:
             plain = group.plain_copy if copy else group.plain
             if plain is None:
-                self._refuse_leftover(method, scope, group, query, frozenset())
+                self._reject_unused_parameters(method, scope, group, query, frozenset())
                 raise self._not_allowed(method, scope, scope.value)
             found = plain
-        self._refuse_leftover(method, scope, group, query, frozenset((found.subresource, *found.required)))
+        self._reject_unused_parameters(method, scope, group, query, frozenset((found.subresource, *found.required)))
         return found
 
-    def _refuse_leftover(self, method: str, scope: Scope, group: _Group, query: Query, used: frozenset[str]) -> None:
+    def _reject_unused_parameters(
+        self, method: str, scope: ResourceScope, group: _RouteGroup, query: QueryParams, used: frozenset[str]
+    ) -> None:
         """Reject query parameters that select an operation in S3 but that the matched operation does not use."""
         for name in query.names:
             if name in used:
@@ -136,7 +140,7 @@ class Router:
             if name in self._strict:
                 raise self._not_allowed(method, scope, name)
 
-    def _not_allowed(self, method: str, scope: Scope, resource: str) -> S3Error:
+    def _not_allowed(self, method: str, scope: ResourceScope, resource: str) -> S3Error:
         allowed = sorted(
             {
                 group_method

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from dataplane.contracts.values import DocumentKind
 
 
-class Scope(enum.Enum):
+class ResourceScope(enum.Enum):
     """The kind of resource that a URL names: `/`, `/bucket` or `/bucket/key`."""
 
     SERVICE = "service"
@@ -37,7 +37,7 @@ class BodyKind(enum.Enum):
     STREAM = "stream"
 
 
-class Support(enum.Enum):
+class SupportLevel(enum.Enum):
     """The level of support for an operation.
 
     SERVED is implemented, STORED_ONLY stores a configuration without acting on it, and REFUSED responds with
@@ -49,7 +49,7 @@ class Support(enum.Enum):
     REFUSED = "refused"
 
 
-_WORD_BORDER = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
+_WORD_BOUNDARY = re.compile(r"(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class Operation:
 
     name: str
     method: str
-    scope: Scope
+    scope: ResourceScope
     action: str
     """The grant action that `dataplane.access.decide` checks.
 
@@ -80,7 +80,7 @@ class Operation:
     other_actions: tuple[str, ...] = ()
     """Alternative grant actions, any one of which is sufficient on the same resource."""
     body: BodyKind = BodyKind.NONE
-    support: Support = Support.REFUSED
+    support: SupportLevel = SupportLevel.REFUSED
     needs_bucket: bool = True
     """Whether the pipeline looks up the bucket before authorization. ListBuckets and CreateBucket do not need it."""
     per_key: bool = False
@@ -103,7 +103,7 @@ class Operation:
     @property
     def function(self) -> str:
         """The name of the handler function, which is normally the operation's name in snake case."""
-        name = _WORD_BORDER.sub("_", self.name).lower()
+        name = _WORD_BOUNDARY.sub("_", self.name).lower()
         if self.document is None:
             return name
         verb = name.partition("_")[0]

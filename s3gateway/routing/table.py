@@ -22,28 +22,28 @@ from dataplane.access.actions import (
     OBJECT_WRITE,
 )
 from dataplane.contracts.values import DocumentKind
-from s3gateway.routing.spec import BodyKind, Operation, Scope, Support
+from s3gateway.routing.spec import BodyKind, Operation, ResourceScope, SupportLevel
 
-_SERVED, _XML, _STREAM = Support.SERVED, BodyKind.XML, BodyKind.STREAM
+_SERVED, _XML, _STREAM = SupportLevel.SERVED, BodyKind.XML, BodyKind.STREAM
 
 
 def _bucket(name: str, method: str, action: str, subresource: str = "", **rest: Any) -> Operation:
-    return Operation(name, method, Scope.BUCKET, action, subresource=subresource, **rest)
+    return Operation(name, method, ResourceScope.BUCKET, action, subresource=subresource, **rest)
 
 
 def _object(name: str, method: str, action: str, subresource: str = "", **rest: Any) -> Operation:
-    return Operation(name, method, Scope.OBJECT, action, subresource=subresource, **rest)
+    return Operation(name, method, ResourceScope.OBJECT, action, subresource=subresource, **rest)
 
 
-def _kept(document: DocumentKind) -> dict[str, Any]:
-    return {"module": "stored_only_config", "support": Support.STORED_ONLY, "document": document}
+def _stored_only(document: DocumentKind) -> dict[str, Any]:
+    return {"module": "stored_only_config", "support": SupportLevel.STORED_ONLY, "document": document}
 
 
 _BUCKETS = (
     Operation(
         "ListBuckets",
         "GET",
-        Scope.SERVICE,
+        ResourceScope.SERVICE,
         BUCKET_LIST,
         module="buckets",
         support=_SERVED,
@@ -53,7 +53,7 @@ _BUCKETS = (
     Operation(
         "ListenAllBuckets",
         "GET",
-        Scope.SERVICE,
+        ResourceScope.SERVICE,
         BUCKET_LIST,
         module="extensions.watch",
         support=_SERVED,
@@ -64,7 +64,7 @@ _BUCKETS = (
     Operation(
         "ListDirectoryBuckets",
         "GET",
-        Scope.SERVICE,
+        ResourceScope.SERVICE,
         BUCKET_LIST,
         subresource="max-directory-buckets",
         needs_bucket=False,
@@ -172,7 +172,7 @@ _OBJECTS = (
     Operation(
         "WriteGetObjectResponse",
         "POST",
-        Scope.SERVICE,
+        ResourceScope.SERVICE,
         OBJECT_WRITE,
         path=b"/WriteGetObjectResponse",
         body=_STREAM,
@@ -270,14 +270,16 @@ _CONFIGURATION = (
     _bucket("PutBucketAcl", "PUT", BUCKET_WRITE, "acl", module="acl", support=_SERVED, body=_XML),
     _bucket("GetBucketAbac", "GET", BUCKET_READ, "abac"),
     _bucket("PutBucketAbac", "PUT", BUCKET_WRITE, "abac", body=_XML),
-    _bucket("GetBucketAccelerateConfiguration", "GET", BUCKET_READ, "accelerate", **_kept(DocumentKind.ACCELERATE)),
+    _bucket(
+        "GetBucketAccelerateConfiguration", "GET", BUCKET_READ, "accelerate", **_stored_only(DocumentKind.ACCELERATE)
+    ),
     _bucket(
         "PutBucketAccelerateConfiguration",
         "PUT",
         BUCKET_WRITE,
         "accelerate",
         body=_XML,
-        **_kept(DocumentKind.ACCELERATE),
+        **_stored_only(DocumentKind.ACCELERATE),
     ),
     _bucket("GetBucketCors", "GET", BUCKET_READ, "cors", module="bucket_cors", support=_SERVED),
     _bucket("PutBucketCors", "PUT", BUCKET_WRITE, "cors", module="bucket_cors", support=_SERVED, body=_XML),
@@ -408,14 +410,16 @@ _CONFIGURATION = (
     _bucket(
         "DeleteBucketReplication", "DELETE", BUCKET_WRITE, "replication", module="bucket_replication", support=_SERVED
     ),
-    _bucket("GetBucketRequestPayment", "GET", BUCKET_READ, "requestPayment", **_kept(DocumentKind.REQUEST_PAYMENT)),
+    _bucket(
+        "GetBucketRequestPayment", "GET", BUCKET_READ, "requestPayment", **_stored_only(DocumentKind.REQUEST_PAYMENT)
+    ),
     _bucket(
         "PutBucketRequestPayment",
         "PUT",
         BUCKET_WRITE,
         "requestPayment",
         body=_XML,
-        **_kept(DocumentKind.REQUEST_PAYMENT),
+        **_stored_only(DocumentKind.REQUEST_PAYMENT),
     ),
     _bucket("GetBucketTagging", "GET", BUCKET_READ, "tagging", module="bucket_tagging", support=_SERVED),
     _bucket("PutBucketTagging", "PUT", BUCKET_WRITE, "tagging", module="bucket_tagging", support=_SERVED, body=_XML),
@@ -439,12 +443,12 @@ _CONTROL = tuple(
 
 def _report_rows(singular: str, subresource: str, document: DocumentKind) -> tuple[Operation, ...]:
     """Return the get, put, delete and list operations for an analytics, inventory, metrics or tiering configuration."""
-    by_id: dict[str, Any] = {**_kept(document), "required": ("id",)}
+    by_id: dict[str, Any] = {**_stored_only(document), "required": ("id",)}
     return (
         _bucket(f"GetBucket{singular}Configuration", "GET", BUCKET_READ, subresource, **by_id),
         _bucket(f"PutBucket{singular}Configuration", "PUT", BUCKET_WRITE, subresource, body=_XML, **by_id),
         _bucket(f"DeleteBucket{singular}Configuration", "DELETE", BUCKET_WRITE, subresource, **by_id),
-        _bucket(f"ListBucket{singular}Configurations", "GET", BUCKET_READ, subresource, **_kept(document)),
+        _bucket(f"ListBucket{singular}Configurations", "GET", BUCKET_READ, subresource, **_stored_only(document)),
     )
 
 

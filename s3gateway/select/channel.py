@@ -1,7 +1,7 @@
 """The socket protocol with which a query process requests object data from the gateway and returns rows.
 
 query -> gateway     frames, each with a kind, a payload length and the payload
-gateway -> query     a length-prefixed pickled `Task`, then exactly the requested bytes, in order
+gateway -> query     a length-prefixed pickled `QueryTask`, then exactly the requested bytes, in order
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from struct import Struct
 from typing import Final
 
-from s3gateway.select.selection import Selection
+from s3gateway.select.selection import SelectRequest
 
 
 class FrameKind(enum.IntEnum):
@@ -35,30 +35,30 @@ LENGTH: Final = Struct(">I")
 
 
 @dataclass(frozen=True, slots=True)
-class Task:
+class QueryTask:
     """A query to run, with the object's size and the limits on memory and CPU time."""
 
-    selection: Selection
+    selection: SelectRequest
     size: int
     memory_bytes: int
     cpu_seconds: int
 
 
-class Link:
+class QueryChannel:
     """The query process's end of the socket. It is thread-safe."""
 
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
-        self._asking = threading.Lock()
-        self._telling = threading.Lock()
+        self._read_lock = threading.Lock()
+        self._send_lock = threading.Lock()
         self._size = 0
         self.scanned_bytes = self.processed_bytes = 0
         """The number of bytes read from the object, before and after decompression."""
 
-    def task(self) -> Task:
+    def task(self) -> QueryTask:
         (length,) = LENGTH.unpack(self._receive(LENGTH.size))
         # Only the gateway that started this process can write to the socket.
-        task: Task = pickle.loads(self._receive(length))  # noqa: S301
+        task: QueryTask = pickle.loads(self._receive(length))  # noqa: S301
         self._size = task.size
         return task
 
@@ -66,14 +66,14 @@ class Link:
         """Fetch the object's bytes in [start, stop) from the gateway."""
         if start >= stop:
             return b""
-        with self._asking:
+        with self._read_lock:
             self.tell(FrameKind.WANTED, PAIR.pack(start, stop))
             data = self._receive(stop - start)
             self.scanned_bytes += len(data)
             return data
 
     def tell(self, kind: FrameKind, payload: bytes) -> None:
-        with self._telling:
+        with self._send_lock:
             self._connection.sendall(FRAME.pack(kind, len(payload)))
             self._connection.sendall(payload)
 

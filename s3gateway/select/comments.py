@@ -10,7 +10,7 @@ import codecs
 import re
 from collections.abc import Iterable, Iterator
 
-from s3gateway.select.errors import Refused
+from s3gateway.select.errors import SelectError
 from s3gateway.select.selection import CsvInput
 
 
@@ -31,7 +31,7 @@ def without_comments(pieces: Iterable[bytes], source: CsvInput, max_record_bytes
         if complete:
             yield complete
         if len(pending) > max_record_bytes:
-            raise Refused("OverMaxRecordSize")
+            raise SelectError("OverMaxRecordSize")
     if pending:
         yield _blank(len(pending)) if pending.startswith(comment) else pending
 

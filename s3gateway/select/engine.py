@@ -15,29 +15,29 @@ import duckdb
 from fsspec import AbstractFileSystem
 from sqlglot import exp
 
-from dataplane.runtime.sandbox.fork_loop import keep_within
-from s3gateway.select.channel import FrameKind, Link, Task
-from s3gateway.select.errors import Refused
-from s3gateway.select.expressions import Term, Translator, identifier
-from s3gateway.select.object_input import Feed
-from s3gateway.select.rows import CsvRows, JsonRows
+from dataplane.runtime.sandbox.fork_loop import set_resource_limits
+from s3gateway.select.channel import FrameKind, QueryChannel, QueryTask
+from s3gateway.select.errors import SelectError
+from s3gateway.select.expressions import SqlTerm, SqlTranslator, identifier
+from s3gateway.select.object_input import ObjectInput
+from s3gateway.select.rows import CsvRowEncoder, JsonRowEncoder
 from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput
-from s3gateway.select.statement import Statement, parse_statement
-from s3gateway.select.tables import REMOTE_FILE, CsvTable, JsonTable, ParquetTable, Table
+from s3gateway.select.statement import SelectStatement, parse_statement
+from s3gateway.select.tables import REMOTE_FILE, CsvTable, JsonTable, ParquetTable, SelectTable
 
-ROWS_AT_ONCE: Final = 500
+FETCH_ROWS: Final = 500
 MESSAGE_BYTES: Final = 128 << 10
-_BESIDE_ENGINE_BYTES: Final = 512 << 20
+_OVERHEAD_BYTES: Final = 512 << 20
 """The writable address space allowed beyond DuckDB's memory limit, for Python and untracked allocations."""
 
 
-class _Object(AbstractFileSystem):  # type: ignore[misc]  # fsspec has no types
+class _ObjectFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has no types
     """An fsspec file system that contains only the queried object."""
 
     protocol = "object"
     cachable = False
 
-    def __init__(self, feed: Feed) -> None:
+    def __init__(self, feed: ObjectInput) -> None:
         super().__init__()
         self._feed = feed
 
@@ -56,14 +56,14 @@ class _Object(AbstractFileSystem):  # type: ignore[misc]  # fsspec has no types
         return datetime.fromtimestamp(0, UTC)
 
 
-def run(link: Link) -> None:
+def run(link: QueryChannel) -> None:
     """Receive a task, run its query, and send the rows or the error to the gateway."""
     task = link.task()
     try:
-        query = Query(link, task)
+        query = SelectQuery(link, task)
         for payload in query.records():
             link.tell(FrameKind.RECORDS, payload)
-    except Refused as refusal:
+    except SelectError as refusal:
         link.tell(FrameKind.REFUSED, f"{refusal.code}\0{refusal.message}".encode())
     except MemoryError:
         link.tell(FrameKind.REFUSED, b"ExternalEvalException\0The query needs more memory than one may take.")
@@ -71,10 +71,10 @@ def run(link: Link) -> None:
         link.tell(FrameKind.DONE, link.counted())
 
 
-def open_engine(feed: Feed, task: Task) -> duckdb.DuckDBPyConnection:
+def open_engine(feed: ObjectInput, task: QueryTask) -> duckdb.DuckDBPyConnection:
     """Open a DuckDB connection that can access nothing but the object."""
     engine = duckdb.connect(":memory:", config={"threads": "1", "memory_limit": f"{task.memory_bytes >> 20}MiB"})
-    engine.register_filesystem(_Object(feed))
+    engine.register_filesystem(_ObjectFileSystem(feed))
     for setting in (
         "autoinstall_known_extensions = false",
         "autoload_known_extensions = false",
@@ -89,21 +89,21 @@ def open_engine(feed: Feed, task: Task) -> duckdb.DuckDBPyConnection:
     return engine
 
 
-class Query:
-    """A prepared S3 Select query. Errors in the client's SQL or object raise `Refused`."""
+class SelectQuery:
+    """A prepared S3 Select query. Errors in the client's SQL or object raise `SelectError`."""
 
-    def __init__(self, link: Link, task: Task) -> None:
+    def __init__(self, link: QueryChannel, task: QueryTask) -> None:
         self._selection = task.selection
         # This is a backstop in case DuckDB exceeds its own memory limit.
-        keep_within(memory_bytes=task.memory_bytes + _BESIDE_ENGINE_BYTES, cpu_seconds=task.cpu_seconds)
+        set_resource_limits(memory_bytes=task.memory_bytes + _OVERHEAD_BYTES, cpu_seconds=task.cpu_seconds)
         statement = parse_statement(task.selection.expression)
-        self._feed = Feed(link, task.selection, task.size)
+        self._feed = ObjectInput(link, task.selection, task.size)
         self._engine = open_engine(self._feed, task)
         try:
             self._table = self._open_table(statement)
             self._names, self._sql = self._translate(statement)
         except duckdb.Error as error:
-            raise self._refusal(error) from None
+            raise self._translate_error(error) from None
 
     def records(self) -> Iterator[bytes]:
         try:
@@ -112,24 +112,24 @@ class Query:
             types = [str(column[1]) for column in result.description or ()]
             output = self._selection.output
             rows = (
-                CsvRows(output, self._names, types)
+                CsvRowEncoder(output, self._names, types)
                 if isinstance(output, CsvOutput)
-                else JsonRows(output, self._names, types)
+                else JsonRowEncoder(output, self._names, types)
             )
-            waiting = b""
-            while found := result.fetchmany(ROWS_AT_ONCE):
-                waiting += rows.encode(found)
-                while len(waiting) >= MESSAGE_BYTES:
-                    yield waiting[:MESSAGE_BYTES]
-                    waiting = waiting[MESSAGE_BYTES:]
-            if waiting:
-                yield waiting
+            buffered = b""
+            while found := result.fetchmany(FETCH_ROWS):
+                buffered += rows.encode(found)
+                while len(buffered) >= MESSAGE_BYTES:
+                    yield buffered[:MESSAGE_BYTES]
+                    buffered = buffered[MESSAGE_BYTES:]
+            if buffered:
+                yield buffered
         except duckdb.Error as error:
-            raise self._refusal(error) from None
+            raise self._translate_error(error) from None
         if self._feed.failure is not None:
             raise self._feed.failure
 
-    def _open_table(self, statement: Statement) -> Table:
+    def _open_table(self, statement: SelectStatement) -> SelectTable:
         source = self._selection.source
         if isinstance(source, CsvInput):
             return CsvTable(self._feed, source, statement)
@@ -137,43 +137,49 @@ class Query:
             return JsonTable(self._feed, source, statement, self._engine)
         return ParquetTable(statement, self._engine)
 
-    def _translate(self, statement: Statement) -> tuple[list[str], str]:
+    def _translate(self, statement: SelectStatement) -> tuple[list[str], str]:
         """Return the names of the result columns and the SQL for DuckDB."""
         table = self._table
-        translator = Translator(table)
+        translator = SqlTranslator(table)
         columns = [
-            _projected(translator, table, node, number) for number, node in enumerate(statement.projections, 1)
+            _result_column(translator, table, node, number) for number, node in enumerate(statement.projections, 1)
         ] or table.everything()
         where = "" if statement.where is None else f" WHERE {translator.condition(statement.where)}"
         limit = "" if statement.limit is None else f" LIMIT {statement.limit}"
         chosen = ", ".join(f"{term.sql} AS {identifier(name or 'record')}" for name, term in columns)
         return [name for name, _term in columns], f"SELECT {chosen} FROM {table.source()}{where}{limit}"
 
-    def _refusal(self, error: duckdb.Error) -> Refused:
+    def _translate_error(self, error: duckdb.Error) -> SelectError:
         """Map a DuckDB error to the closest S3 Select error."""
         if self._feed.failure is not None:
             return self._feed.failure
         lines = str(error).splitlines() or [""]
-        said = next((line for line in lines if "Could not convert" in line), lines[0])[:500]
-        if isinstance(error, duckdb.ConversionException) or "strptime" in said or "Could not parse string" in said:
-            return Refused("CastFailed", said)
+        message = next((line for line in lines if "Could not convert" in line), lines[0])[:500]
+        if (
+            isinstance(error, duckdb.ConversionException)
+            or "strptime" in message
+            or "Could not parse string" in message
+        ):
+            return SelectError("CastFailed", message)
         if isinstance(error, duckdb.OutOfRangeException):
-            return Refused("IntegerOverflow", said)
+            return SelectError("IntegerOverflow", message)
         if "unicode" in str(error) or "utf-8" in str(error):
-            return Refused("InvalidTextEncoding")
+            return SelectError("InvalidTextEncoding")
         if "maximum_object_size" in str(error) or "max_line_size" in str(error).lower():
-            return Refused("OverMaxRecordSize")
+            return SelectError("OverMaxRecordSize")
         source = self._selection.source
-        if isinstance(source, JsonInput) and "JSON" in said:
-            return Refused("JSONParsingError", said)
-        if isinstance(source, CsvInput) and ("CSV" in said or "fields of the first" in said):
-            return Refused("CSVParsingError", said)
+        if isinstance(source, JsonInput) and "JSON" in message:
+            return SelectError("JSONParsingError", message)
+        if isinstance(source, CsvInput) and ("CSV" in message or "fields of the first" in message):
+            return SelectError("CSVParsingError", message)
         if isinstance(source, ParquetInput) and not hasattr(self, "_table"):
-            return Refused("ParquetParsingError", said)
-        return Refused("ExternalEvalException", said)
+            return SelectError("ParquetParsingError", message)
+        return SelectError("ExternalEvalException", message)
 
 
-def _projected(translator: Translator, table: Table, node: exp.Expression, number: int) -> tuple[str, Term]:
+def _result_column(
+    translator: SqlTranslator, table: SelectTable, node: exp.Expression, number: int
+) -> tuple[str, SqlTerm]:
     """Return the name and expression of a result column. An unnamed column is named by its position, as in `_1`."""
     named = isinstance(node, exp.Alias)
     value = node.this if named else node

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 
 
-class Refused(Exception):
+class SelectError(Exception):
     """A query was rejected or failed. `code` is a key of `MESSAGES`."""
 
     def __init__(self, code: str, detail: str = "") -> None:

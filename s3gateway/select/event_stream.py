@@ -30,7 +30,7 @@ def _event(name: str, payload: bytes = b"", content_type: str = "") -> bytes:
     return _message(headers, payload)
 
 
-def _counted(name: str, scanned: int, processed: int, returned: int) -> bytes:
+def _counters_event(name: str, scanned: int, processed: int, returned: int) -> bytes:
     text = (
         f'<?xml version="1.0" encoding="UTF-8"?><{name}><BytesScanned>{scanned}</BytesScanned><BytesProcessed>'
         f"{processed}</BytesProcessed><BytesReturned>{returned}</BytesReturned></{name}>"
@@ -43,11 +43,11 @@ def records(payload: bytes) -> bytes:
 
 
 def progress(scanned: int, processed: int, returned: int) -> bytes:
-    return _counted("Progress", scanned, processed, returned)
+    return _counters_event("Progress", scanned, processed, returned)
 
 
 def stats(scanned: int, processed: int, returned: int) -> bytes:
-    return _counted("Stats", scanned, processed, returned)
+    return _counters_event("Stats", scanned, processed, returned)
 
 
 def failure(code: str, message: str) -> bytes:

@@ -13,17 +13,17 @@ import traceback
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from dataplane.runtime.sandbox.fork_loop import fork_for_each
+from dataplane.runtime.sandbox.fork_loop import run_fork_server
 from s3gateway.select import engine
-from s3gateway.select.channel import FrameKind, Link
+from s3gateway.select.channel import FrameKind, QueryChannel
 
-BEAT_SECONDS: Final = 1.0
+HEARTBEAT_SECONDS: Final = 1.0
 
 
 def _serve(connection: socket.socket) -> NoReturn:
     status = 1
     try:
-        link = Link(connection)
+        link = QueryChannel(connection)
         threading.Thread(target=_watch, args=(connection, link), daemon=True).start()
         engine.run(link)
         status = 0
@@ -36,15 +36,15 @@ def _serve(connection: socket.socket) -> NoReturn:
         os._exit(status)  # Do not wait for reader threads.
 
 
-def _watch(connection: socket.socket, link: Link) -> None:
+def _watch(connection: socket.socket, link: QueryChannel) -> None:
     """Send a heartbeat every second, and exit the process when the gateway closes the connection."""
     poll = select.poll()
     poll.register(connection, select.POLLRDHUP)
     with suppress(OSError):
-        while not poll.poll(BEAT_SECONDS * 1000):
+        while not poll.poll(HEARTBEAT_SECONDS * 1000):
             link.tell(FrameKind.COUNTED, link.counted())
     os._exit(1)
 
 
 if __name__ == "__main__":
-    fork_for_each(_serve)
+    run_fork_server(_serve)

@@ -16,11 +16,11 @@ import zlib
 from collections.abc import Callable, Iterator
 from typing import IO, Any, Final
 
-from s3gateway.select.channel import Link
-from s3gateway.select.errors import Refused
-from s3gateway.select.selection import CsvInput, Selection
+from s3gateway.select.channel import QueryChannel
+from s3gateway.select.errors import SelectError
+from s3gateway.select.selection import CsvInput, SelectRequest
 
-ASKED_BYTES: Final = 2 << 20
+FETCH_BYTES: Final = 2 << 20
 PIECE_BYTES: Final = 256 << 10
 MAX_HEAD_BYTES: Final = 1 << 20
 """AWS's maximum record size, which limits how much is read to find the first record."""
@@ -29,7 +29,7 @@ MAX_HEAD_BYTES: Final = 1 << 20
 class RemoteFile(io.RawIOBase):
     """A seekable file that fetches the object's bytes in [start, stop) from the gateway on demand."""
 
-    def __init__(self, link: Link, start: int, stop: int) -> None:
+    def __init__(self, link: QueryChannel, start: int, stop: int) -> None:
         self._link, self._start, self._stop = link, start, stop
         self._position = start
 
@@ -54,10 +54,10 @@ class RemoteFile(io.RawIOBase):
         return len(data)
 
 
-class PieceFile(io.RawIOBase):
+class IteratorFile(io.RawIOBase):
     """A file backed by an iterator of pieces, which can be read only once and sequentially."""
 
-    def __init__(self, pieces: Iterator[bytes], feed: Feed) -> None:
+    def __init__(self, pieces: Iterator[bytes], feed: ObjectInput) -> None:
         self._pieces, self._feed = pieces, feed
         self._ahead = b""
         self._position = 0
@@ -82,7 +82,7 @@ class PieceFile(io.RawIOBase):
             while length < size and (piece := next(self._pieces, b"")):
                 found.append(piece)
                 length += len(piece)
-        except Refused as refusal:
+        except SelectError as refusal:
             self._feed.failure = refusal
             raise OSError(refusal.code) from None
         data = b"".join(found)
@@ -91,12 +91,12 @@ class PieceFile(io.RawIOBase):
         return data[:size]
 
 
-class Feed:
+class ObjectInput:
     """The decompressed data of a CSV or JSON object, which can be read repeatedly."""
 
-    def __init__(self, link: Link, selection: Selection, size: int) -> None:
+    def __init__(self, link: QueryChannel, selection: SelectRequest, size: int) -> None:
         self._link, self._selection, self._size = link, selection, size
-        self.failure: Refused | None = None
+        self.failure: SelectError | None = None
         """The error that ended the last read early, if any."""
         self.file: io.RawIOBase = RemoteFile(link, 0, size)
         self.file_bytes = size
@@ -116,19 +116,19 @@ class Feed:
         """Yield the decompressed data. With a scan range, yield only the whole records that start within it."""
         scan = self._selection.scan_range
         if scan is None:
-            yield from self._plain(0, self._size)
+            yield from self._read_decompressed(0, self._size)
             return
         start, stop = scan.within(self._size)
         if start >= self._size:
-            raise Refused("InvalidScanRange", f"The object has {self._size} bytes.")
+            raise SelectError("InvalidScanRange", f"The object has {self._size} bytes.")
         delimiter = self._delimiter()
         first = 0 if not start else self._after_delimiter(start - 1, delimiter)
-        yield from self._plain(first, max(first, self._after_delimiter(stop - 1, delimiter)))
+        yield from self._read_decompressed(first, max(first, self._after_delimiter(stop - 1, delimiter)))
 
     def head(self) -> bytes:
         """Return the first bytes of the decompressed object, regardless of the scan range."""
         pieces, length = [], 0
-        for piece in self._plain(0, self._size, ask_bytes=PIECE_BYTES):
+        for piece in self._read_decompressed(0, self._size, fetch_bytes=PIECE_BYTES):
             pieces.append(piece)
             length += len(piece)
             if length >= MAX_HEAD_BYTES:
@@ -147,7 +147,7 @@ class Feed:
         if self._selection.compression != "NONE" or self._selection.scan_range is not None:
             size = sum(map(len, self.open()))
             self.forget()
-        self.file, self.file_bytes = PieceFile(pieces, self), max(0, size - skipped)
+        self.file, self.file_bytes = IteratorFile(pieces, self), max(0, size - skipped)
 
     def _delimiter(self) -> bytes:
         source = self._selection.source
@@ -165,8 +165,8 @@ class Feed:
             tail = data[len(data) - len(delimiter) + 1 :]
         return self._size
 
-    def _plain(self, start: int, stop: int, ask_bytes: int = ASKED_BYTES) -> Iterator[bytes]:
-        compressed = io.BufferedReader(RemoteFile(self._link, start, stop), ask_bytes)
+    def _read_decompressed(self, start: int, stop: int, fetch_bytes: int = FETCH_BYTES) -> Iterator[bytes]:
+        compressed = io.BufferedReader(RemoteFile(self._link, start, stop), fetch_bytes)
         opened: IO[bytes] = _OPENERS[self._selection.compression](compressed)
         while piece := _decompressed(opened):
             self._link.processed_bytes += len(piece)
@@ -186,16 +186,16 @@ def _decompressed(file: IO[bytes]) -> bytes:
     except ConnectionError:
         raise
     except EOFError:
-        raise Refused("TruncatedInput") from None
+        raise SelectError("TruncatedInput") from None
     except (OSError, zlib.error):
-        raise Refused("InvalidCompressionFormat") from None
+        raise SelectError("InvalidCompressionFormat") from None
 
 
 def first_record(head: bytes, source: CsvInput) -> tuple[list[str], int]:
     """Return the fields of the first CSV record and the offset of the second. Records must end with line feeds."""
     consumed = 0
     if head.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        raise Refused("InvalidTextEncoding", "The object is UTF-16: save it as UTF-8.")
+        raise SelectError("InvalidTextEncoding", "The object is UTF-16: save it as UTF-8.")
 
     def lines() -> Iterator[str]:
         nonlocal consumed
@@ -221,8 +221,10 @@ def first_record(head: bytes, source: CsvInput) -> tuple[list[str], int]:
         fields = next(reader, [])
     except csv.Error as error:
         if b"\r" in head and b"\n" not in head:
-            raise Refused("CSVParsingError", "Its lines end in CR alone: say so in RecordDelimiter (&#13;).") from None
-        raise Refused("CSVParsingError", str(error)) from None
+            raise SelectError(
+                "CSVParsingError", "Its lines end in CR alone: say so in RecordDelimiter (&#13;)."
+            ) from None
+        raise SelectError("CSVParsingError", str(error)) from None
     if consumed >= MAX_HEAD_BYTES:
-        raise Refused("OverMaxRecordSize", "The first record has no end.")
+        raise SelectError("OverMaxRecordSize", "The first record has no end.")
     return fields, consumed

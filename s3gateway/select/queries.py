@@ -11,22 +11,22 @@ from importlib.util import find_spec
 from typing import Final
 
 from dataplane.runtime.budget import ByteBudget
-from dataplane.runtime.sandbox.fork_server import Nursery
-from s3gateway.select.channel import FRAME, LENGTH, PAIR, FrameKind, Task
-from s3gateway.select.selection import Selection
+from dataplane.runtime.sandbox.fork_server import ForkServer
+from s3gateway.select.channel import FRAME, LENGTH, PAIR, FrameKind, QueryTask
+from s3gateway.select.selection import SelectRequest
 
-Read = Callable[[int, int], AsyncGenerator[bytes | memoryview, None]]
+RangeReader = Callable[[int, int], AsyncGenerator[bytes | memoryview, None]]
 """A function that yields the object's decrypted bytes in [start, stop)."""
 
-_NEEDED: Final = ("duckdb", "sqlglot", "fsspec")
+_REQUIRED_PACKAGES: Final = ("duckdb", "sqlglot", "fsspec")
 
 
 def installed() -> bool:
     """Return whether the packages of the `select` extra are installed."""
-    return all(find_spec(name) is not None for name in _NEEDED)
+    return all(find_spec(name) is not None for name in _REQUIRED_PACKAGES)
 
 
-class QueryLost(Exception):
+class QueryProcessError(Exception):
     """A query process exited without a result, because it exceeded a kernel resource limit or DuckDB crashed."""
 
 
@@ -43,30 +43,33 @@ class QueryLimits:
     """The CPU time limit for each query."""
 
 
-class Queries:
+class QueryRunner:
     """Runs the queries of one worker. No process is started until the first query."""
 
     def __init__(self, limits: QueryLimits | None = None) -> None:
         self._limits = limits = limits or QueryLimits()
-        self._places = ByteBudget(
+        self._slots = ByteBudget(
             "queries", limits.parallel, max_waiting=limits.waiting, wait_seconds=limits.wait_seconds
         )
-        self._nursery = Nursery("s3gateway.select.fork_server")
+        self._fork_server = ForkServer("s3gateway.select.fork_server")
 
     async def close(self) -> None:
         """Stop the fork server. Running queries exit when their requests end."""
-        await self._nursery.close()
+        await self._fork_server.close()
 
-    async def run(self, selection: Selection, size: int, read: Read) -> AsyncGenerator[tuple[FrameKind, bytes], None]:
+    async def run(
+        self, selection: SelectRequest, size: int, read: RangeReader
+    ) -> AsyncGenerator[tuple[FrameKind, bytes], None]:
         """Run a query and yield its frames: RECORDS and COUNTED, followed by DONE or REFUSED.
 
-        Raises `Overloaded`, `QueryLost` or any error from `read`. Close the generator if it is not consumed to the end.
+        Raises `Overloaded`, `QueryProcessError` or any error from `read`. Close the generator if it is not consumed to
+        the end.
         """
-        taken = await self._places.take(1)
+        taken = await self._slots.take(1)
         try:
-            reader, writer = await self._nursery.connect()
+            reader, writer = await self._fork_server.connect()
             try:
-                task = pickle.dumps(Task(selection, size, self._limits.memory_bytes, self._limits.cpu_seconds))
+                task = pickle.dumps(QueryTask(selection, size, self._limits.memory_bytes, self._limits.cpu_seconds))
                 writer.write(LENGTH.pack(len(task)) + task)
                 while True:
                     kind, payload = await _frame(reader)
@@ -79,7 +82,7 @@ class Queries:
             finally:
                 writer.transport.abort()  # Discard any unsent data.
         finally:
-            self._places.give(taken)
+            self._slots.give(taken)
 
 
 async def _frame(reader: asyncio.StreamReader) -> tuple[FrameKind, bytes]:
@@ -87,14 +90,14 @@ async def _frame(reader: asyncio.StreamReader) -> tuple[FrameKind, bytes]:
         kind, length = FRAME.unpack(await reader.readexactly(FRAME.size))
         return FrameKind(kind), await reader.readexactly(length)
     except (asyncio.IncompleteReadError, ConnectionError) as error:
-        raise QueryLost("a query ended before its answer did") from error
+        raise QueryProcessError("a query ended before its answer did") from error
 
 
-async def _send(writer: asyncio.StreamWriter, read: Read, start: int, stop: int) -> None:
+async def _send(writer: asyncio.StreamWriter, read: RangeReader, start: int, stop: int) -> None:
     async with aclosing(read(start, stop)) as pieces:
         async for piece in pieces:
             writer.write(piece)
             try:
                 await writer.drain()
             except ConnectionError as error:
-                raise QueryLost("a query ended while it was reading") from error
+                raise QueryProcessError("a query ended while it was reading") from error

@@ -16,7 +16,7 @@ from s3gateway.select.selection import CsvOutput, JsonOutput
 JSON_TYPE: Final = "JSON"
 
 
-def _plain(value: Any) -> Any:
+def _to_text(value: Any) -> Any:
     """Convert a value that JSON has no type for to a string. Timestamps use ISO 8601 in UTC."""
     if isinstance(value, datetime):
         return value.replace(tzinfo=None).isoformat() + "Z"
@@ -32,10 +32,10 @@ def _json(value: Any) -> str:
         return format(value, "f")
     if isinstance(value, float) and not math.isfinite(value):
         return "null"
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=_plain)
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=_to_text)
 
 
-class JsonRows:
+class JsonRowEncoder:
     """Encodes rows as JSON objects, given the column names and types. A column named "" is the whole record."""
 
     def __init__(self, output: JsonOutput, names: Sequence[str], types: Sequence[str]) -> None:
@@ -62,7 +62,7 @@ class JsonRows:
         return "".join(text + self._delimiter for text in texts).encode()
 
 
-class CsvRows:
+class CsvRowEncoder:
     def __init__(self, output: CsvOutput, names: Sequence[str], types: Sequence[str]) -> None:
         self._raw = [kind == JSON_TYPE for kind in types]
         self._whole = list(names) == [""]
@@ -94,5 +94,5 @@ def _csv(value: Any) -> Any:
     if value is None or isinstance(value, str):
         return value
     if isinstance(value, datetime | date | bytes):
-        return _plain(value)
+        return _to_text(value)
     return _json(value)

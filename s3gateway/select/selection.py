@@ -55,7 +55,7 @@ class ScanRange:
 
 
 @dataclass(frozen=True, slots=True)
-class Selection:
+class SelectRequest:
     expression: str
     source: CsvInput | JsonInput | ParquetInput
     output: CsvOutput | JsonOutput

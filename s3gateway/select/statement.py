@@ -14,13 +14,13 @@ from sqlglot.dialects.dialect import Dialect
 from sqlglot.errors import ParseError, TokenError
 from sqlglot.tokenizer_core import Token, TokenType
 
-from s3gateway.select.errors import Refused
+from s3gateway.select.errors import SelectError
 
 MAX_EXPRESSION_BYTES: Final = 256 << 10
 OBJECT_NAMES: Final = ("s3object", "stdin")
 """The table names accepted in FROM. `stdin` is a Ceph extension that AWS rejects."""
 
-EVERY: Final = None
+WILDCARD: Final = None
 """The path step that represents `[*]`."""
 PathStep = str | int | None
 
@@ -40,7 +40,7 @@ class S3SelectDialect(Dialect):
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class SelectStatement:
     projections: tuple[exp.Expression, ...]
     """The selected expressions, or an empty tuple for `*`."""
     path: tuple[PathStep, ...]
@@ -50,30 +50,30 @@ class Statement:
     limit: int | None
 
 
-def parse_statement(text: str) -> Statement:
+def parse_statement(text: str) -> SelectStatement:
     if len(text.encode()) > MAX_EXPRESSION_BYTES:
-        raise Refused("ExpressionTooLong")
+        raise SelectError("ExpressionTooLong")
     dialect = S3SelectDialect()
     try:
-        words, path = _take_path(dialect.tokenize(text))
+        words, path = _extract_path(dialect.tokenize(text))
         trees = dialect.parser().parse(words, text)
     except TokenError as error:
-        raise Refused("LexerInvalidChar", _first_line(error)) from None
+        raise SelectError("LexerInvalidChar", _first_line(error)) from None
     except ParseError as error:
-        raise Refused("UnsupportedSyntax", _first_line(error)) from None
+        raise SelectError("UnsupportedSyntax", _first_line(error)) from None
     except RecursionError:
-        raise Refused("UnsupportedSyntax", "It is nested too deeply.") from None
+        raise SelectError("UnsupportedSyntax", "It is nested too deeply.") from None
     statements = [tree for tree in trees if tree is not None]
     if len(statements) != 1 or not isinstance(statements[0], exp.Select):
-        raise Refused("UnsupportedSqlOperation", "Only one SELECT is supported.")
-    return _checked(statements[0], path)
+        raise SelectError("UnsupportedSqlOperation", "Only one SELECT is supported.")
+    return _validate(statements[0], path)
 
 
 def _first_line(error: Exception) -> str:
     return str(error).partition("\n")[0].replace("\x1b[4m", "").replace("\x1b[0m", "")
 
 
-def _take_path(words: list[Token]) -> tuple[list[Token], tuple[PathStep, ...]]:
+def _extract_path(words: list[Token]) -> tuple[list[Token], tuple[PathStep, ...]]:
     """Split the FROM path from the tokens, and return the remaining tokens and the path."""
     depth = 0
     for index, token in enumerate(words):
@@ -96,46 +96,46 @@ def _path(words: list[Token], index: int) -> tuple[tuple[PathStep, ...], int]:
             index += 2
         elif kind is TokenType.L_BRACKET and index + 2 < len(words):
             if words[index + 2].token_type is not TokenType.R_BRACKET:
-                raise Refused("UnsupportedSyntax", "A path in FROM has [*], [0] or a name after a dot.")
+                raise SelectError("UnsupportedSyntax", "A path in FROM has [*], [0] or a name after a dot.")
             if following.token_type is TokenType.STAR:
-                steps.append(EVERY)
+                steps.append(WILDCARD)
             elif following.token_type is TokenType.NUMBER and following.text.isdecimal():
                 steps.append(int(following.text))
             else:
-                raise Refused("UnsupportedSyntax", f"[{following.text}] is no path in FROM.")
+                raise SelectError("UnsupportedSyntax", f"[{following.text}] is no path in FROM.")
             index += 3
         else:
             break
     return tuple(steps), index
 
 
-def _checked(select: exp.Select, path: tuple[PathStep, ...]) -> Statement:
+def _validate(select: exp.Select, path: tuple[PathStep, ...]) -> SelectStatement:
     source = select.args.get("from_")
     if source is None:
-        raise Refused("ParseSelectMissingFrom")
-    strange = {name for name, value in select.args.items() if value} - {
+        raise SelectError("ParseSelectMissingFrom")
+    unexpected = {name for name, value in select.args.items() if value} - {
         "expressions",
         "from_",
         "where",
         "limit",
         "kind",
     }
-    if strange or select.args.get("kind"):
-        raise Refused(
-            "UnsupportedSqlStructure", f"Not supported: {', '.join(sorted(strange)).upper() or 'this SELECT'}."
+    if unexpected or select.args.get("kind"):
+        raise SelectError(
+            "UnsupportedSqlStructure", f"Not supported: {', '.join(sorted(unexpected)).upper() or 'this SELECT'}."
         )
     table = source.this
     if not isinstance(table, exp.Table) or {name for name, value in table.args.items() if value} - {"this", "alias"}:
-        raise Refused("UnsupportedSqlStructure", "FROM takes S3Object and nothing else.")
+        raise SelectError("UnsupportedSqlStructure", "FROM takes S3Object and nothing else.")
     if table.name.lower() not in OBJECT_NAMES:
-        raise Refused("InvalidTableAlias", f"FROM takes S3Object, not {table.name}.")
+        raise SelectError("InvalidTableAlias", f"FROM takes S3Object, not {table.name}.")
     projections = tuple(select.expressions)
     if any(isinstance(each, exp.Star) for each in projections):
         if len(projections) > 1 or any(projections[0].args.values()):
-            raise Refused("ParseAsteriskIsNotAloneInSelectList")
+            raise SelectError("ParseAsteriskIsNotAloneInSelectList")
         projections = ()
     where = select.args.get("where")
-    return Statement(projections, path, table.alias, None if where is None else where.this, _limit(select))
+    return SelectStatement(projections, path, table.alias, None if where is None else where.this, _limit(select))
 
 
 def _limit(select: exp.Select) -> int | None:
@@ -144,5 +144,5 @@ def _limit(select: exp.Select) -> int | None:
         return None
     count = limit.args.get("expression")
     if not isinstance(limit, exp.Limit) or not isinstance(count, exp.Literal) or not count.name.isdecimal():
-        raise Refused("UnsupportedSyntax", "LIMIT takes a number.")
+        raise SelectError("UnsupportedSyntax", "LIMIT takes a number.")
     return int(count.name)

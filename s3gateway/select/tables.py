@@ -10,32 +10,32 @@ from typing import Any, Final, Protocol
 from duckdb import DuckDBPyConnection
 
 from s3gateway.select.comments import without_comments
-from s3gateway.select.errors import Refused
-from s3gateway.select.expressions import Columns, Kind, Term, identifier, text_literal
+from s3gateway.select.errors import SelectError
+from s3gateway.select.expressions import ColumnResolver, SqlTerm, ValueKind, identifier, text_literal
 from s3gateway.select.missing_header import missing_header
-from s3gateway.select.object_input import Feed, first_record
+from s3gateway.select.object_input import ObjectInput, first_record
 from s3gateway.select.selection import CsvInput, JsonInput
-from s3gateway.select.statement import EVERY, OBJECT_NAMES, PathStep, Statement
+from s3gateway.select.statement import OBJECT_NAMES, WILDCARD, PathStep, SelectStatement
 
 MAX_COLUMNS: Final = 4096
 MAX_LINE_BYTES: Final = 2 << 20
 MAX_DOCUMENT_BYTES: Final = 8 << 20
 """The maximum size of a JSON document. DuckDB parses it whole and needs up to 60 times its size in memory."""
 REMOTE_FILE: Final = "object://it"
-NO_TEXT: Final = "\x1a\x1a\x1a"
+NULL_MARKER: Final = "\x1a\x1a\x1a"
 """An unlikely string used as the CSV null marker, which DuckDB requires. Empty fields stay empty strings, as on AWS."""
 
 
-class Table(Columns, Protocol):
+class SelectTable(ColumnResolver, Protocol):
     def source(self) -> str:
         """Return the SQL for the FROM clause. Call this last, once all referenced columns are known."""
         ...
 
-    def everything(self) -> list[tuple[str, Term]]:
+    def everything(self) -> list[tuple[str, SqlTerm]]:
         """Return the names and expressions of the columns that `*` selects."""
         ...
 
-    def plain(self, path: tuple[PathStep, ...]) -> Term | None:
+    def plain(self, path: tuple[PathStep, ...]) -> SqlTerm | None:
         """Return an expression that outputs a column unconverted, or None if the result of `column` is sufficient.
 
         A JSON value has the kind OTHER.
@@ -47,7 +47,7 @@ class Table(Columns, Protocol):
         ...
 
 
-def _within(path: tuple[PathStep, ...], alias: str) -> tuple[PathStep, ...]:
+def _strip_table_name(path: tuple[PathStep, ...], alias: str) -> tuple[PathStep, ...]:
     """Return `path` without a leading table name or alias."""
     first = path[0]
     named = isinstance(first, str) and first.lower() in ((alias.lower(),) if alias else OBJECT_NAMES)
@@ -57,9 +57,9 @@ def _within(path: tuple[PathStep, ...], alias: str) -> tuple[PathStep, ...]:
 class CsvTable:
     """A CSV table. All columns are text and are named by position. A header row adds further names."""
 
-    def __init__(self, feed: Feed, source: CsvInput, statement: Statement) -> None:
-        if any(step is not EVERY for step in statement.path):
-            raise Refused("UnsupportedSyntax", "A CSV has no path in FROM.")
+    def __init__(self, feed: ObjectInput, source: CsvInput, statement: SelectStatement) -> None:
+        if any(step is not WILDCARD for step in statement.path):
+            raise SelectError("UnsupportedSyntax", "A CSV has no path in FROM.")
         self._feed, self._source, self._alias = feed, source, statement.alias
         delimiter = source.record_delimiter
         self._swap = (
@@ -73,8 +73,8 @@ class CsvTable:
         self._names = fields if source.header == "USE" else []
         self._count = max(1, len(fields))
 
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> Term | None:
-        path = _within(path, self._alias)
+    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
+        path = _strip_table_name(path, self._alias)
         name = path[0] if len(path) == 1 else None
         if not isinstance(name, str):
             return None
@@ -85,28 +85,30 @@ class CsvTable:
         if name[:1] == "_" and name[1:].isdecimal():
             number = int(name[1:])
             if not 1 <= number <= MAX_COLUMNS:
-                raise Refused("InvalidColumnIndex", f"{name}: columns are _1 to _{MAX_COLUMNS}.")
+                raise SelectError("InvalidColumnIndex", f"{name}: columns are _1 to _{MAX_COLUMNS}.")
             self._count = max(self._count, number)
             return self._text(number)
         return None
 
-    def absent(self, name: str, *, quoted: bool) -> Term:
+    def absent(self, name: str, *, quoted: bool) -> SqlTerm:
         """Treat an unknown quoted name as a string literal if the header is not used.
 
         Otherwise raise MissingHeaders.
         """
         if quoted and self._source.header != "USE":
-            return Term(text_literal(name), Kind.TEXT)
+            return SqlTerm(text_literal(name), ValueKind.TEXT)
         if self._source.header != "USE":
-            raise Refused("MissingHeaders", f"Not found: {name}. Names count where FileHeaderInfo is USE; else say _1.")
+            raise SelectError(
+                "MissingHeaders", f"Not found: {name}. Names count where FileHeaderInfo is USE; else say _1."
+            )
         table, _, bare = name.partition(".")
         named = table.lower() in (self._alias.lower(), *OBJECT_NAMES)
         raise missing_header(bare if named else name, self._names, self._first_record, self._source)
 
-    def plain(self, path: tuple[PathStep, ...]) -> Term | None:
+    def plain(self, path: tuple[PathStep, ...]) -> SqlTerm | None:
         return None
 
-    def everything(self) -> list[tuple[str, Term]]:
+    def everything(self) -> list[tuple[str, SqlTerm]]:
         """Return all columns. A record with more fields than the first fails the query instead of being truncated."""
         count = self._count
         self._count += 1
@@ -115,11 +117,11 @@ class CsvTable:
         beyond = f"error('a record has more than the {count} fields of the first one')"
         name, last = found[-1]
         sql = f'(CASE WHEN "_{count + 1}" IS NULL THEN {last.sql} ELSE {beyond} END)'
-        return [*found[:-1], (name, Term(sql, Kind.TEXT))]
+        return [*found[:-1], (name, SqlTerm(sql, ValueKind.TEXT))]
 
     def source(self) -> str:
         if self._count > MAX_COLUMNS + 1:
-            raise Refused("OverMaxColumn", f"It has {self._count}; at most {MAX_COLUMNS} are allowed.")
+            raise SelectError("OverMaxColumn", f"It has {self._count}; at most {MAX_COLUMNS} are allowed.")
         source = self._source
         # DuckDB skips blank lines only in tables with more than one column.
         columns = ", ".join(f"'_{number}': 'VARCHAR'" for number in range(1, max(self._count, 2) + 1))
@@ -130,7 +132,7 @@ class CsvTable:
             "comment": "",
             "new_line": "\\r\\n" if source.record_delimiter == "\r\n" else "\\n",
             "compression": "none",
-            "nullstr": NO_TEXT,
+            "nullstr": NULL_MARKER,
         }
         given = ", ".join(f"{name}={text_literal(value)}" for name, value in options.items())
         return (
@@ -156,12 +158,12 @@ class CsvTable:
         """Swap the record delimiter with line feeds, which DuckDB requires. `_text` reverses the swap in values."""
         return data if self._swap is None else data.translate(self._swap)
 
-    def _text(self, number: int) -> Term:
+    def _text(self, number: int) -> SqlTerm:
         name, delimiter = f'"_{number}"', self._source.record_delimiter
         if self._swap is None:
-            return Term(name, Kind.TEXT)
+            return SqlTerm(name, ValueKind.TEXT)
         both = text_literal(f"{delimiter}\n"), text_literal(f"\n{delimiter}")
-        return Term(f"translate({name}, {', '.join(both)})", Kind.TEXT)
+        return SqlTerm(f"translate({name}, {', '.join(both)})", ValueKind.TEXT)
 
 
 _NUMBERS: Final = {"UBIGINT": "HUGEINT", "BIGINT": "HUGEINT", "HUGEINT": "HUGEINT", "DOUBLE": "DOUBLE"}
@@ -170,18 +172,20 @@ _NUMBERS: Final = {"UBIGINT": "HUGEINT", "BIGINT": "HUGEINT", "HUGEINT": "HUGEIN
 class JsonTable:
     """A table with one JSON value per record. The types of paths are inferred in a first pass over all records."""
 
-    def __init__(self, feed: Feed, source: JsonInput, statement: Statement, engine: DuckDBPyConnection) -> None:
+    def __init__(
+        self, feed: ObjectInput, source: JsonInput, statement: SelectStatement, engine: DuckDBPyConnection
+    ) -> None:
         self._feed, self._engine, self._alias = feed, engine, statement.alias
         form = "newline_delimited" if source.lines else "unstructured"
         sql = (
             f"SELECT json AS r FROM read_json_objects('{REMOTE_FILE}', format='{form}', compression='none', "
             f"maximum_object_size={MAX_LINE_BYTES if source.lines else MAX_DOCUMENT_BYTES})"
         )
-        path = statement.path[1:] if statement.path[:1] == (EVERY,) else statement.path
+        path = statement.path[1:] if statement.path[:1] == (WILDCARD,) else statement.path
         names = [step for step in path if isinstance(step, str)]
         self._implied = {"_1", *names[-1:]}
-        for step in (*path, EVERY) if path and path[-1] is not EVERY else path:
-            if step is EVERY:
+        for step in (*path, WILDCARD) if path and path[-1] is not WILDCARD else path:
+            if step is WILDCARD:
                 elements = "CASE WHEN json_type(r) = 'ARRAY' THEN json_extract(r, '$[*]') ELSE [r] END"
                 sql = f"SELECT unnest({elements}) AS r FROM ({sql})"
             else:
@@ -189,26 +193,26 @@ class JsonTable:
         self._rows = sql
         self._shape: Any = None
 
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> Term | None:
+    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
         found, shape = self._find(path, quoted=quoted)
         if shape is None:
             return None
         value = f"json_extract_string(r, {_pointer(found)})" if found else "json_extract_string(r, '$')"
         if shape == "BOOLEAN":
-            return Term(f"CAST({value} AS BOOLEAN)", Kind.BOOLEAN)
+            return SqlTerm(f"CAST({value} AS BOOLEAN)", ValueKind.BOOLEAN)
         if isinstance(shape, str) and shape in _NUMBERS:
-            return Term(f"CAST({value} AS {_NUMBERS[shape]})", Kind.NUMBER)
-        return Term(value, Kind.TEXT)
+            return SqlTerm(f"CAST({value} AS {_NUMBERS[shape]})", ValueKind.NUMBER)
+        return SqlTerm(value, ValueKind.TEXT)
 
-    def absent(self, name: str, *, quoted: bool) -> Term:
-        return Term("NULL")
+    def absent(self, name: str, *, quoted: bool) -> SqlTerm:
+        return SqlTerm("NULL")
 
-    def plain(self, path: tuple[PathStep, ...]) -> Term | None:
+    def plain(self, path: tuple[PathStep, ...]) -> SqlTerm | None:
         found, shape = self._find(path, quoted=False)
-        return None if shape is None else Term(f"json_extract(r, {_pointer(found)})" if found else "r")
+        return None if shape is None else SqlTerm(f"json_extract(r, {_pointer(found)})" if found else "r")
 
-    def everything(self) -> list[tuple[str, Term]]:
-        return [("", Term("r"))]
+    def everything(self) -> list[tuple[str, SqlTerm]]:
+        return [("", SqlTerm("r"))]
 
     def source(self) -> str:
         return f"({self._rows})"
@@ -218,13 +222,13 @@ class JsonTable:
 
     def _find(self, path: tuple[PathStep, ...], *, quoted: bool) -> tuple[tuple[PathStep, ...], Any]:
         """Return a path as the records spell it, and its inferred type, which is None if no record has the path."""
-        path = _within(path, self._alias)
-        found, shape = _look_up(self._shape_of_all(), path, quoted=quoted)
+        path = _strip_table_name(path, self._alias)
+        found, shape = _look_up(self._infer_shape(), path, quoted=quoted)
         if shape is None and path and path[0] in self._implied:
-            return _look_up(self._shape_of_all(), path[1:], quoted=quoted)
+            return _look_up(self._infer_shape(), path[1:], quoted=quoted)
         return found, shape
 
-    def _shape_of_all(self) -> Any:
+    def _infer_shape(self) -> Any:
         if self._shape is None:
             self.begin()
             # DuckDB's own structure aggregate would hold every record in memory.
@@ -232,11 +236,11 @@ class JsonTable:
             if self._feed.failure is not None:
                 raise self._feed.failure
             self._feed.forget()
-            self._shape = reduce(_merged, (json.loads(shape) for (shape,) in found if shape), {})
+            self._shape = reduce(_merge_shapes, (json.loads(shape) for (shape,) in found if shape), {})
         return self._shape
 
 
-def _merged(one: Any, other: Any) -> Any:
+def _merge_shapes(one: Any, other: Any) -> Any:
     """Merge two inferred JSON structures. Incompatible types become the generic type JSON."""
     if one is None or other is None:
         return other if one is None else one
@@ -245,9 +249,9 @@ def _merged(one: Any, other: Any) -> Any:
     if one in ("NULL", {}):
         return other
     if isinstance(one, dict) and isinstance(other, dict):
-        return {name: _merged(one.get(name), other.get(name)) for name in one | other}
+        return {name: _merge_shapes(one.get(name), other.get(name)) for name in one | other}
     if isinstance(one, list) and isinstance(other, list):
-        return [_merged(one[0], other[0])]
+        return [_merge_shapes(one[0], other[0])]
     if isinstance(one, str) and isinstance(other, str) and {one, other} <= _NUMBERS.keys():
         return "DOUBLE" if "DOUBLE" in (one, other) else "HUGEINT"
     return "JSON"
@@ -277,23 +281,23 @@ def _pointer(path: tuple[PathStep, ...]) -> str:
 class ParquetTable:
     """A Parquet table. Columns have the file's names and types, and can also be referenced by position."""
 
-    def __init__(self, statement: Statement, engine: DuckDBPyConnection) -> None:
-        if any(step is not EVERY for step in statement.path):
-            raise Refused("UnsupportedSyntax", "A Parquet file has no path in FROM.")
+    def __init__(self, statement: SelectStatement, engine: DuckDBPyConnection) -> None:
+        if any(step is not WILDCARD for step in statement.path):
+            raise SelectError("UnsupportedSyntax", "A Parquet file has no path in FROM.")
         self._alias = statement.alias
         described = engine.execute(f"DESCRIBE SELECT * FROM {self.source()}").fetchall()
         self._types: dict[str, str] = {name: kind for name, kind, *_rest in described}
 
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> Term | None:
-        path = _within(path, self._alias)
+    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
+        path = _strip_table_name(path, self._alias)
         name = self._name(path[0], quoted=quoted) if path else None
         if name is None:
             return None
         sql, kind = identifier(name), _kind_of(self._types[name])
         for step in path[1:]:
             sql = f"({sql})[{step + 1 if isinstance(step, int) else text_literal(str(step))}]"
-            kind = Kind.OTHER
-        return Term(sql, kind)
+            kind = ValueKind.OTHER
+        return SqlTerm(sql, kind)
 
     def _name(self, step: PathStep, *, quoted: bool) -> str | None:
         names = list(self._types)
@@ -307,14 +311,14 @@ class ParquetTable:
             return names[int(step[1:]) - 1]
         return None
 
-    def absent(self, name: str, *, quoted: bool) -> Term:
-        raise Refused("MissingHeaders", f"Not found: {name}.")
+    def absent(self, name: str, *, quoted: bool) -> SqlTerm:
+        raise SelectError("MissingHeaders", f"Not found: {name}.")
 
-    def plain(self, path: tuple[PathStep, ...]) -> Term | None:
+    def plain(self, path: tuple[PathStep, ...]) -> SqlTerm | None:
         return None
 
-    def everything(self) -> list[tuple[str, Term]]:
-        return [(name, Term(identifier(name), _kind_of(kind))) for name, kind in self._types.items()]
+    def everything(self) -> list[tuple[str, SqlTerm]]:
+        return [(name, SqlTerm(identifier(name), _kind_of(kind))) for name, kind in self._types.items()]
 
     def source(self) -> str:
         return f"read_parquet('{REMOTE_FILE}')"
@@ -323,9 +327,9 @@ class ParquetTable:
         pass
 
 
-def _kind_of(type_name: str) -> Kind:
+def _kind_of(type_name: str) -> ValueKind:
     if type_name.startswith(("TIMESTAMP", "DATE")):
-        return Kind.TIME
+        return ValueKind.TIME
     if type_name.endswith("INT") or type_name.startswith(("INTEGER", "DOUBLE", "FLOAT", "DECIMAL")):
-        return Kind.NUMBER
-    return {"VARCHAR": Kind.TEXT, "BOOLEAN": Kind.BOOLEAN}.get(type_name, Kind.OTHER)
+        return ValueKind.NUMBER
+    return {"VARCHAR": ValueKind.TEXT, "BOOLEAN": ValueKind.BOOLEAN}.get(type_name, ValueKind.OTHER)

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
-from dataplane.access.acl import MAX_GRANTS, Acl, AclGrant, Group, Ownership, Permission
+from dataplane.access.acl import MAX_GRANTS, Acl, AclGrant, AclGroup, AclPermission, Ownership
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.request import header_text
 from s3gateway.shapes.buckets import write_owner
@@ -19,18 +19,18 @@ from s3gateway.xml.writer import XmlWriter
 
 _XSI: Final = ' xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"'
 _URIS: Final = {
-    Group.ALL_USERS: "http://acs.amazonaws.com/groups/global/AllUsers",
-    Group.AUTHENTICATED_USERS: "http://acs.amazonaws.com/groups/global/AuthenticatedUsers",
-    Group.LOG_DELIVERY: "http://acs.amazonaws.com/groups/s3/LogDelivery",
+    AclGroup.ALL_USERS: "http://acs.amazonaws.com/groups/global/AllUsers",
+    AclGroup.AUTHENTICATED_USERS: "http://acs.amazonaws.com/groups/global/AuthenticatedUsers",
+    AclGroup.LOG_DELIVERY: "http://acs.amazonaws.com/groups/s3/LogDelivery",
 }
-GROUPS: Final[Mapping[str, Group]] = {uri: group for group, uri in _URIS.items()}
+GROUPS: Final[Mapping[str, AclGroup]] = {uri: group for group, uri in _URIS.items()}
 
-GRANT_HEADERS: Final[Mapping[bytes, Permission]] = {
-    b"x-amz-grant-read": Permission.READ,
-    b"x-amz-grant-write": Permission.WRITE,
-    b"x-amz-grant-read-acp": Permission.READ_ACP,
-    b"x-amz-grant-write-acp": Permission.WRITE_ACP,
-    b"x-amz-grant-full-control": Permission.FULL_CONTROL,
+GRANT_HEADERS: Final[Mapping[bytes, AclPermission]] = {
+    b"x-amz-grant-read": AclPermission.READ,
+    b"x-amz-grant-write": AclPermission.WRITE,
+    b"x-amz-grant-read-acp": AclPermission.READ_ACP,
+    b"x-amz-grant-write-acp": AclPermission.WRITE_ACP,
+    b"x-amz-grant-full-control": AclPermission.FULL_CONTROL,
 }
 
 
@@ -42,15 +42,15 @@ class GranteeKind(enum.Enum):
     EMAIL = "emailAddress"
 
 
-class AskedGrant(NamedTuple):
+class RequestedGrant(NamedTuple):
     kind: GranteeKind
     value: str
-    permission: Permission
+    permission: AclPermission
 
 
 _ELEMENTS: Final = {"ID": GranteeKind.ID, "URI": GranteeKind.URI, "EmailAddress": GranteeKind.EMAIL}
 _KINDS: Final = {kind.value.lower(): kind for kind in GranteeKind}
-_PERMISSIONS: Final = frozenset(Permission)
+_PERMISSIONS: Final = frozenset(AclPermission)
 _HEADER_GRANTEE: Final = re.compile(r'[ \t]*+([A-Za-z]++)[ \t]*+=[ \t]*+(?:"([^"]*+)"[ \t]*+|([^",]*+))(?:,|\Z)')
 
 
@@ -72,7 +72,7 @@ def _write_grant(xml: XmlWriter, grant: AclGrant) -> None:
     xml.open("Grant")
     if grant.grantee in _URIS:
         xml.open("Grantee", f'{_XSI} xsi:type="Group"')
-        xml.text("URI", _URIS[Group(grant.grantee)])
+        xml.text("URI", _URIS[AclGroup(grant.grantee)])
     else:
         xml.open("Grantee", f'{_XSI} xsi:type="CanonicalUser"')
         xml.text("ID", grant.grantee)
@@ -82,34 +82,34 @@ def _write_grant(xml: XmlWriter, grant: AclGrant) -> None:
     xml.close("Grant")
 
 
-def parse_acl(root: Element, owner: str) -> list[AskedGrant]:
+def parse_acl(root: Element, owner: str) -> list[RequestedGrant]:
     """Parse an `AccessControlPolicy`. Raises MalformedACLError, or AccessDenied if it names a different owner."""
-    holder, listed = root.child("Owner"), root.child("AccessControlList")
-    if root.name != "AccessControlPolicy" or holder is None or listed is None:
+    owner_element, listed = root.child("Owner"), root.child("AccessControlList")
+    if root.name != "AccessControlPolicy" or owner_element is None or listed is None:
         raise S3Error("MalformedACLError")
-    if holder.text_of("ID") != owner:
+    if owner_element.text_of("ID") != owner:
         raise S3Error("AccessDenied", "An ACL does not change whose a bucket or an object is.")
-    return _bounded([_parse_grant(element) for element in listed.children])
+    return _check_grant_count([_parse_grant(element) for element in listed.children])
 
 
-def _parse_grant(element: Element) -> AskedGrant:
+def _parse_grant(element: Element) -> RequestedGrant:
     grantee, permission = element.child("Grantee"), element.text_of("Permission")
     if element.name != "Grant" or grantee is None or permission not in _PERMISSIONS:
         raise S3Error("MalformedACLError")
     named = [(_ELEMENTS[child.name], child.text.strip()) for child in grantee.children if child.name in _ELEMENTS]
     if len(named) != 1:
         raise S3Error("MalformedACLError")
-    return AskedGrant(*named[0], Permission(permission))
+    return RequestedGrant(*named[0], AclPermission(permission))
 
 
-def parse_grant_headers(headers: Mapping[bytes, bytes]) -> list[AskedGrant]:
+def parse_grant_headers(headers: Mapping[bytes, bytes]) -> list[RequestedGrant]:
     """Parse headers such as `x-amz-grant-read: id="acme", uri="..."`. Raises InvalidArgument or MalformedACLError."""
-    asked: list[AskedGrant] = []
+    grants: list[RequestedGrant] = []
     for name, permission in GRANT_HEADERS.items():
         if name in headers:
             value = header_text(headers[name])
-            asked += (AskedGrant(kind, said, permission) for kind, said in _grantees(name.decode(), value))
-    return _bounded(asked)
+            grants += (RequestedGrant(kind, grantee, permission) for kind, grantee in _grantees(name.decode(), value))
+    return _check_grant_count(grants)
 
 
 def _grantees(header: str, value: str) -> Iterator[tuple[GranteeKind, str]]:
@@ -123,10 +123,10 @@ def _grantees(header: str, value: str) -> Iterator[tuple[GranteeKind, str]]:
         position = match.end()
 
 
-def _bounded(asked: list[AskedGrant]) -> list[AskedGrant]:
-    if len(asked) > MAX_GRANTS:
-        raise S3Error("MalformedACLError", f"The ACL has {len(asked)} grants; at most {MAX_GRANTS} are allowed.")
-    return asked
+def _check_grant_count(grants: list[RequestedGrant]) -> list[RequestedGrant]:
+    if len(grants) > MAX_GRANTS:
+        raise S3Error("MalformedACLError", f"The ACL has {len(grants)} grants; at most {MAX_GRANTS} are allowed.")
+    return grants
 
 
 def parse_ownership(root: Element) -> Ownership:

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from dataplane.contracts.values import BucketRecord, Versioning
 from s3gateway.http.errors import S3Error, not_implemented
-from s3gateway.http.headers import written_date
-from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, tags_of
+from s3gateway.http.headers import last_modified_text
+from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, parse_tag_set
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter, escape
 
@@ -30,7 +30,7 @@ def buckets_document(
     for bucket in buckets:
         xml.open("Bucket")
         xml.text("Name", bucket.name)
-        xml.text("CreationDate", written_date(bucket.created_at))
+        xml.text("CreationDate", last_modified_text(bucket.created_at))
         if regions:
             xml.text("BucketRegion", bucket.region)
         xml.close("Bucket")
@@ -47,7 +47,7 @@ def parse_new_bucket(root: Element) -> tuple[str, dict[str, str]]:
     if root.child("Bucket") is not None or root.child("Location") is not None:
         raise not_implemented("A directory bucket (CreateBucketConfiguration/Bucket)")
     tags = root.child("Tags")
-    return root.text_of("LocationConstraint", "") or "", {} if tags is None else tags_of(tags, MAX_BUCKET_TAGS)
+    return root.text_of("LocationConstraint", "") or "", {} if tags is None else parse_tag_set(tags, MAX_BUCKET_TAGS)
 
 
 def location_document(region: str) -> bytes:

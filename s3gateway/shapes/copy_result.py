@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from dataplane.contracts.values import Checksum
-from s3gateway.http.headers import written_date
+from s3gateway.http.headers import last_modified_text
 from s3gateway.xml.writer import XmlWriter
 
 
@@ -18,7 +18,7 @@ def write_checksum(xml: XmlWriter, checksum: Checksum | None) -> None:
 def copy_document(root: str, etag: str, last_modified: datetime, checksum: Checksum | None, *, typed: bool) -> bytes:
     """Serialize a `CopyObjectResult` or `CopyPartResult`. With `typed`, include the checksum type."""
     xml = XmlWriter(root)
-    xml.text("LastModified", written_date(last_modified))
+    xml.text("LastModified", last_modified_text(last_modified))
     xml.text("ETag", f'"{etag}"')
     if checksum is not None and typed:
         xml.text("ChecksumType", checksum.type.value)

@@ -26,7 +26,7 @@ class DefaultEncryption:
     refuses_customer_keys: bool = False
 
 
-PLAIN_DEFAULT: Final = DefaultEncryption()
+SSE_S3_DEFAULT: Final = DefaultEncryption()
 """The default for buckets without an encryption configuration, which is SSE-S3."""
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from dataplane.contracts.values import NO_CONDITIONS, Deleted, DeleteItem, WriteConditions
+from dataplane.contracts.values import NO_CONDITIONS, DeleteItem, DeleteResult, WriteConditions
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import parse_version_id, version_text
 from s3gateway.http.preconditions import parse_condition_date, parse_condition_size, parse_one_etag
@@ -61,7 +61,7 @@ class DeleteResultWriter:
         self._xml = XmlWriter("DeleteResult")
         self._quiet = quiet
 
-    def deleted(self, item: DeleteItem, outcome: Deleted) -> None:
+    def deleted(self, item: DeleteItem, outcome: DeleteResult) -> None:
         if self._quiet:
             return
         xml = self._xml

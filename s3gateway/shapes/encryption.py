@@ -39,7 +39,7 @@ def customer_key(headers: Mapping[bytes, bytes], prefix: bytes = CUSTOMER) -> Cu
     if algorithm is None and key is None and md5 is None:
         return None
     if algorithm is None:
-        raise _refused(f"{_CUSTOMER_REQUESTS} a valid encryption algorithm.")
+        raise _invalid_sse_argument(f"{_CUSTOMER_REQUESTS} a valid encryption algorithm.")
     if header_text(algorithm) != "AES256":
         raise S3Error(
             "InvalidEncryptionAlgorithmError",
@@ -47,18 +47,18 @@ def customer_key(headers: Mapping[bytes, bytes], prefix: bytes = CUSTOMER) -> Cu
             fields={"ArgumentName": SSE.decode(), "ArgumentValue": header_text(algorithm)},
         )
     if key is None:
-        raise _refused(f"{_CUSTOMER_REQUESTS} an appropriate secret key.")
+        raise _invalid_sse_argument(f"{_CUSTOMER_REQUESTS} an appropriate secret key.")
     if md5 is None:
-        raise _refused(f"{_CUSTOMER_REQUESTS} the client calculated MD5 of the secret key.")
+        raise _invalid_sse_argument(f"{_CUSTOMER_REQUESTS} the client calculated MD5 of the secret key.")
     try:
         plain = base64.b64decode(key, validate=True)
     except binascii.Error:
         plain = b""
     if len(plain) != _KEY_BYTES:
-        raise _refused("The secret key was invalid for the specified algorithm.")
+        raise _invalid_sse_argument("The secret key was invalid for the specified algorithm.")
     computed = base64.b64encode(hashlib.md5(plain, usedforsecurity=False).digest())
     if computed != md5.strip():
-        raise _refused("The calculated MD5 hash of the key did not match the hash that was provided.")
+        raise _invalid_sse_argument("The calculated MD5 hash of the key did not match the hash that was provided.")
     return CustomerKey(plain, computed.decode())
 
 
@@ -146,5 +146,5 @@ def key_reference(given: str, bucket: BucketRecord) -> str | None:
     return reference if len(reference) <= _MAX_KEY_NAME else None
 
 
-def _refused(message: str) -> S3Error:
+def _invalid_sse_argument(message: str) -> S3Error:
     return S3Error("InvalidArgument", message, fields={"ArgumentName": SSE.decode(), "ArgumentValue": "null"})

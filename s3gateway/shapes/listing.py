@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, VersionPage
-from dataplane.contracts.values import Checksum, restored_at
-from s3gateway.http.headers import iso_date, version_text, written_date
+from dataplane.contracts.values import Checksum, restore_expiry
+from s3gateway.http.headers import iso_date, last_modified_text, version_text
 from s3gateway.http.percent import encode_path
 from s3gateway.xml.writer import XmlWriter, escape
 
@@ -21,7 +21,7 @@ Encode = Callable[[str], str]
 _XML_TEXT = re.compile("[\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]*")
 """Matches text that XML 1.0 can represent."""
 
-# In these documents, `sole_owner` is the owner of all objects, or "" if each object has its own.
+# In these documents, `enforced_owner` is the owner of all objects, or "" if each object has its own.
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ def _checksum(checksum: Checksum | None) -> str:
 
 
 def _restore(item: ListedObject | ListedVersion, moment: datetime | None) -> str:
-    until = None if moment is None else restored_at(moment, item.storage_class, item.restored_until)
+    until = None if moment is None else restore_expiry(moment, item.storage_class, item.restored_until)
     if until is None:
         return ""
     return (
@@ -69,7 +69,7 @@ def _restore(item: ListedObject | ListedVersion, moment: datetime | None) -> str
 def _contents(request: ListingRequest, objects: Iterable[ListedObject], *, with_owner: bool, sole_owner: str) -> str:
     encode, moment = request.encode, request.restores_at
     return "".join(
-        f"<Contents><Key>{escape(encode(item.key))}</Key><LastModified>{written_date(item.last_modified)}</LastModified>"
+        f"<Contents><Key>{escape(encode(item.key))}</Key><LastModified>{last_modified_text(item.last_modified)}</LastModified>"
         f"<ETag>&quot;{item.etag}&quot;</ETag>{_checksum(item.checksum)}<Size>{item.size}</Size>"
         f"{_owner(sole_owner or item.owner) if with_owner else ''}"
         f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, moment)}</Contents>"
@@ -138,7 +138,7 @@ def _version(request: ListingRequest, item: ListedVersion, bucket_owner: str, so
     head = (
         f"<Key>{escape(request.encode(item.key))}</Key><VersionId>{version_text(item.version_id)}</VersionId>"
         f"<IsLatest>{'true' if item.is_current else 'false'}</IsLatest>"
-        f"<LastModified>{written_date(item.last_modified)}</LastModified>"
+        f"<LastModified>{last_modified_text(item.last_modified)}</LastModified>"
     )
     if item.delete_marker:  # Delete markers do not record their writer.
         return f"<DeleteMarker>{head}{_owner(bucket_owner)}</DeleteMarker>"

@@ -109,10 +109,10 @@ def _key_filter(element: Element | None) -> KeyFilter:
     return KeyFilter(**found)
 
 
-def _number(element: Element, name: str, largest: int) -> int | None:
+def _number(element: Element, name: str, maximum: int) -> int | None:
     text = element.text_of(name)
     if text is None:
         return None
-    if not text.isascii() or not text.isdigit() or len(text) > 20 or int(text) > largest:
+    if not text.isascii() or not text.isdigit() or len(text) > 20 or int(text) > maximum:
         raise S3Error("MalformedXML")
     return int(text)

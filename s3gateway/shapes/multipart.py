@@ -10,7 +10,7 @@ from dataplane.contracts.pages import PartPage, UploadPage
 from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ChecksumType, CompletedPart, UploadRecord
 from s3gateway.body.checksums import is_checksum_value
 from s3gateway.http.errors import S3Error, invalid_argument
-from s3gateway.http.headers import written_date
+from s3gateway.http.headers import last_modified_text
 from s3gateway.http.percent import encode_path
 from s3gateway.shapes.buckets import write_owner
 from s3gateway.shapes.copy_result import write_checksum
@@ -114,7 +114,7 @@ def parts_document(
         xml.open("Part")
         xml.text("PartNumber", part.number)
         if part.last_modified is not None:
-            xml.text("LastModified", written_date(part.last_modified))
+            xml.text("LastModified", last_modified_text(part.last_modified))
         xml.text("ETag", f'"{part.etag}"')
         xml.text("Size", part.size)
         write_checksum(xml, part.checksum)
@@ -150,7 +150,7 @@ def uploads_document(request: ListingRequest, page: UploadPage, markers: UploadM
         write_owner(xml, sole_owner or upload.attributes.owner, "Initiator")
         write_owner(xml, sole_owner or upload.attributes.owner)
         xml.text("StorageClass", upload.attributes.storage_class)
-        xml.text("Initiated", written_date(upload.initiated_at))
+        xml.text("Initiated", last_modified_text(upload.initiated_at))
         _write_checksum_kind(xml, upload.checksum_algorithm, upload.checksum_type)
         xml.close("Upload")
     write_prefixes(xml, page.prefixes, encode)

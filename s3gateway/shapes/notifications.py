@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from typing import Final
 
-from dataplane.notifications.subscriptions import SUPPORTED_EVENTS, Destination, Subscription, overlapping
+from dataplane.notifications.subscriptions import SUPPORTED_EVENTS, NotificationDestination, Subscription, find_overlap
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.shapes.rules.key_filter import write_key_filter
 from s3gateway.xml.reader import Element
@@ -34,7 +34,7 @@ _REGION: Final = r"[a-z0-9-]{0,255}"
 _ARN: Final = re.compile(
     rf"arn:aws:(?P<service>sns|sqs|lambda):{_REGION}:{_NAME}:(?P<function>function:)?{_NAME}", re.ASCII
 )
-_ARN_OF_MINIO: Final = re.compile(rf"arn:minio:sqs:{_REGION}:{_NAME}:webhook", re.ASCII)
+_MINIO_ARN: Final = re.compile(rf"arn:minio:sqs:{_REGION}:{_NAME}:webhook", re.ASCII)
 
 
 def parse_notifications(root: Element, new_id: Callable[[], str], since: datetime) -> tuple[Subscription, ...]:
@@ -48,9 +48,9 @@ def parse_notifications(root: Element, new_id: Callable[[], str], since: datetim
         raise S3Error("TooManyConfigurations")
     found = tuple(_subscription(element, new_id, since) for element in root.children)
     ids = [each.id for each in found]
-    if twice := next((each for each in ids if ids.count(each) > 1), None):
-        raise invalid_argument("Id", twice, "Two configurations have the same Id.")
-    if pair := overlapping(found):
+    if duplicate := next((each for each in ids if ids.count(each) > 1), None):
+        raise invalid_argument("Id", duplicate, "Two configurations have the same Id.")
+    if pair := find_overlap(found):
         one, other = pair
         raise invalid_argument(
             "Id",
@@ -93,19 +93,19 @@ def _subscription(element: Element, new_id: Callable[[], str], since: datetime) 
     )
 
 
-def _destination(element: Element) -> Destination:
+def _destination(element: Element) -> NotificationDestination:
     name, service = _FORMS[element.name]
     arn = element.text_of(name)
     if not arn:
         raise S3Error("MalformedXML")
-    if service == "sqs" and _ARN_OF_MINIO.fullmatch(arn):
-        return Destination(arn)
+    if service == "sqs" and _MINIO_ARN.fullmatch(arn):
+        return NotificationDestination(arn)
     match = _ARN.fullmatch(arn)
     if match is None or match["service"] != service or (match["function"] and service != "lambda"):
         raise invalid_argument(
             name, arn, f"The ARN is not well formed: arn:aws:{service}:<region>:<tenant>:<webhook> is meant."
         )
-    return Destination(arn)
+    return NotificationDestination(arn)
 
 
 def _events(element: Element) -> tuple[str, ...]:

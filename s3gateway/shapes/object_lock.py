@@ -18,7 +18,7 @@ MODE_HEADER: Final = b"x-amz-object-lock-mode"
 UNTIL_HEADER: Final = b"x-amz-object-lock-retain-until-date"
 HOLD_HEADER: Final = b"x-amz-object-lock-legal-hold"
 
-MAX_DEFAULT: Final = {"Days": 36_500, "Years": 100}
+MAX_DEFAULT_RETENTION: Final = {"Days": 36_500, "Years": 100}
 """S3's limits on the default retention period."""
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,9}", re.ASCII)
 
@@ -30,12 +30,12 @@ def parse_retention(root: Element, now: datetime) -> Retention | None:
         raise S3Error("MalformedXML")
     if mode is None or until is None:
         return None
-    end = _parse_end(until)
+    end = _parse_retain_until(until)
     if end is None:
         raise S3Error("MalformedXML")
     retention = Retention(_parse_mode(mode), end)
     if end <= now:
-        raise _past("RetainUntilDate", until)
+        raise _past_date_error("RetainUntilDate", until)
     return retention
 
 
@@ -61,9 +61,9 @@ def parse_retention_headers(headers: Mapping[bytes, bytes], now: datetime | None
     lock_mode = _mode(mode_text)
     if lock_mode is None:
         raise invalid_argument(MODE_HEADER.decode(), mode_text, "Unknown wormMode directive.")
-    end = _parse_end(until_text)
+    end = _parse_retain_until(until_text)
     if end is None or (now is not None and end <= now):
-        raise _past(UNTIL_HEADER.decode(), until_text)
+        raise _past_date_error(UNTIL_HEADER.decode(), until_text)
     return Retention(lock_mode, end)
 
 
@@ -137,7 +137,7 @@ def _parse_mode(value: str) -> LockMode:
     return mode
 
 
-def _parse_end(value: str) -> datetime | None:
+def _parse_retain_until(value: str) -> datetime | None:
     """Parse a retain-until date, rounding up to a millisecond.
 
     Responses have millisecond precision, and resubmitting a returned date must not shorten the retention.
@@ -149,7 +149,7 @@ def _parse_end(value: str) -> datetime | None:
         return None
 
 
-def _past(name: str, value: str) -> S3Error:
+def _past_date_error(name: str, value: str) -> S3Error:
     return invalid_argument(name, value, "The retain until date must be in the future!")
 
 
@@ -162,6 +162,8 @@ def _period(unit: str, value: str | None) -> int:
     number = int(value)
     if number <= 0:
         raise S3Error("InvalidRetentionPeriod", fields={"ArgumentName": unit, "ArgumentValue": value})
-    if number > MAX_DEFAULT[unit]:
-        raise invalid_argument(unit, value, f"Default retention period is too large: at most {MAX_DEFAULT[unit]}.")
+    if number > MAX_DEFAULT_RETENTION[unit]:
+        raise invalid_argument(
+            unit, value, f"Default retention period is too large: at most {MAX_DEFAULT_RETENTION[unit]}."
+        )
     return number

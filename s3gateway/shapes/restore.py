@@ -16,7 +16,7 @@ MAX_DAYS: Final = 2**31 - 1
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,10}", re.ASCII)
 _TIERS: Final = ("Standard", "Bulk", "Expedited")
 _KNOWN: Final = frozenset(("Days", "GlacierJobParameters", "Tier", "Description"))
-_OF_SELECT: Final = ("Type", "SelectParameters", "OutputLocation")
+_SELECT_ELEMENTS: Final = ("Type", "SelectParameters", "OutputLocation")
 """The elements of the unsupported SELECT type of restore, which stores a query result as an object."""
 
 
@@ -24,7 +24,7 @@ def parse_restore(root: Element) -> int:
     """Parse a `RestoreRequest` and return its number of days."""
     if root.name != "RestoreRequest":
         raise S3Error("MalformedXML")
-    for name in _OF_SELECT:
+    for name in _SELECT_ELEMENTS:
         if root.text_of(name) is not None:
             raise not_implemented(f"RestoreRequest/{name}")
     days = root.text_of("Days")
@@ -40,7 +40,7 @@ def parse_restore(root: Element) -> int:
 
 
 def _check_tier(root: Element) -> None:
-    for holder in (root, *root.all("GlacierJobParameters")):
-        tier = holder.text_of("Tier")
-        if tier not in _TIERS and (tier is not None or holder is not root):
+    for parent in (root, *root.all("GlacierJobParameters")):
+        tier = parent.text_of("Tier")
+        if tier not in _TIERS and (tier is not None or parent is not root):
             raise S3Error("MalformedXML")

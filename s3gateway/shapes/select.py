@@ -15,14 +15,14 @@ from s3gateway.select.selection import (
     JsonOutput,
     ParquetInput,
     ScanRange,
-    Selection,
+    SelectRequest,
 )
 from s3gateway.xml.reader import Element
 
 _MAX_DELIMITER_CHARACTERS: Final = 2
 
 
-def parse_selection(root: Element) -> Selection:
+def parse_selection(root: Element) -> SelectRequest:
     """Parse and validate a request. Raises MalformedXML or a more specific code from `s3gateway.select.errors`."""
     if root.name not in ("SelectObjectContentRequest", "SelectRequest"):
         raise S3Error("MalformedXML")
@@ -43,17 +43,19 @@ def parse_selection(root: Element) -> Selection:
     compression: Any = source.text_of("CompressionType") or "NONE"
     if compression not in ("NONE", "GZIP", "BZIP2"):
         raise S3Error("InvalidCompressionFormat")
-    read = _input(source)
-    if isinstance(read, ParquetInput) and compression != "NONE":
+    input_format = _input(source)
+    if isinstance(input_format, ParquetInput) and compression != "NONE":
         raise S3Error("InvalidCompressionFormat", "A Parquet object is compressed inside, not as a whole.")
     scan_range = _scan_range(root.child("ScanRange"))
     if scan_range is not None and (
-        compression != "NONE" or isinstance(read, ParquetInput) or (isinstance(read, JsonInput) and not read.lines)
+        compression != "NONE"
+        or isinstance(input_format, ParquetInput)
+        or (isinstance(input_format, JsonInput) and not input_format.lines)
     ):
         raise S3Error("UnsupportedScanRangeInput")
     progress = root.child("RequestProgress")
     wants_progress = progress is not None and (progress.text_of("Enabled") or "").lower() == "true"
-    return Selection(expression, read, _output(output), compression, scan_range, wants_progress)
+    return SelectRequest(expression, input_format, _output(output), compression, scan_range, wants_progress)
 
 
 def _one_of(element: Element, names: tuple[str, ...]) -> Element:
@@ -112,19 +114,19 @@ def _output(element: Element) -> CsvOutput | JsonOutput:
     )
 
 
-def _characters(element: Element, name: str, default: str, most: int = 1, *, may_be_empty: bool = False) -> str:
+def _characters(element: Element, name: str, default: str, max_length: int = 1, *, may_be_empty: bool = False) -> str:
     value = element.raw_text_of(name)
     if value is None:
         return default
-    if len(value) > most or (not value and not may_be_empty):
-        raise _invalid(name, value, f"{'at most ' if may_be_empty or most > 1 else ''}{most} character(s)")
+    if len(value) > max_length or (not value and not may_be_empty):
+        raise _invalid(name, value, f"{'at most ' if may_be_empty or max_length > 1 else ''}{max_length} character(s)")
     return value
 
 
-def _invalid(name: str, value: str, wanted: str) -> S3Error:
+def _invalid(name: str, value: str, expected: str) -> S3Error:
     return S3Error(
         "InvalidRequestParameter",
-        f"The value of {name} in the SelectRequest element is not valid: it takes {wanted}.",
+        f"The value of {name} in the SelectRequest element is not valid: it takes {expected}.",
         fields={"ArgumentName": name, "ArgumentValue": value},
     )
 

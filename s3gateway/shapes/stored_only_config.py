@@ -13,7 +13,7 @@ from s3gateway.xml.writer import XmlWriter
 
 
 @dataclass(frozen=True, slots=True)
-class KeptForm:
+class ConfigSchema:
     root: str
     required: tuple[str, ...]
     """The required children of the root element."""
@@ -25,24 +25,24 @@ class KeptForm:
     """The XML content of the default document."""
 
 
-_TRUTH: Final = frozenset(("true", "false"))
+_BOOLEANS: Final = frozenset(("true", "false"))
 _STATUS: Final = frozenset(("Enabled", "Disabled"))
 
-FORMS: Final[Mapping[DocumentKind, KeptForm]] = {
-    DocumentKind.ACCELERATE: KeptForm(
+SCHEMAS: Final[Mapping[DocumentKind, ConfigSchema]] = {
+    DocumentKind.ACCELERATE: ConfigSchema(
         "AccelerateConfiguration", ("Status",), {"Status": frozenset(("Enabled", "Suspended"))}, absent=""
     ),
-    DocumentKind.ANALYTICS: KeptForm("AnalyticsConfiguration", ("Id", "StorageClassAnalysis"), {}),
-    DocumentKind.INTELLIGENT_TIERING: KeptForm(
+    DocumentKind.ANALYTICS: ConfigSchema("AnalyticsConfiguration", ("Id", "StorageClassAnalysis"), {}),
+    DocumentKind.INTELLIGENT_TIERING: ConfigSchema(
         "IntelligentTieringConfiguration", ("Id", "Status", "Tiering"), {"Status": _STATUS}
     ),
-    DocumentKind.INVENTORY: KeptForm(
+    DocumentKind.INVENTORY: ConfigSchema(
         "InventoryConfiguration",
         ("Id", "IsEnabled", "IncludedObjectVersions", "Schedule", "Destination"),
-        {"IsEnabled": _TRUTH, "IncludedObjectVersions": frozenset(("All", "Current"))},
+        {"IsEnabled": _BOOLEANS, "IncludedObjectVersions": frozenset(("All", "Current"))},
     ),
-    DocumentKind.METRICS: KeptForm("MetricsConfiguration", ("Id",), {}),
-    DocumentKind.REQUEST_PAYMENT: KeptForm(
+    DocumentKind.METRICS: ConfigSchema("MetricsConfiguration", ("Id",), {}),
+    DocumentKind.REQUEST_PAYMENT: ConfigSchema(
         "RequestPaymentConfiguration",
         ("Payer",),
         {"Payer": frozenset(("BucketOwner", "Requester"))},
@@ -52,7 +52,7 @@ FORMS: Final[Mapping[DocumentKind, KeptForm]] = {
 }
 
 
-def kept_document(form: KeptForm, root: Element, name: str) -> bytes:
+def normalize_config(form: ConfigSchema, root: Element, name: str) -> bytes:
     """Validate a document and return its normalised XML.
 
     `name` is the ID in the request, or "" if this kind has no IDs. Raises MalformedXML, or InvalidArgument if the
@@ -72,13 +72,13 @@ def kept_document(form: KeptForm, root: Element, name: str) -> bytes:
     return xml.document()
 
 
-def default_document(form: KeptForm) -> bytes:
+def default_document(form: ConfigSchema) -> bytes:
     xml = XmlWriter(form.root)
     xml.raw(form.default)
     return xml.document()
 
 
-def kept_page(form: KeptForm, documents: Iterable[Element], token: str, next_token: str) -> bytes:
+def config_list_document(form: ConfigSchema, documents: Iterable[Element], token: str, next_token: str) -> bytes:
     xml = XmlWriter(f"List{form.root}sResult")
     xml.optional("ContinuationToken", token or None)
     for root in documents:

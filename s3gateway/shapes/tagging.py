@@ -20,7 +20,7 @@ _MAX_HEADER_TAGS: Final = 64
 """The number of pairs above which the header is reported as malformed. At most ten tags are valid."""
 
 
-def checked_tags(pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
+def validate_tags(pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
     """Validate tags against S3's rules and return them as a dict. Raises `InvalidTag`."""
     tags: dict[str, str] = {}
     for key, value in pairs:
@@ -57,7 +57,7 @@ def parse_tag_header(value: bytes) -> dict[str, str]:
             "name duplicates.",
             fields={"ArgumentName": "x-amz-tagging", "ArgumentValue": value.decode("latin-1")},
         ) from None
-    return checked_tags(query.pairs)
+    return validate_tags(query.pairs)
 
 
 def parse_tagging(root: Element, limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
@@ -65,10 +65,10 @@ def parse_tagging(root: Element, limit: int = MAX_OBJECT_TAGS) -> dict[str, str]
     tag_set = root.child("TagSet")
     if root.name != "Tagging" or (tag_set is None and root.children):
         raise S3Error("MalformedXML")
-    return {} if tag_set is None else tags_of(tag_set, limit)
+    return {} if tag_set is None else parse_tag_set(tag_set, limit)
 
 
-def tags_of(tag_set: Element, limit: int) -> dict[str, str]:
+def parse_tag_set(tag_set: Element, limit: int) -> dict[str, str]:
     """Parse and validate the `Tag` children of an element."""
     pairs = []
     for tag in tag_set.children:
@@ -76,7 +76,7 @@ def tags_of(tag_set: Element, limit: int) -> dict[str, str]:
         if tag.name != "Tag" or key is None or value is None:
             raise S3Error("MalformedXML")
         pairs.append((key, value))
-    return checked_tags(pairs, limit)
+    return validate_tags(pairs, limit)
 
 
 def tagging_document(tags: Mapping[str, str]) -> bytes:

@@ -10,7 +10,7 @@ from typing import Final
 
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.settings import MAX_KEY_BYTES
-from s3gateway.shapes.rules.website_rules import RoutingRule, Target, Website
+from s3gateway.shapes.rules.website_rules import RedirectTarget, RoutingRule, Website
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter
 
@@ -21,21 +21,21 @@ _HOST: Final = re.compile(r"[!-~]{1,255}")
 
 def parse_website(root: Element) -> Website:
     """Parse a `WebsiteConfiguration`. Raises MalformedXML, or InvalidArgument or InvalidRequest with the reason."""
-    everything, index, error = (
+    redirect_all, index, error = (
         root.child(name) for name in ("RedirectAllRequestsTo", "IndexDocument", "ErrorDocument")
     )
     rules = root.child("RoutingRules")
     if root.name != "WebsiteConfiguration":
         raise S3Error("MalformedXML")
-    if everything is not None:
+    if redirect_all is not None:
         if index is not None or error is not None or rules is not None:
             raise S3Error(
                 "InvalidRequest", "RedirectAllRequestsTo cannot be provided in conjunction with other Routing Rules."
             )
-        host = everything.text_of("HostName")
+        host = redirect_all.text_of("HostName")
         if not host:
             raise S3Error("MalformedXML")
-        return Website(everything=Target(host=host, protocol=_protocol(everything)))
+        return Website(everything=RedirectTarget(host=host, protocol=_protocol(redirect_all)))
     suffix = None if index is None else index.text_of("Suffix")
     if index is None or suffix is None:
         raise invalid_argument(
@@ -76,7 +76,7 @@ def _rule(element: Element) -> RoutingRule:
     redirect, condition = element.child("Redirect"), element.child("Condition")
     if redirect is None:
         raise S3Error("MalformedXML")
-    target = Target(
+    target = RedirectTarget(
         host=redirect.text_of("HostName"),
         protocol=_protocol(redirect),
         key=redirect.raw_text_of("ReplaceKeyWith"),
@@ -85,7 +85,7 @@ def _rule(element: Element) -> RoutingRule:
     )
     if target.key is not None and target.key_prefix is not None:
         raise S3Error("InvalidRequest", "You can only define ReplaceKeyPrefix or ReplaceKey but not both.")
-    if target == Target():
+    if target == RedirectTarget():
         raise S3Error("MalformedXML")
     if condition is None:
         return RoutingRule(target)

@@ -21,8 +21,8 @@ from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.errors import DomainError, InvalidArgument, InvalidCredential, Unavailable
 from dataplane.objects.store import ObjectStore
 from dataplane.search.vectors.store import VectorStore
-from s3gateway.admission.body_buffer import read_whole
-from s3gateway.admission.inflight import Flight
+from s3gateway.admission.body_buffer import read_full_body
+from s3gateway.admission.inflight import InflightRequest
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
@@ -30,12 +30,12 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
-from s3gateway.routing.spec import Operation, Scope
+from s3gateway.routing.spec import Operation, ResourceScope
 from s3gateway.settings import GatewaySettings
 from s3gateway.vectors.call import SERVICE, VectorCall
-from s3gateway.vectors.errors import refusal
+from s3gateway.vectors.errors import to_vector_error
 from s3gateway.vectors.operations import OPERATIONS
-from s3gateway.vectors.parameters import Parameters
+from s3gateway.vectors.parameters import VectorParameters
 
 logger = logging.getLogger(__name__)
 
@@ -48,16 +48,16 @@ LARGE_BODY_BYTES: Final = 64 << 10
 
 _TAGS: Final = b"/tags/"
 _SIGNED: Final = re.compile(rb"/s3vectors/aws4_request\b")
-_ROWS: Final = {name: Operation(name, "POST", Scope.SERVICE, "") for name in OPERATIONS}
+_OPERATION_RECORDS: Final = {name: Operation(name, "POST", ResourceScope.SERVICE, "") for name in OPERATIONS}
 """The operation records by name, for metrics and the access log."""
 _PATHS: Final = {f"/{name}".encode(): name for name in OPERATIONS if "Tag" not in name}
-_OF_TAGS: Final = {"GET": "ListTagsForResource", "POST": "TagResource", "DELETE": "UntagResource"}
+_TAG_OPERATIONS: Final = {"GET": "ListTagsForResource", "POST": "TagResource", "DELETE": "UntagResource"}
 
 
 def vector_operation(request: S3Request) -> str:
     """Return the name of the request's S3 Vectors operation, or "" for any other request."""
     path = request.raw_path
-    name = _PATHS.get(path) or (_OF_TAGS.get(request.method) if path.startswith(_TAGS) else None)
+    name = _PATHS.get(path) or (_TAG_OPERATIONS.get(request.method) if path.startswith(_TAGS) else None)
     if not name or _SIGNED.search(request.headers.get(b"authorization", b"")) is None:
         return ""
     return name
@@ -80,27 +80,27 @@ class VectorAdapter:
         self._settings = settings
 
     async def answer(
-        self, name: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight
+        self, name: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
     ) -> Response:
         """Run an operation and return its response. Only unexpected errors and `ClientDisconnected` propagate."""
-        context.operation = _ROWS[name]
+        context.operation = _OPERATION_RECORDS[name]
         try:
             result = await self._perform(name, context, stream, now_seconds, flight)
-            return _reply(200, await _written(result))
+            return _reply(200, await _serialize(result))
         except (DomainError, S3Error) as error:
             if isinstance(error, Unavailable):
                 logger.warning("%s failed: %s", name, error)
-            kind, status, document = refusal(error)
+            kind, status, document = to_vector_error(error)
             return _reply(status, document, (b"x-amzn-errortype", kind.encode()))
 
     async def _perform(
-        self, name: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: Flight
+        self, name: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
     ) -> Mapping[str, Any]:
         request = context.request
-        body = await read_whole(
+        body = await read_full_body(
             stream,
             flight,
-            most_bytes=MAX_BODY_BYTES,
+            max_bytes=MAX_BODY_BYTES,
             free_bytes=self._settings.small_body_bytes,
             step_bytes=self._settings.segment_bytes,
             weight=MEMORY_FACTOR,
@@ -111,14 +111,14 @@ class VectorAdapter:
         if principal is None:
             raise InvalidCredential("")
         context.principal = principal
-        flight.belongs_to(principal.tenant_id, principal.tenant_name, principal.rates)
+        flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
         values = request_values(request, principal, self._settings, now_seconds)
-        parameters = Parameters({**await _parse(body), **_in_address(request)})
-        region, require_room = self._settings.region, partial(self._require_room, principal)
+        parameters = VectorParameters({**await _parse(body), **_url_parameters(request)})
+        region, require_room = self._settings.region, partial(self._check_quota, principal)
         call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, require_room)
         return await OPERATIONS[name](call)
 
-    async def _require_room(self, principal: Principal, size: int) -> None:
+    async def _check_quota(self, principal: Principal, size: int) -> None:
         """Raise `StorageQuotaExceeded` unless the tenant's byte quota has `size` bytes left."""
         if principal.quota_bytes is None:
             return
@@ -128,7 +128,7 @@ class VectorAdapter:
         async with self._objects.room(
             BucketRecord(0, "", *tenant, region, datetime.now(UTC), quotas=quotas), size=size
         ) as room:
-            room.give_back()
+            room.release()
 
 
 def _as_signed(request: S3Request) -> S3Request:
@@ -137,7 +137,7 @@ def _as_signed(request: S3Request) -> S3Request:
     return S3Request(request.method, path, request.raw_query, request.headers)
 
 
-def _in_address(request: S3Request) -> dict[str, Any]:
+def _url_parameters(request: S3Request) -> dict[str, Any]:
     if not request.raw_path.startswith(_TAGS):
         return {}
     arn = unquote(request.raw_path.removeprefix(_TAGS).decode("latin-1"))
@@ -156,7 +156,7 @@ async def _parse(body: bytes) -> dict[str, Any]:
     return document
 
 
-async def _written(result: Mapping[str, Any]) -> bytes:
+async def _serialize(result: Mapping[str, Any]) -> bytes:
     """Serialize a result as JSON. A result with vector data is slow to format, so that runs in a thread."""
     write = partial(json.dumps, result, ensure_ascii=False, separators=(",", ":"))
     vectors = result.get("vectors")

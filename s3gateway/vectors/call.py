@@ -12,15 +12,15 @@ from functools import lru_cache
 from typing import Final
 
 from dataplane.access.decide import decide_resource
-from dataplane.access.policy.document import DENIES_ALL, Policy
-from dataplane.access.policy.identity import parse_service_policy, warned
-from dataplane.access.policy.patterns import Values
+from dataplane.access.policy.document import DENY_ALL, Policy
+from dataplane.access.policy.identity import parse_service_policy, warn_unsupported_keys
+from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.access.policy.principals import caller_arn
 from dataplane.contracts.values import Principal
 from dataplane.errors import AccessDenied, InvalidArgument, MalformedPolicy, NoSuchResource
 from dataplane.search.vectors.store import VectorStore
 from dataplane.search.vectors.values import VectorBucket, VectorIndex
-from s3gateway.vectors.parameters import Parameters, shown
+from s3gateway.vectors.parameters import VectorParameters, abbreviate
 
 SERVICE: Final = "s3vectors"
 _ARN: Final = re.compile(r"arn:[a-z0-9-]+:s3vectors:[a-z0-9-]*:([^:/]*):bucket/([a-z0-9.-]+)(?:/index/([a-z0-9.-]+))?")
@@ -30,9 +30,9 @@ _ARN: Final = re.compile(r"arn:[a-z0-9-]+:s3vectors:[a-z0-9-]*:([^:/]*):bucket/(
 class VectorCall:
     action: str
     """The policy action, such as `s3vectors:QueryVectors`."""
-    parameters: Parameters
+    parameters: VectorParameters
     principal: Principal
-    values: Values
+    values: ConditionLookup
     """The request's values for policy condition keys."""
     region: str
     store: VectorStore
@@ -47,8 +47,8 @@ class VectorCall:
         return self.principal.tenant_id
 
     def arn(self, bucket: str, index: str = "") -> str:
-        place = f"bucket/{bucket}/index/{index}" if index else f"bucket/{bucket}"
-        return f"arn:aws:{SERVICE}:{self.region}:{self.principal.account}:{place}"
+        path = f"bucket/{bucket}/index/{index}" if index else f"bucket/{bucket}"
+        return f"arn:aws:{SERVICE}:{self.region}:{self.principal.account}:{path}"
 
     def require(self, resource: str, policy: str | None = None, *, action: str = "") -> None:
         """Raise `AccessDenied` unless the caller may perform the action on the resource."""
@@ -79,8 +79,11 @@ class VectorCall:
         self.require(resource, found.policy)
         return found
 
-    async def index(self, *also: str) -> VectorIndex:
-        """Authorize the call and return the index that it names. `also` lists further actions that it requires."""
+    async def index(self, *extra_actions: str) -> VectorIndex:
+        """Authorize the call and return the index that it names.
+
+        `extra_actions` lists further actions that it requires.
+        """
         bucket, name = self._index_name()
         resource = self.arn(bucket, name)
         try:
@@ -88,7 +91,7 @@ class VectorCall:
         except NoSuchResource:
             self.require(resource)
             raise
-        for action in ("", *also):
+        for action in ("", *extra_actions):
             self.require(resource, found.policy, action=action)
         return found
 
@@ -102,7 +105,7 @@ class VectorCall:
             return self.bucket_name(), self.parameters.name("indexName")
         bucket, index = self.names_of("indexArn")
         if not index:
-            raise InvalidArgument("indexArn", shown(self.parameters.value("indexArn")), "it names no index")
+            raise InvalidArgument("indexArn", abbreviate(self.parameters.value("indexArn")), "it names no index")
         return bucket, index
 
     def names_of(self, parameter: str) -> tuple[str, str]:
@@ -111,7 +114,7 @@ class VectorCall:
         match = _ARN.fullmatch(arn)
         if match is None:
             reason = f"it must be like {self.arn('my-vectors', 'my-index')}"
-            raise InvalidArgument(parameter, shown(arn), reason)
+            raise InvalidArgument(parameter, abbreviate(arn), reason)
         account, bucket, index = match.groups()
         if account not in (self.principal.account, self.principal.tenant_name):
             raise AccessDenied(f"{arn} belongs to another account")
@@ -122,6 +125,6 @@ class VectorCall:
 def read_vector_policy(policy: str) -> Policy:
     """Parse a stored vector bucket policy. A policy that this release cannot parse denies everything."""
     try:
-        return warned(parse_service_policy(policy, SERVICE, stored=True))
+        return warn_unsupported_keys(parse_service_policy(policy, SERVICE, stored=True))
     except MalformedPolicy:
-        return DENIES_ALL
+        return DENY_ALL

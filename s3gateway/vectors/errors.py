@@ -10,7 +10,7 @@ from dataplane import errors
 from s3gateway.http.errors import S3Error
 
 
-class Refusal(NamedTuple):
+class VectorErrorResponse(NamedTuple):
     name: str
     status: int
     document: bytes
@@ -26,23 +26,23 @@ _KINDS: Final[Mapping[type[errors.DomainError], tuple[str, int]]] = {
     errors.Overloaded: ("TooManyRequestsException", 429),
     errors.Unavailable: ("ServiceUnavailableException", 503),
 }
-_OF_REQUESTS: Final = {400: "ValidationException", 403: "AccessDeniedException", 408: "RequestTimeoutException"}
+_NAME_BY_STATUS: Final = {400: "ValidationException", 403: "AccessDeniedException", 408: "RequestTimeoutException"}
 
 
-def refusal(error: errors.DomainError | S3Error) -> Refusal:
+def to_vector_error(error: errors.DomainError | S3Error) -> VectorErrorResponse:
     """Return the S3 Vectors response for an error. An `S3Error` means that the request or its signature is invalid."""
     document: dict[str, Any] = {"message": str(error)}
     if isinstance(error, S3Error):
         document["message"] = error.message
-        name = _OF_REQUESTS.get(error.status, "ServiceUnavailableException")
-        return Refusal(name, error.status, _written(document))
+        name = _NAME_BY_STATUS.get(error.status, "ServiceUnavailableException")
+        return VectorErrorResponse(name, error.status, _serialize(document))
     name, status = next(_KINDS[kind] for kind in type(error).__mro__ if kind in _KINDS)
     if isinstance(error, errors.InvalidArgument):
         document["fieldList"] = [{"path": error.name, "message": error.reason}]
     if isinstance(error, errors.MetadataUnavailable):  # The details appear only in the log.
         document["message"] = "Try again later."
-    return Refusal(name, status, _written(document))
+    return VectorErrorResponse(name, status, _serialize(document))
 
 
-def _written(document: Mapping[str, Any]) -> bytes:
+def _serialize(document: Mapping[str, Any]) -> bytes:
     return json.dumps(document, ensure_ascii=False).encode(errors="replace")

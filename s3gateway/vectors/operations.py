@@ -10,33 +10,33 @@ from typing import Any, Final, TypeAlias
 
 from dataplane.access.policy.identity import parse_service_policy
 from dataplane.errors import InvalidArgument
-from dataplane.search.model.filters import EVERYTHING, parse_filter
+from dataplane.search.model.filters import MATCH_ALL, parse_filter
 from dataplane.search.vectors.values import (
-    IndexDefinition,
-    Metric,
-    Mode,
-    Nearest,
+    DistanceMetric,
+    ListingSegment,
+    NearestQuery,
     NewVector,
-    Segment,
     Vector,
     VectorBucket,
+    VectorFields,
     VectorIndex,
-    Wanted,
+    VectorIndexDefinition,
+    VectorIndexMode,
 )
 from s3gateway.vectors.call import SERVICE, VectorCall
-from s3gateway.vectors.parameters import Parameters, embedding_of, new_vector, shown
+from s3gateway.vectors.parameters import VectorParameters, abbreviate, new_vector, parse_embedding
 from s3gateway.vectors.query_pages import nearest_page
 
-MOST_DIMENSIONS: Final = 4_096
-MOST_HIDDEN_KEYS: Final = 10
-MOST_VECTORS: Final = 500
+MAX_DIMENSIONS: Final = 4_096
+MAX_HIDDEN_KEYS: Final = 10
+MAX_VECTORS: Final = 500
 """The maximum number of vectors that one request can put or delete."""
-MOST_GOT: Final = 100
-MOST_NEAREST: Final = 10_000
-MOST_LISTED: Final = 1_000
-LISTED: Final = 500
+MAX_GOT: Final = 100
+MAX_NEAREST: Final = 10_000
+MAX_LISTED: Final = 1_000
+DEFAULT_PAGE_SIZE: Final = 500
 """The default page size of listings."""
-MOST_LISTED_BYTES: Final = 4 << 20
+MAX_LISTED_BYTES: Final = 4 << 20
 """The maximum size of the vector data in one page of a listing."""
 _NUMBER_BYTES: Final = 4
 
@@ -64,10 +64,13 @@ async def get_vector_bucket(call: VectorCall) -> Result:
 
 async def list_vector_buckets(call: VectorCall) -> Result:
     call.require_account()
-    limit, after = _page(call.parameters, MOST_VECTORS)
+    limit, after = _page(call.parameters, MAX_VECTORS)
     prefix = call.parameters.text("prefix", "", longest=63)
     found = await call.store.buckets.buckets(call.tenant_id, prefix=prefix, after=after, limit=limit + 1)
-    return {"vectorBuckets": [_bucket(call, one) for one in found[:limit]], **_next(found, limit, lambda one: one.name)}
+    return {
+        "vectorBuckets": [_bucket(call, item) for item in found[:limit]],
+        **_next_token(found, limit, lambda item: item.name),
+    }
 
 
 async def delete_vector_bucket(call: VectorCall) -> Result:
@@ -94,7 +97,7 @@ async def delete_vector_bucket_policy(call: VectorCall) -> Result:
 
 
 async def put_vector_bucket_default_index_mode(call: VectorCall) -> Result:
-    mode = call.parameters.choice("defaultIndexMode", Mode)
+    mode = call.parameters.choice("defaultIndexMode", VectorIndexMode)
     await _change_bucket(call, await call.bucket(), index_mode=mode)
     return {}
 
@@ -109,7 +112,7 @@ async def put_vector_bucket_logging(call: VectorCall) -> Result:
     await call.bucket()
     name = "vectorBucketLoggingStatus"
     if status := call.parameters.required(name):
-        raise InvalidArgument(name, shown(status), "vector buckets have no access logs; leave the status empty")
+        raise InvalidArgument(name, abbreviate(status), "vector buckets have no access logs; leave the status empty")
     return {}
 
 
@@ -133,13 +136,13 @@ async def create_index(call: VectorCall) -> Result:
     parameters = call.parameters
     name = parameters.name("indexName")
     if parameters.required("dataType") != "float32":
-        raise InvalidArgument("dataType", shown(parameters.value("dataType")), "it must be float32")
+        raise InvalidArgument("dataType", abbreviate(parameters.value("dataType")), "it must be float32")
     _refuse_encryption(parameters)
-    new = IndexDefinition(
+    new = VectorIndexDefinition(
         name,
-        parameters.number("dimension", None, least=1, most=MOST_DIMENSIONS),
-        parameters.choice("distanceMetric", Metric),
-        Mode.CLASSIC,
+        parameters.number("dimension", None, least=1, most=MAX_DIMENSIONS),
+        parameters.choice("distanceMetric", DistanceMetric),
+        VectorIndexMode.CLASSIC,
         _hidden_keys(parameters.value("metadataConfiguration") or {}),
         parameters.tags(),
     )
@@ -164,10 +167,13 @@ async def get_index(call: VectorCall) -> Result:
 
 async def list_indexes(call: VectorCall) -> Result:
     bucket = await call.bucket()
-    limit, after = _page(call.parameters, MOST_VECTORS)
+    limit, after = _page(call.parameters, MAX_VECTORS)
     prefix = call.parameters.text("prefix", "", longest=63)
     found = await call.store.buckets.indexes(bucket, prefix=prefix, after=after, limit=limit + 1)
-    return {"indexes": [_index(call, one) for one in found[:limit]], **_next(found, limit, lambda one: one.name)}
+    return {
+        "indexes": [_index(call, item) for item in found[:limit]],
+        **_next_token(found, limit, lambda item: item.name),
+    }
 
 
 async def delete_index(call: VectorCall) -> Result:
@@ -176,7 +182,7 @@ async def delete_index(call: VectorCall) -> Result:
 
 
 async def update_index_mode(call: VectorCall) -> Result:
-    mode = call.parameters.choice("indexMode", Mode)
+    mode = call.parameters.choice("indexMode", VectorIndexMode)
     index = await call.index()
     await call.store.buckets.change_index(index, tags=index.tags, mode=mode)
     return {}
@@ -192,15 +198,15 @@ def _index(call: VectorCall, index: VectorIndex) -> Result:
 
 
 def _hidden_keys(configuration: object) -> list[str]:
-    place = "metadataConfiguration"
+    path = "metadataConfiguration"
     if not isinstance(configuration, dict):
-        raise InvalidArgument(place, shown(configuration), "it must be an object")
+        raise InvalidArgument(path, abbreviate(configuration), "it must be an object")
     if configuration.get("textSearchConfigurations"):
-        raise InvalidArgument(f"{place}.textSearchConfigurations", "...", "text in vector indexes cannot be searched")
+        raise InvalidArgument(f"{path}.textSearchConfigurations", "...", "text in vector indexes cannot be searched")
     keys = configuration.get("nonFilterableMetadataKeys") or []
-    if not isinstance(keys, list) or len(keys) > MOST_HIDDEN_KEYS or not all(_is_metadata_key(key) for key in keys):
-        reason = f"it must be a list of up to {MOST_HIDDEN_KEYS} keys of up to 63 characters"
-        raise InvalidArgument(f"{place}.nonFilterableMetadataKeys", shown(keys), reason)
+    if not isinstance(keys, list) or len(keys) > MAX_HIDDEN_KEYS or not all(_is_metadata_key(key) for key in keys):
+        reason = f"it must be a list of up to {MAX_HIDDEN_KEYS} keys of up to 63 characters"
+        raise InvalidArgument(f"{path}.nonFilterableMetadataKeys", abbreviate(keys), reason)
     return list(dict.fromkeys(keys))
 
 
@@ -214,15 +220,15 @@ def _is_metadata_key(key: object) -> bool:
 async def put_vectors(call: VectorCall) -> Result:
     index = await call.index()
     given = call.parameters.required("vectors")
-    if not isinstance(given, list) or not 0 < len(given) <= MOST_VECTORS:
-        raise InvalidArgument("vectors", shown(given), f"it must be a list of 1 to {MOST_VECTORS} vectors")
-    hidden, may_be_zero = frozenset(index.hidden_keys), index.metric is not Metric.COSINE
+    if not isinstance(given, list) or not 0 < len(given) <= MAX_VECTORS:
+        raise InvalidArgument("vectors", abbreviate(given), f"it must be a list of 1 to {MAX_VECTORS} vectors")
+    hidden, may_be_zero = frozenset(index.hidden_keys), index.metric is not DistanceMetric.COSINE
     new: dict[str, NewVector] = {}
     for number, value in enumerate(given):
         vector = new_vector(value, f"vectors[{number}]", index.dimension, hidden, may_be_zero=may_be_zero)
         if vector.key in new:
             raise InvalidArgument(
-                f"vectors[{number}].key", shown(vector.key), "another vector of the request has it too"
+                f"vectors[{number}].key", abbreviate(vector.key), "another vector of the request has it too"
             )
         new[vector.key] = vector
     assert call.require_room is not None, "requests that write have it"
@@ -233,25 +239,25 @@ async def put_vectors(call: VectorCall) -> Result:
 
 async def get_vectors(call: VectorCall) -> Result:
     index = await call.index()
-    keys, wanted = call.parameters.keys(MOST_GOT), _wanted(call.parameters)
-    return {"vectors": [_vector(one) for one in await call.store.items.get(index, keys, wanted)]}
+    keys, fields = call.parameters.keys(MAX_GOT), _requested_fields(call.parameters)
+    return {"vectors": [_vector(item) for item in await call.store.items.get(index, keys, fields)]}
 
 
 async def list_vectors(call: VectorCall) -> Result:
-    wanted = _wanted(call.parameters)
-    index = await call.index(*([GET_VECTORS] if wanted.embedding or wanted.metadata else []))
+    fields = _requested_fields(call.parameters)
+    index = await call.index(*([GET_VECTORS] if fields.embedding or fields.metadata else []))
     count = call.parameters.number("segmentCount", 1, least=1, most=16)
-    segment = Segment(call.parameters.number("segmentIndex", 0, least=0, most=count - 1), count)
-    limit, after = _page(call.parameters, MOST_LISTED)
-    if wanted.embedding:
-        limit = min(limit, max(1, MOST_LISTED_BYTES // (_NUMBER_BYTES * index.dimension)))
-    found = await call.store.items.list(index, wanted, after=after, limit=limit + 1, segment=segment)
-    return {"vectors": [_vector(one) for one in found[:limit]], **_next(found, limit, lambda one: one.key)}
+    segment = ListingSegment(call.parameters.number("segmentIndex", 0, least=0, most=count - 1), count)
+    limit, after = _page(call.parameters, MAX_LISTED)
+    if fields.embedding:
+        limit = min(limit, max(1, MAX_LISTED_BYTES // (_NUMBER_BYTES * index.dimension)))
+    found = await call.store.items.list(index, fields, after=after, limit=limit + 1, segment=segment)
+    return {"vectors": [_vector(item) for item in found[:limit]], **_next_token(found, limit, lambda item: item.key)}
 
 
 async def delete_vectors(call: VectorCall) -> Result:
     index = await call.index()
-    await call.store.items.delete(index, call.parameters.keys(MOST_VECTORS))
+    await call.store.items.delete(index, call.parameters.keys(MAX_VECTORS))
     return {}
 
 
@@ -262,21 +268,21 @@ async def query_vectors(call: VectorCall) -> Result:
     metadata = parameters.flag("returnMetadata")
     filtered = "filter" in parameters
     index = await call.index(*([GET_VECTORS] if metadata or filtered else []))
-    may_be_zero = index.metric is not Metric.COSINE
-    question = Nearest(
-        embedding_of(parameters.required("queryVector"), "queryVector", index.dimension, may_be_zero=may_be_zero),
-        parameters.number("topK", None, least=1, most=MOST_NEAREST),
-        parse_filter(parameters.value("filter")) if filtered else EVERYTHING,
+    may_be_zero = index.metric is not DistanceMetric.COSINE
+    query = NearestQuery(
+        parse_embedding(parameters.required("queryVector"), "queryVector", index.dimension, may_be_zero=may_be_zero),
+        parameters.number("topK", None, least=1, most=MAX_NEAREST),
+        parse_filter(parameters.value("filter")) if filtered else MATCH_ALL,
         metadata,
     )
-    found, token = await nearest_page(call.store, index, question, parameters.text("nextToken", "", longest=8_192))
+    found, token = await nearest_page(call.store, index, query, parameters.text("nextToken", "", longest=8_192))
     with_distance = parameters.flag("returnDistance")
-    vectors = [_vector(one if with_distance else replace(one, distance=None)) for one in found]
+    vectors = [_vector(item if with_distance else replace(item, distance=None)) for item in found]
     return {"vectors": vectors, "distanceMetric": index.metric, **({"nextToken": token} if token else {})}
 
 
-def _wanted(parameters: Parameters) -> Wanted:
-    return Wanted(parameters.flag("returnData"), parameters.flag("returnMetadata"))
+def _requested_fields(parameters: VectorParameters) -> VectorFields:
+    return VectorFields(parameters.flag("returnData"), parameters.flag("returnMetadata"))
 
 
 def _vector(vector: Vector) -> Result:
@@ -294,32 +300,32 @@ def _vector(vector: Vector) -> Result:
 
 
 async def list_tags_for_resource(call: VectorCall) -> Result:
-    return {"tags": (await _tagged(call)).tags}
+    return {"tags": (await _find_resource(call)).tags}
 
 
 async def tag_resource(call: VectorCall) -> Result:
     new = call.parameters.tags()
-    found = await _tagged(call)
-    tags = Parameters({"tags": {**found.tags, **new}}).tags()
-    await _tag(call, found, tags)
+    found = await _find_resource(call)
+    tags = VectorParameters({"tags": {**found.tags, **new}}).tags()
+    await _set_tags(call, found, tags)
     return {}
 
 
 async def untag_resource(call: VectorCall) -> Result:
-    gone = call.parameters.value("tagKeys") or []
-    found = await _tagged(call)
-    await _tag(call, found, {key: text for key, text in found.tags.items() if key not in gone})
+    removed = call.parameters.value("tagKeys") or []
+    found = await _find_resource(call)
+    await _set_tags(call, found, {key: text for key, text in found.tags.items() if key not in removed})
     return {}
 
 
-async def _tagged(call: VectorCall) -> VectorBucket | VectorIndex:
+async def _find_resource(call: VectorCall) -> VectorBucket | VectorIndex:
     bucket, index = call.names_of("resourceArn")
-    named = Parameters({"vectorBucketName": bucket, "indexName": index})
+    named = VectorParameters({"vectorBucketName": bucket, "indexName": index})
     call = replace(call, parameters=named)
     return await (call.index() if index else call.bucket())
 
 
-async def _tag(call: VectorCall, found: VectorBucket | VectorIndex, tags: Mapping[str, str]) -> None:
+async def _set_tags(call: VectorCall, found: VectorBucket | VectorIndex, tags: Mapping[str, str]) -> None:
     if isinstance(found, VectorIndex):
         await call.store.buckets.change_index(found, tags=tags, mode=found.mode)
     else:
@@ -329,24 +335,24 @@ async def _tag(call: VectorCall, found: VectorBucket | VectorIndex, tags: Mappin
 # Shared
 
 
-def _refuse_encryption(parameters: Parameters) -> None:
+def _refuse_encryption(parameters: VectorParameters) -> None:
     given = parameters.value("encryptionConfiguration")
     if given:
         reason = "vectors are stored as they are; leave it out, and encrypt the drives of the database"
-        raise InvalidArgument("encryptionConfiguration", shown(given), reason)
+        raise InvalidArgument("encryptionConfiguration", abbreviate(given), reason)
 
 
-def _page(parameters: Parameters, most: int) -> tuple[int, str]:
+def _page(parameters: VectorParameters, maximum: int) -> tuple[int, str]:
     """Return the requested page size, and the name after which the page starts."""
-    limit = parameters.number("maxResults", min(LISTED, most), least=1, most=most)
+    limit = parameters.number("maxResults", min(DEFAULT_PAGE_SIZE, maximum), least=1, most=maximum)
     token = parameters.text("nextToken", "")
     try:
         return limit, base64.urlsafe_b64decode(token.encode()).decode()
     except (binascii.Error, UnicodeError):
-        raise InvalidArgument("nextToken", shown(token), "it is not from an earlier answer") from None
+        raise InvalidArgument("nextToken", abbreviate(token), "it is not from an earlier answer") from None
 
 
-def _next(found: list[Any], limit: int, name: Callable[[Any], str]) -> Result:
+def _next_token(found: list[Any], limit: int, name: Callable[[Any], str]) -> Result:
     if len(found) <= limit:
         return {}
     return {"nextToken": base64.urlsafe_b64encode(name(found[limit - 1]).encode()).decode()}
@@ -361,12 +367,12 @@ async def update_metadata_configuration(call: VectorCall) -> Result:
 Handler: TypeAlias = Callable[[VectorCall], Awaitable[Result]]
 
 
-def _named(handlers: Iterable[Handler]) -> dict[str, Handler]:
+def _by_operation_name(handlers: Iterable[Handler]) -> dict[str, Handler]:
     """Map operation names to their handlers, such as `QueryVectors` to `query_vectors`."""
     return {"".join(map(str.capitalize, handler.__name__.split("_"))): handler for handler in handlers}
 
 
-OPERATIONS: Final[Mapping[str, Handler]] = _named(
+OPERATIONS: Final[Mapping[str, Handler]] = _by_operation_name(
     (
         create_index, create_vector_bucket, delete_index, delete_vector_bucket, delete_vector_bucket_policy,
         delete_vectors, get_index, get_vector_bucket, get_vector_bucket_policy, get_vectors, list_indexes,

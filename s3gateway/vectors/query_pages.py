@@ -15,8 +15,8 @@ from typing import Final
 from dataplane.errors import InvalidArgument
 from dataplane.search.model.filters import is_storable
 from dataplane.search.vectors.store import VectorStore
-from dataplane.search.vectors.values import Nearest, Vector, VectorIndex
-from s3gateway.vectors.parameters import shown
+from dataplane.search.vectors.values import NearestQuery, Vector, VectorIndex
+from s3gateway.vectors.parameters import abbreviate
 
 PAGE_SIZE: Final = 1_000
 LARGE_METADATA_PAGE_SIZE: Final = 100
@@ -24,7 +24,7 @@ LARGE_METADATA_PAGE_SIZE: Final = 100
 
 
 async def nearest_page(
-    store: VectorStore, index: VectorIndex, question: Nearest, token: str
+    store: VectorStore, index: VectorIndex, question: NearestQuery, token: str
 ) -> tuple[list[Vector], str]:
     """Return the page after `token`, and the token for the next page or "". Raises `InvalidArgument`."""
     query = repr((index.id, question.embedding, question.count, question.wanted))
@@ -53,4 +53,4 @@ def _read_token(token: str, fingerprint: str, count: int) -> tuple[int, tuple[fl
         ):
             return returned, (distance, key)
     reason = "it is not from an earlier page of this query; send the same index, queryVector, topK and filter again"
-    raise InvalidArgument("nextToken", shown(token), reason)
+    raise InvalidArgument("nextToken", abbreviate(token), reason)

@@ -32,7 +32,7 @@ _DECLARES_UTF16: Final = re.compile(
 """Matches a declaration of UTF-16 in a document that is not actually UTF-16."""
 
 
-SHAPE_NAMES: Final = {
+ROOT_ALIASES: Final = {
     "CompletedMultipartUpload": "CompleteMultipartUpload",
     "BucketLifecycleConfiguration": "LifecycleConfiguration",
     "ObjectLockLegalHold": "LegalHold",
@@ -103,7 +103,7 @@ class _TreeBuilder:
             self.texts[-1].append(data)
 
 
-def encoding_of(data: bytes) -> str | None:
+def detect_encoding(data: bytes) -> str | None:
     """Detect the encoding from the leading bytes, or return None to use the declared encoding (UTF-8 by default).
 
     Some editors and .NET save documents in an encoding other than the declared one.
@@ -128,7 +128,7 @@ def parse(data: bytes, root: str = "") -> Element:
     DOCTYPE or entity declaration, or has a root other than the given `root`.
     """
     builder = _TreeBuilder()
-    parser = expat.ParserCreate(encoding_of(data), "}")
+    parser = expat.ParserCreate(detect_encoding(data), "}")
     parser.buffer_text = True
     parser.StartElementHandler = builder.start
     parser.EndElementHandler = builder.end
@@ -146,7 +146,7 @@ def parse(data: bytes, root: str = "") -> Element:
         raise S3Error("MalformedXML") from None
     if builder.root is None:
         raise S3Error("MalformedXML")
-    builder.root.name = SHAPE_NAMES.get(builder.root.name, builder.root.name)
+    builder.root.name = ROOT_ALIASES.get(builder.root.name, builder.root.name)
     if root and builder.root.name != root:
         raise S3Error("MalformedXML")
     return builder.root

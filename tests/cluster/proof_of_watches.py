@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.notifications.messages import EVENT_OF
+from dataplane.notifications.messages import EVENT_NAMES
 from tests.support.cluster.cluster import Cluster, running_cluster
 from tests.support.cluster.nemesis import Nemesis
 from tests.support.cluster.watch_clients import NATIVE, Change, WatchClients
@@ -123,7 +123,7 @@ def committed(cluster: Cluster, target: str, after: int = 0) -> set[int]:
     """The numbers of the changes that the database has under the target."""
     name, _, prefix = target.partition("://")[2].partition("/")
     [(bucket_id,)] = rows(cluster.databases.global_url, "SELECT id FROM control_bucket WHERE name = %s", [name])
-    found = rows(cluster.databases.regional_url, COMMITTED, [bucket_id, after, list(map(int, EVENT_OF))])
+    found = rows(cluster.databases.regional_url, COMMITTED, [bucket_id, after, list(map(int, EVENT_NAMES))])
     return {number for number, key in found if key.startswith(prefix)}
 
 

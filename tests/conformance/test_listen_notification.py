@@ -9,7 +9,7 @@ import pytest
 
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.watch import Told, WatchRefused, follow
+from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
 from tests.support.requests.listen import listening
 from tests.support.s3_node import App, S3Node
 
@@ -20,14 +20,14 @@ def caller(app: App) -> Endpoint:
     return Endpoint(app.url, app.region, Credential(app.access_key, app.secret_key))
 
 
-def keys(told: Told) -> str:
+def keys(told: WatchEvent) -> str:
     return str(told.data["key"] if told.kind == "object" else told.data["s3"]["object"]["key"])
 
 
 def test_state_changes_and_tokens(s3_node: S3Node, s3: Any, bucket: str) -> None:
     for key in ("in/1", "out/1"):
         s3.put_object(Bucket=bucket, Key=key)
-    events = follow(caller(s3_node.main), bucket, [*EVERYTHING, ("prefix", "in/"), ("initial", "true")], "")
+    events = follow_events(caller(s3_node.main), bucket, [*EVERYTHING, ("prefix", "in/"), ("initial", "true")], "")
     assert [(told.kind, keys(told)) for told in (next(events),)] == [("object", "in/1")]
     token = next(events).token
     s3.put_object(Bucket=bucket, Key="in/2")
@@ -38,37 +38,37 @@ def test_state_changes_and_tokens(s3_node: S3Node, s3: Any, bucket: str) -> None
         changes = (told for told in events if told.kind == "change")
         assert [(told.data["eventName"], keys(told)) for told in (next(changes), next(changes))] == expected
         events.close()
-        events = follow(caller(s3_node.main), bucket, [*EVERYTHING, ("prefix", "in/")], token)
+        events = follow_events(caller(s3_node.main), bucket, [*EVERYTHING, ("prefix", "in/")], token)
     events.close()
 
 
 def test_a_client_that_is_cut_off_before_anything_happened_misses_nothing(
     s3_node: S3Node, bucket: str, s3: Any
 ) -> None:
-    events = follow(caller(s3_node.main), bucket, EVERYTHING, "")
+    events = follow_events(caller(s3_node.main), bucket, EVERYTHING, "")
     told = next(events)
     events.close()
     assert told.kind == "bookmark"
     s3.put_object(Bucket=bucket, Key="meanwhile")
-    events = follow(caller(s3_node.main), bucket, EVERYTHING, told.token)
+    events = follow_events(caller(s3_node.main), bucket, EVERYTHING, told.token)
     assert keys(next(told for told in events if told.kind == "change")) == "meanwhile"
     events.close()
 
 
 def test_others_see_nothing(s3_node: S3Node, bucket: str) -> None:
     with pytest.raises(WatchRefused, match="AccessDenied"):
-        next(follow(caller(s3_node.other), bucket, EVERYTHING, ""))
+        next(follow_events(caller(s3_node.other), bucket, EVERYTHING, ""))
     assert s3_node.nobody.raw("GET", f"/{bucket}", "events=s3:*").status == 403
 
 
 def test_a_token_of_another_bucket(s3_node: S3Node, bucket: str, s3: Any) -> None:
     s3.put_object(Bucket=bucket, Key="k")
-    events = follow(caller(s3_node.main), bucket, [*EVERYTHING, ("initial", "true")], "")
+    events = follow_events(caller(s3_node.main), bucket, [*EVERYTHING, ("initial", "true")], "")
     token = [next(events) for _ in range(2)][-1].token
     events.close()
     s3.create_bucket(Bucket=f"{bucket}-2")
     with pytest.raises(WatchRefused, match="InvalidArgument"):
-        next(follow(caller(s3_node.main), f"{bucket}-2", EVERYTHING, token))
+        next(follow_events(caller(s3_node.main), f"{bucket}-2", EVERYTHING, token))
 
 
 def test_names_that_are_no_events(s3_node: S3Node, bucket: str) -> None:
@@ -88,7 +88,7 @@ def test_keys_are_plain_for_minio_and_given_both_ways_in_server_sent_events(
     key = "day=1/Müller a+b 100%.txt"
     with (
         listening(s3_node.main, f"/{bucket}") as lines,
-        closing(follow(caller(s3_node.main), bucket, EVERYTHING, "")) as events,
+        closing(follow_events(caller(s3_node.main), bucket, EVERYTHING, "")) as events,
     ):
         next(events)
         s3.put_object(Bucket=bucket, Key=key)

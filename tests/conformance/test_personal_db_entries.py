@@ -14,12 +14,12 @@ pytest.importorskip("apsw")
 
 import apsw
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside, snapshot_of
+from anvil.personaldb.engine.base_copy import BaseCopy, base_copy_path, snapshot_of
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.http_group import HttpGroup
-from anvil.personaldb.format.entries import Kind
-from anvil.s3.connection import Connection
-from anvil.s3.endpoints import endpoint_of_environment
+from anvil.personaldb.format.entries import EntryKind
+from anvil.s3.connection import S3Connection
+from anvil.s3.endpoints import endpoint_from_environment
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.identities import allow, document
 from tests.support.programs.migrations import LocalDevice, converge
@@ -35,8 +35,8 @@ Devices = tuple[LocalDevice, LocalDevice]
 
 @pytest.fixture
 def devices(s3_node: S3Node, bucket: str, tmp_path: Path) -> Iterator[Devices]:
-    connection = Connection(
-        endpoint_of_environment(Device(tmp_path / "user", s3_node.main).environment, instance_role=False)
+    connection = S3Connection(
+        endpoint_from_environment(Device(tmp_path / "user", s3_node.main).environment, instance_role=False)
     )
     laptop, phone = (LocalDevice(tmp_path / name, HttpGroup(connection, f"{bucket}/notes")) for name in "ab")
     laptop.run(f"{TABLE.format('')}; {INDEX}; {ROWS}")
@@ -65,7 +65,7 @@ def changeset(script: str) -> bytes:
         return bytes(session.changeset())
 
 
-def submit(device: LocalDevice, kind: Kind, payload: bytes) -> None:
+def submit(device: LocalDevice, kind: EntryKind, payload: bytes) -> None:
     head = device.group.head()
     assert device.group.submit(head.index + 1, head.hash, kind, payload) is not None
 
@@ -110,12 +110,12 @@ REFUSED_SCHEMAS = [
 def test_the_node_refuses_schemas_that_others_could_not_apply(devices: Devices) -> None:
     for payload, reason in REFUSED_SCHEMAS:
         with pytest.raises(SyncError, match=f"InvalidArgument.*{reason}"):
-            submit(devices[0], Kind.SCHEMA, payload)
+            submit(devices[0], EntryKind.SCHEMA, payload)
     check_group_works(*devices)
 
 
 def test_the_node_refuses_snapshots_that_differ_from_the_history(devices: Devices) -> None:
-    with closing(BaseCopy(beside(devices[0].path))) as base:
+    with closing(BaseCopy(base_copy_path(devices[0].path))) as base:
         snapshot = snapshot_of(base)
     for script in (
         "DELETE FROM n WHERE id = 1",
@@ -127,10 +127,10 @@ def test_the_node_refuses_snapshots_that_differ_from_the_history(devices: Device
             database.deserialize("main", snapshot)
             database.execute(script)
             with pytest.raises(SyncError, match="InvalidArgument"):
-                submit(devices[0], Kind.SNAPSHOT, database.serialize("main"))
+                submit(devices[0], EntryKind.SNAPSHOT, database.serialize("main"))
     with pytest.raises(SyncError, match="InvalidArgument"):  # SQLite opens this file format read-only
-        submit(devices[0], Kind.SNAPSHOT, snapshot[:18] + b"\3" + snapshot[19:])
-    submit(devices[0], Kind.SNAPSHOT, snapshot)
+        submit(devices[0], EntryKind.SNAPSHOT, snapshot[:18] + b"\3" + snapshot[19:])
+    submit(devices[0], EntryKind.SNAPSHOT, snapshot)
     check_group_works(*devices)
 
 
@@ -147,7 +147,7 @@ ODD_SCHEMAS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ODD_SCHEMAS)
 def test_devices_get_past_an_odd_schema(devices: Devices, name: str) -> None:
-    submit(devices[0], Kind.SCHEMA, ODD_SCHEMAS[name])
+    submit(devices[0], EntryKind.SCHEMA, ODD_SCHEMAS[name])
     check_group_works(*devices)
 
 
@@ -165,12 +165,12 @@ def test_devices_get_past_an_odd_schema(devices: Devices, name: str) -> None:
 )
 def test_devices_get_past_a_changeset_that_does_not_fit(devices: Devices, script: str) -> None:
     for _ in range(2):
-        submit(devices[0], Kind.CHANGESET, changeset(script))
+        submit(devices[0], EntryKind.CHANGESET, changeset(script))
     check_group_works(*devices)
 
 
 def test_a_row_that_a_faulty_client_sent_is_kept_as_a_conflict(devices: Devices) -> None:
-    submit(devices[0], Kind.CHANGESET, changeset("UPDATE n SET title = 'milk' WHERE id = 3"))
+    submit(devices[0], EntryKind.CHANGESET, changeset("UPDATE n SET title = 'milk' WHERE id = 3"))
     devices[1].sync()
     assert devices[1].dropped() == [{"id": 3, "title": "milk", "size": 1}]
 
@@ -192,7 +192,7 @@ def test_a_deny_for_a_table_or_row_overrides_the_right_to_the_group(
         app = app.with_key(issued["Credentials"])
     environment = Device(laptop.path.parent / "ann", app).environment
     environment |= {"AWS_SESSION_TOKEN": issued["Credentials"]["SessionToken"]} if holder == "session" else {}
-    with closing(Connection(endpoint_of_environment(environment, instance_role=False))) as connection:
+    with closing(S3Connection(endpoint_from_environment(environment, instance_role=False))) as connection:
         laptop.group = HttpGroup(connection, f"{bucket}/notes")
         laptop.run("INSERT INTO notes VALUES (1);" + "UPDATE n SET title = 'cream' WHERE id = 1" * (denied == "n/2"))
         assert laptop.sync().sent_bytes

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dataplane.metadata.versions.version_ids import created_of, derived_id, new_id
+from dataplane.metadata.versions.version_ids import derived_id, id_timestamp, new_id
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.requests.replication import ROLE, replicate, rule, status
 from tests.support.s3_node import S3Node, refusal
@@ -120,7 +120,7 @@ def test_a_replica_takes_its_place_by_age(s3_node: S3Node, s3: Any, versioned: s
         return s3_node.main.raw(method, f"/{versioned}/a", headers=headers, body=b"old" * (method == "PUT")).status
 
     first = s3.put_object(Bucket=versioned, Key="a", Body=b"first")["VersionId"]
-    written = created_of(first)
+    written = id_timestamp(first)
     assert written is not None
     later = s3.put_object(Bucket=versioned, Key="a", Body=b"later")["VersionId"]
     older, oldest, between = (new_id(written + timedelta(microseconds=each)) for each in (-5, -9, 1))

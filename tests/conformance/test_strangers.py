@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import pytest
 
-from s3gateway.routing.spec import Operation, Scope, Support
+from s3gateway.routing.spec import Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from tests.support.requests.s3_requests import BODY, Aim, ask
 from tests.support.s3_node import App, Reply, S3Node
@@ -59,7 +59,7 @@ class Stage:
     def aims(self, row: Operation) -> list[Aim]:
         """What a stranger could tell apart."""
         there, gone = self.there, self.gone
-        if row.scope is not Scope.OBJECT and not row.per_key and not row.signed_in_body:
+        if row.scope is not ResourceScope.OBJECT and not row.per_key and not row.signed_in_body:
             return [there]
         return [there, replace(there, version_id=""), gone, replace(gone, version_id=""), replace(gone, key=there.key)]
 
@@ -109,7 +109,7 @@ def answers_to_the_owner(s3_node: S3Node, s3: Any) -> tuple[str, Mapping[str, tu
     bucket = make_bucket(s3)
     found = {}
     for row in sorted(ROWS, key=lambda row: ORDER.index(row.method)):
-        aim = furnish(s3, bucket, "here") if row.scope is Scope.OBJECT else Aim(bucket, "here", "")
+        aim = furnish(s3, bucket, "here") if row.scope is ResourceScope.OBJECT else Aim(bucket, "here", "")
         found[row.name] = outcome(row, ask(s3_node.main, row, aim))
     return bucket, found
 
@@ -138,7 +138,7 @@ def test_the_owner_is_refused_nothing(answers_to_the_owner: tuple[str, Mapping[s
         "PutBucketReplication": (400, "InvalidRequest"),  # its destination does not exist
         "RestoreObject": (403, "InvalidObjectState"),  # nor is the object archived
     }
-    unserved = {row.name for row in ROWS if row.support is Support.REFUSED}
+    unserved = {row.name for row in ROWS if row.support is SupportLevel.REFUSED}
     assert {name for name, (status, _) in answers.items() if status >= 500} == unserved
 
 

@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from dataplane.jobs.cleanup.expire_spool import ExpireSpool
+from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
 from tests.faults.mortal_node import MortalNode
 from tests.support.crashes.crash_judgement import Judge
 from tests.support.crashes.crash_load import PLAIN, Ledgers, Load
@@ -108,7 +108,7 @@ class CrashRounds(MortalNode):
         assert_consistent(url)
         self._node.command("verify")
         assert self._node.stop() == 0
-        asyncio.run(ExpireSpool(self._paths, expire_after_seconds=-60.0).run())
+        asyncio.run(SpoolCleanupJob(self._paths, expire_after_seconds=-60.0).run())
         self.report.problems += [f"{file} is left" for path in self._paths for file in path.glob("tmp/*/*")]
 
     # Files

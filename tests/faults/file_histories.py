@@ -25,7 +25,7 @@ from unittest.mock import patch
 import apsw
 
 from anvil.personaldb.engine import sync
-from anvil.personaldb.engine.conflicts import Policy
+from anvil.personaldb.engine.conflicts import ConflictPolicy
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import DeclarationNeededError
 from anvil.personaldb.engine.sync import SharedFile
@@ -81,7 +81,7 @@ class Person:
 
     def sync(self) -> None:
         """Sync, and answer each question truthfully."""
-        policy, declarations, asked = self._chance.choice(list(Policy)), Declarations(allow_deletions=True), []
+        policy, declarations, asked = self._chance.choice(list(ConflictPolicy)), Declarations(allow_deletions=True), []
         while True:
             try:
                 SharedFile(self.path, self._group, declarations).sync(policy)
@@ -109,7 +109,7 @@ class Person:
 def live_through(name: str, seed: int, folder: Path) -> Counter[str]:
     """Raises where a rule is broken. What has happened."""
     layout._layout.cache_clear()  # A kill counts statements, so earlier histories must not save any.
-    schema._described.clear()
+    schema._tables_cache.clear()
     chance = random.Random(seed)
     group = MemoryGroup(chance)
     seen = Counter[str]()

@@ -17,12 +17,12 @@ import pytest
 from pytest_django import DjangoDbBlocker
 
 from dataplane.contracts.values import Versioning
-from dataplane.jobs.cleanup.delete_object import DeleteObject
-from dataplane.jobs.cleanup.expire_spool import ExpireSpool
-from dataplane.metadata.redundancy.sweep_rows import HealingRows
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
+from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
+from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.tasks.registry import Registry
+from dataplane.tasks.registry import TaskRegistry
 from dataplane.tasks.worker import TaskWorker
 from tests.faults.kill_cases import ENGINE_CASES, START_POINTS, KillCase
 from tests.integration.node.conftest import Node
@@ -84,8 +84,8 @@ def killer() -> Iterator[Killer]:
 async def work_off_deletions(world: World) -> None:
     """Until the queue holds none any more."""
     stop = asyncio.Event()
-    kind = DeleteObject(world.metadata, world.engine.stores.transport, grace_seconds=0.0).task_kind()
-    working = asyncio.create_task(TaskWorker(TaskRows(world.metadata.pool, "test"), Registry([kind])).run(stop))
+    kind = DeleteObjectHandler(world.metadata, world.engine.stores.transport, grace_seconds=0.0).task_kind()
+    working = asyncio.create_task(TaskWorker(TaskRows(world.metadata.pool, "test"), TaskRegistry([kind])).run(stop))
     try:
         left = "SELECT FROM task WHERE kind = 'DeleteObject'"
         await until(lambda: not rows(world.regional_url, left), "no deletion is left", SECONDS)
@@ -99,7 +99,7 @@ async def sweep_orphans(world: World) -> None:
     clock = WallClock()
     clock.ahead_seconds = SETTINGS.orphan_grace_seconds + SETTINGS.sweep_interval_seconds
     leases = LeaseRows()
-    passes = make_passes(world.engine, HealingRows(world.metadata.pool), RecordedReports(), leases, clock)
+    passes = make_passes(world.engine, RepairScanRows(world.metadata.pool), RecordedReports(), leases, clock)
     try:
         for store in passes.stores:
             await passes.orphan_sweep(store).run()
@@ -134,7 +134,7 @@ async def test_a_kill_loses_nothing_and_leaves_nothing_half(
         assert await world.content(KEPT) == kept
         assert_consistent(url)
         await work_off_deletions(world)
-        await ExpireSpool(world.engine.stores.paths, expire_after_seconds=-60.0).run()
+        await SpoolCleanupJob(world.engine.stores.paths, expire_after_seconds=-60.0).run()
         assert world.engine.stores.temporary_files() == []
         await sweep_orphans(world)
         assert {file.name for file in world.engine.stores.shard_files()} == named_by_rows(url)

@@ -15,7 +15,7 @@ import pytest
 
 from anvil_site.snapshots.catalog import LEASE_NAME
 from anvil_site.snapshots.layout import SnapshotLayout
-from dataplane.contracts.values import BlobRecord, Encryption, Profile, StoreRecord
+from dataplane.contracts.values import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.shards.blob_ids import recoded_id
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.frames import unpack_header
@@ -193,11 +193,11 @@ async def re_encode(stores: Sequence[Path]) -> None:
     header = unpack_header(files[0].read_bytes())
     stripes, numbers = header.stripes, tuple(stores.index(file.parents[3]) for file in files)
     old = BlobRecord(header.blob_id, stripes.size, stripes.profile, stripes.segment_bytes, numbers, Encryption("", b""))
-    new = replace(old, profile=Profile(4, 2), stores=tuple(range(6)), coded_as=recoded_id(old.id))
+    new = replace(old, profile=ErasureProfile(4, 2), stores=tuple(range(6)), coded_as=recoded_id(old.id))
     records = [StoreRecord(number, prepare_store(path).id, "node") for number, path in enumerate(stores)]
     transport = LocalTransport([(each, StoreDirectory(each.number, stores[each.number], each.id)) for each in records])
     try:
-        await recode_shards(transport, old, new, prove=lambda *_: None, pace=lambda _: asyncio.sleep(0))
+        await recode_shards(transport, old, new, verify=lambda *_: None, pace=lambda _: asyncio.sleep(0))
     finally:
         transport.close()
     for file in files:

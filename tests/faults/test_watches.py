@@ -10,7 +10,7 @@ import pytest
 
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.watch import follow
+from anvil_cli.s3.watch import follow_events
 from tests.faults.crash_targets import Target, kill
 from tests.integration.node.conftest import Node
 from tests.support.waiting import wait_until
@@ -35,7 +35,7 @@ def test_nothing_is_missed_over_kills(tmp_path: Path) -> None:
         begun = threading.Event()
 
         def watch() -> None:
-            for event in follow(caller, "watched", [("events", "s3:*"), ("initial", "true")], ""):
+            for event in follow_events(caller, "watched", [("events", "s3:*"), ("initial", "true")], ""):
                 begun.set()
                 if event.kind == "change":
                     told.append((event.data["s3"]["object"]["key"], event.data["s3"]["object"]["eTag"]))

@@ -26,7 +26,7 @@ from tests.fuzz.registry import TARGETS
 from tests.fuzz.target import MAX_INPUT_BYTES, Target, check_time
 
 ROOT = Path(__file__).resolve().parents[2]
-MOST_KEPT = 30
+MAX_KEPT = 30
 _EXECUTED = re.compile(r"stat::number_of_executed_units:\s+(\d+)")
 _GRACE_SECONDS = 120
 
@@ -91,7 +91,7 @@ def keep(target: Target, directory: Path) -> int:
     )
     inputs = sorted((path.read_bytes() for path in merged.iterdir()), key=len)
     small = [data for data in inputs if len(data) <= corpus.MAX_KEPT_BYTES]
-    room = max(0, MOST_KEPT - len(corpus.load(target.name)))
+    room = max(0, MAX_KEPT - len(corpus.load(target.name)))
     # Of all sizes: the smallest alone are those that are refused at once.
     step = max(1, -(-len(small) // room)) if room else 0
     chosen = small[::step] if step else []

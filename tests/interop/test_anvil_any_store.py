@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from anvil_cli.s3.client import Store
+from anvil_cli.s3.client import S3Client
 from anvil_cli.s3.part_plan import SMALL_BYTES
 from anvil_cli.transfers import object_copy
 from tests.support.doubles.aws_s3 import aws_s3
@@ -166,19 +166,19 @@ def test_an_object_that_changes_before_its_deletion_stays(
 ) -> None:
     """MinIO and Garage ignore conditions on deletions, so the client must look again."""
 
-    def put(store: Store, *arguments: Any, original: Any = Store.put) -> Any:
+    def put(store: S3Client, *arguments: Any, original: Any = S3Client.put) -> Any:
         bucket.fill({"surplus": "new"})
         return original(store, *arguments)
 
-    def copy(store: Store, *arguments: Any, original: Any = Store.copy) -> Any:
+    def copy(store: S3Client, *arguments: Any, original: Any = S3Client.copy) -> Any:
         etag = original(store, *arguments)
         bucket.fill({"surplus": "newer"})
         return etag
 
     bucket.fill({"surplus": "old"})
     write_files("here", {"file": "f"})
-    monkeypatch.setattr(Store, "put", put)
-    monkeypatch.setattr(Store, "copy", copy)
+    monkeypatch.setattr(S3Client, "put", put)
+    monkeypatch.setattr(S3Client, "copy", copy)
     assert anvil("sync", "--delete", "here", str(bucket)).status == 1
     assert anvil("mv", f"{bucket}/surplus", f"{bucket}/moved").status == 1
     assert bucket.contents() == {"file": "f", "surplus": "newer", "moved": "new"}
@@ -188,7 +188,7 @@ def test_an_object_that_changes_before_its_deletion_stays(
 def test_a_large_file_is_moved_through_a_store(
     anvil: Anvil, aws_mock: OtherStore, name: str, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(object_copy, "LARGEST_COPY_BYTES", SMALL_BYTES)  # so that the store copies in parts
+    monkeypatch.setattr(object_copy, "MAX_COPY_BYTES", SMALL_BYTES)  # so that the store copies in parts
     store: OtherStore = request.getfixturevalue(name)
     here, there = new_bucket(store), new_bucket(aws_mock)
     anvil.set(**store.environment())

@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dataplane.access.policy.conditions import Effect, parse_condition
-from dataplane.access.policy.document import Question
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.parse import parse_policy
-from dataplane.access.policy.patterns import Pattern
+from dataplane.access.policy.patterns import PolicyPattern
 from dataplane.contracts.values import Principal
 from dataplane.errors import MalformedPolicy
 
@@ -242,11 +242,11 @@ def test_the_slow_evaluator_agrees(written: list[dict[str, Any]], question: Any)
         assert any({"*", "s3:*"} & set(listed(one.get("NotAction", []))) for one in written)
         return
     own = caller is not None and caller.tenant_id == 1
-    asked = Question(caller, own, (action,), f"{BUCKET}/{key}", asking(values))
+    asked = PolicyRequest(caller, own, (action,), f"{BUCKET}/{key}", asking(values))
     answer = policy.judge(asked)
     assert (answer and answer.value) == slow_answer(document, caller, action, f"{ARN}/{key}", values)
     if answer is Effect.ALLOW:
-        assert policy.judge_any(asked) is Effect.ALLOW
+        assert policy.evaluate_any(asked) is Effect.ALLOW
 
 
 @given(written=st.lists(statements(), min_size=1, max_size=3), question=questions)
@@ -259,17 +259,17 @@ def test_a_deny_always_wins(written: list[dict[str, Any]], question: Any) -> Non
             policy = parse_policy(json.dumps(document), BUCKET)
         except MalformedPolicy:
             return
-        asked = Question(caller, False, (action,), f"{BUCKET}/{key}", asking(found))
+        asked = PolicyRequest(caller, False, (action,), f"{BUCKET}/{key}", asking(found))
         assert policy.judge(asked) is Effect.DENY
 
 
 @given(pattern=st.text(alphabet="ab*?", max_size=12), text=st.text(alphabet="ab", max_size=12))
 def test_wildcards(pattern: str, text: str) -> None:
-    compiled = Pattern(pattern, wildcards=True, variables=False)
+    compiled = PolicyPattern(pattern, wildcards=True, variables=False)
     assert compiled.matches(text, lambda _key: None) == glob(list(pattern), text)
     for end in range(len(text) + 1):
         if glob(list(pattern), text):
-            assert compiled.reaches_below(text[:end])
+            assert compiled.overlaps_prefix(text[:end])
 
 
 @given(

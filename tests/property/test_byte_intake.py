@@ -7,7 +7,7 @@ import random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dataplane.transport.peers.receive_buffer import READ_AHEAD_BYTES, ByteIntake
+from dataplane.transport.peers.receive_buffer import READ_AHEAD_BYTES, PeerReceiveBuffer
 
 SIZES = st.one_of(
     st.integers(0, 64),
@@ -20,7 +20,7 @@ SIZES = st.one_of(
 @given(wanted=st.lists(SIZES, max_size=8), arrivals=st.lists(st.integers(1, 3 * READ_AHEAD_BYTES), min_size=1))
 def test_everything_arrives_once_and_in_order(wanted: list[int], arrivals: list[int]) -> None:
     data = random.Random(len(arrivals)).randbytes(sum(wanted))
-    intake, sent, taken = ByteIntake(), 0, 0
+    intake, sent, taken = PeerReceiveBuffer(), 0, 0
 
     def receive() -> None:
         nonlocal sent

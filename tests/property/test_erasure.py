@@ -8,19 +8,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stripes
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.frames import BadFrame, frame_head, open_frame, shard_seed
-from dataplane.shards.plan import ReadPlan, Verdict, WritePlan
+from dataplane.shards.plan import QuorumDecision, ReadPlan, WritePlan
 
-profiles = st.builds(Profile, st.integers(1, 12), st.integers(1, 6))
-stripes = st.builds(Stripes, st.integers(0, 5000), st.integers(1, 700), profiles, st.booleans())
+profiles = st.builds(ErasureProfile, st.integers(1, 12), st.integers(1, 6))
+stripes = st.builds(StripeLayout, st.integers(0, 5000), st.integers(1, 700), profiles, st.booleans())
 
 
 @given(profiles, st.binary(min_size=1, max_size=3000), st.randoms(use_true_random=False))
-def test_any_k_fragments_decode(profile: Profile, segment: bytes, chance: random.Random) -> None:
+def test_any_k_fragments_decode(profile: ErasureProfile, segment: bytes, chance: random.Random) -> None:
     codec = codec_for(profile)
     fragments = codec.encode(segment)
     chosen = chance.sample(range(profile.shards), profile.k)
@@ -31,7 +31,7 @@ def test_any_k_fragments_decode(profile: Profile, segment: bytes, chance: random
 
 
 @given(profiles, st.binary(min_size=1, max_size=500), st.randoms(use_true_random=False))
-def test_fewer_than_k_fragments_are_refused(profile: Profile, segment: bytes, chance: random.Random) -> None:
+def test_fewer_than_k_fragments_are_refused(profile: ErasureProfile, segment: bytes, chance: random.Random) -> None:
     codec = codec_for(profile)
     fragments = codec.encode(segment)
     chosen = chance.sample(range(profile.shards), profile.k - 1)
@@ -40,7 +40,7 @@ def test_fewer_than_k_fragments_are_refused(profile: Profile, segment: bytes, ch
 
 
 @given(stripes)
-def test_frames_tile_the_file(layout: Stripes) -> None:
+def test_frames_tile_the_file(layout: StripeLayout) -> None:
     offset = SHARD_HEADER_BYTES
     plain = 0
     for index in range(layout.segments):
@@ -52,7 +52,7 @@ def test_frames_tile_the_file(layout: Stripes) -> None:
 
 
 @given(stripes, st.data())
-def test_a_range_is_covered_exactly(layout: Stripes, data: st.DataObject) -> None:
+def test_a_range_is_covered_exactly(layout: StripeLayout, data: st.DataObject) -> None:
     start = data.draw(st.integers(0, layout.size))
     stop = data.draw(st.integers(start, layout.size))
     covered = [
@@ -80,29 +80,31 @@ def test_no_altered_frame_is_taken(fragment: bytes, segment: int, data: st.DataO
 
 
 @given(profiles, st.lists(st.tuples(st.booleans(), st.integers(0, 17))))
-def test_a_decided_write_stays_decided(profile: Profile, events: list[tuple[bool, int]]) -> None:
+def test_a_decided_write_stays_decided(profile: ErasureProfile, events: list[tuple[bool, int]]) -> None:
     plan = WritePlan(profile)
     settled: set[int] = set()
-    decided = Verdict.WAIT
+    decided = QuorumDecision.WAIT
     for durable, index in events:
         if index >= profile.shards or index in settled:
             continue
         settled.add(index)
         (plan.ack if durable else plan.fail)(index)
-        if decided is not Verdict.WAIT:
+        if decided is not QuorumDecision.WAIT:
             assert plan.verdict is decided
         decided = plan.verdict
-        assert (decided is Verdict.COMMIT) == (plan.durable >= profile.write_quorum)
+        assert (decided is QuorumDecision.COMMIT) == (plan.durable >= profile.write_quorum)
     if len(settled) == profile.shards:
-        assert decided is not Verdict.WAIT
+        assert decided is not QuorumDecision.WAIT
 
 
 @given(profiles, st.sets(st.integers(0, 17)), st.randoms(use_true_random=False))
-def test_a_read_ends_with_k_good_shards_or_hopeless(profile: Profile, bad: set[int], chance: random.Random) -> None:
+def test_a_read_ends_with_k_good_shards_or_hopeless(
+    profile: ErasureProfile, bad: set[int], chance: random.Random
+) -> None:
     order = list(range(profile.shards))
     chance.shuffle(order)
     plan, good, asked = ReadPlan(profile, order), set[int](), 0
-    while len(good) < profile.k and not plan.hopeless:
+    while len(good) < profile.k and not plan.is_unrecoverable:
         for index in plan.wanted(good):
             asked += 1
             if index in bad:
@@ -111,5 +113,5 @@ def test_a_read_ends_with_k_good_shards_or_hopeless(profile: Profile, bad: set[i
                 good.add(index)
     lost = len(bad & set(order))
     assert (len(good) == profile.k) == (lost <= profile.m)
-    assert plan.hopeless == (lost > profile.m)
+    assert plan.is_unrecoverable == (lost > profile.m)
     assert asked <= profile.shards

@@ -12,7 +12,7 @@ from dataplane.contracts.values import ChecksumAlgorithm
 from dataplane.errors import InvalidContinuationToken, InvalidRange
 from s3gateway.body.checksums import encode_checksum, is_checksum_value
 from s3gateway.http.errors import S3Error
-from s3gateway.http.headers import decode_words, encode_words
+from s3gateway.http.headers import decode_rfc2047, encode_rfc2047
 from s3gateway.http.ranges import as_slice, parse_copy_range, parse_range
 from s3gateway.shapes.listing_tokens import OBJECTS, decode_token, encode_token
 
@@ -84,7 +84,7 @@ def test_no_token_breaks_anything(token: str) -> None:
 
 @given(value=texts)
 def test_encoded_words_are_sendable_and_readable(value: str) -> None:
-    encoded = encode_words(value)
+    encoded = encode_rfc2047(value)
     assert encoded.isascii()
     assert encoded.isprintable() or encoded == ""
     if encoded != value:
@@ -93,7 +93,7 @@ def test_encoded_words_are_sendable_and_readable(value: str) -> None:
 
 @given(value=st.text(max_size=80) | st.from_regex(r"=\?[a-zA-Z0-9-]{1,8}\?[bBqQ]\?[!-~]{0,20}\?=", fullmatch=True))
 def test_decoding_words_never_fails_and_lets_no_control_through(value: str) -> None:
-    decoded = decode_words(value)
+    decoded = decode_rfc2047(value)
     if decoded != value:
         assert not any(character < " " and character != "\t" for character in decoded)
 

@@ -11,14 +11,14 @@ from typing import Any
 
 import pytest
 
-from dataplane.access.decide import consult, decide
+from dataplane.access.decide import decide, evaluate_policies
 from dataplane.access.key_scope import key_scope
-from dataplane.access.policy.document import Question
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.rules import BucketRules, PublicAccessBlock
 from dataplane.contracts.values import BucketRecord, Grant, Principal
-from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.key_ranges import KeyRanges
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "local", datetime(2026, 1, 1, tzinfo=UTC))
 KEYS = ["/".join(parts) for depth in (1, 2, 3) for parts in product(("a", "ab", "b"), repeat=depth)]
@@ -50,7 +50,7 @@ def policy(chance: random.Random, *, of_bucket: bool = False) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": statements})
 
 
-def holds(ranges: Ranges, key: str) -> bool:
+def holds(ranges: KeyRanges, key: str) -> bool:
     return any(each.start <= key < each.stop for each in ranges)
 
 
@@ -77,10 +77,10 @@ def test_what_may_be_read_lies_in_the_scope(seed: int) -> None:
             def values(name: str) -> tuple[str, ...] | None:
                 return {TAG.lower(): (team,), "aws:username": ("ann",)}.get(name)
 
-            question = Question(ann, ann.tenant_id == 1, actions, f"photos/{key}", values)  # noqa: B023
-            return decide(ann, "object:read", f"photos/{key}", bucket, consult(rules, question)).allowed  # noqa: B023
+            question = PolicyRequest(ann, ann.tenant_id == 1, actions, f"photos/{key}", values)  # noqa: B023
+            return decide(ann, "object:read", f"photos/{key}", bucket, evaluate_policies(rules, question)).allowed  # noqa: B023
 
-        asked = Question(ann, ann.tenant_id == 1, actions, "photos", {"aws:username": ("ann",)}.get)
+        asked = PolicyRequest(ann, ann.tenant_id == 1, actions, "photos", {"aws:username": ("ann",)}.get)
         scope = key_scope(ann, "object:read", bucket, rules=rules, question=asked)
         for key in KEYS:
             answers = {reads(key, team) for team in ("blue", "red")}

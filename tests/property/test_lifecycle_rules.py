@@ -10,15 +10,15 @@ from hypothesis import strategies as st
 
 from dataplane.lifecycle.document import read_configuration, write_configuration
 from dataplane.lifecycle.rules import (
-    Configuration,
-    Due,
     Expiration,
-    Filter,
+    ExpiryAction,
+    LifecycleConfig,
+    LifecycleRule,
+    LifecycleVersion,
     NoncurrentExpiration,
-    Rule,
-    Subject,
+    RuleFilter,
     Transition,
-    due,
+    due_action,
     storage_class_due,
 )
 
@@ -31,7 +31,7 @@ sizes = st.integers(0, 4)
 CLASSES = ("STANDARD_IA", "INTELLIGENT_TIERING", "ONEZONE_IA", "GLACIER_IR", "GLACIER")
 classes = st.sampled_from(CLASSES)
 filters = st.builds(
-    Filter,
+    RuleFilter,
     st.none() | st.sampled_from(("", "a", "a/", "b")),
     tags.map(lambda some: tuple(some.items())),
     st.none() | sizes,
@@ -43,7 +43,7 @@ expirations = st.one_of(
     st.booleans().map(lambda flag: Expiration(expired_marker=flag)),
 )
 rules = st.builds(
-    Rule,
+    LifecycleRule,
     st.text(st.characters(exclude_categories=("Cs",)), min_size=1, max_size=3),
     st.booleans(),
     filters,
@@ -59,10 +59,10 @@ rules = st.builds(
 
 
 @st.composite
-def subjects(draw: st.DrawFn) -> Subject:
+def subjects(draw: st.DrawFn) -> LifecycleVersion:
     marker = draw(st.booleans())
     past = draw(st.none() | moments)
-    return Subject(
+    return LifecycleVersion(
         draw(st.sampled_from(("a", "a/x", "b", "c"))),
         0 if marker else draw(sizes),
         draw(moments),
@@ -83,7 +83,7 @@ def midnight_after(moment: datetime, days: int) -> datetime:
     return midnight
 
 
-def applies(rule: Rule, subject: Subject) -> bool:
+def applies(rule: LifecycleRule, subject: LifecycleVersion) -> bool:
     which = rule.filter
     if which.prefix is not None and subject.key[: len(which.prefix)] != which.prefix:
         return False
@@ -94,19 +94,19 @@ def applies(rule: Rule, subject: Subject) -> bool:
     return set(which.tags) <= set(subject.tags.items())
 
 
-def naive(rule: Rule, subject: Subject, now: datetime) -> Due | None:
+def naive(rule: LifecycleRule, subject: LifecycleVersion, now: datetime) -> ExpiryAction | None:
     if not rule.enabled or not applies(rule, subject):
         return None
     if subject.noncurrent_since is not None:
         past = rule.noncurrent_expiration
         if past is None or subject.newer_noncurrent < past.newer_versions:
             return None
-        return Due.REMOVE if now >= midnight_after(subject.noncurrent_since, past.days) else None
+        return ExpiryAction.REMOVE if now >= midnight_after(subject.noncurrent_since, past.days) else None
     expiration = rule.expiration
     if expiration is None or (subject.delete_marker and not subject.alone):
         return None
     if expiration.expired_marker is not None:
-        return Due.REMOVE if expiration.expired_marker and subject.delete_marker else None
+        return ExpiryAction.REMOVE if expiration.expired_marker and subject.delete_marker else None
     if expiration.date is not None:
         reached = now >= expiration.date
     else:
@@ -114,17 +114,21 @@ def naive(rule: Rule, subject: Subject, now: datetime) -> Due | None:
         reached = now >= midnight_after(subject.created, expiration.days)
     if not reached:
         return None
-    return Due.REMOVE if subject.delete_marker else Due.EXPIRE
+    return ExpiryAction.REMOVE if subject.delete_marker else ExpiryAction.EXPIRE
 
 
 @given(some=st.lists(rules, max_size=4), subject=subjects(), now=moments | midnights)
-def test_what_is_due_is_what_some_rule_says(some: list[Rule], subject: Subject, now: datetime) -> None:
+def test_what_is_due_is_what_some_rule_says(
+    some: list[LifecycleRule], subject: LifecycleVersion, now: datetime
+) -> None:
     said = {naive(rule, subject, now) for rule in some} - {None}
-    assert due(some, subject, now) == (said.pop() if said else None)
+    assert due_action(some, subject, now) == (said.pop() if said else None)
     assert not said
 
 
-def naive_class(rule: Rule, subject: Subject, now: datetime, archives_small_objects: bool) -> list[str]:
+def naive_class(
+    rule: LifecycleRule, subject: LifecycleVersion, now: datetime, archives_small_objects: bool
+) -> list[str]:
     if not rule.enabled or subject.delete_marker or not applies(rule, subject):
         return []
     small = subject.size < 128 * 1024 and rule.filter.larger_than is None and rule.filter.smaller_than is None
@@ -147,7 +151,7 @@ def naive_class(rule: Rule, subject: Subject, now: datetime, archives_small_obje
     archived=st.booleans(),
 )
 def test_the_coldest_class_of_all_that_rules_say(
-    some: list[Rule], subject: Subject, now: datetime, size: int, archived: bool
+    some: list[LifecycleRule], subject: LifecycleVersion, now: datetime, size: int, archived: bool
 ) -> None:
     subject = replace(subject, size=0 if subject.delete_marker else size)
     said = [storage_class for rule in some for storage_class in naive_class(rule, subject, now, archived)]
@@ -156,6 +160,6 @@ def test_the_coldest_class_of_all_that_rules_say(
 
 
 @given(some=st.lists(rules, min_size=1, max_size=4))
-def test_any_rules_survive_being_stored(some: list[Rule]) -> None:
-    configuration = Configuration(tuple(some))
+def test_any_rules_survive_being_stored(some: list[LifecycleRule]) -> None:
+    configuration = LifecycleConfig(tuple(some))
     assert read_configuration(write_configuration(configuration)) == configuration

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
 from dataplane.notifications.subscriptions import (
     SUPPORTED_EVENTS,
-    Destination,
+    NotificationDestination,
     Subscription,
-    overlapping,
-    replacing,
+    carry_over_start_times,
+    find_overlap,
 )
 
 START = datetime(2026, 2, 26, tzinfo=UTC)
@@ -27,7 +27,7 @@ filters = st.none() | st.text("ab/", max_size=2)
 subscriptions = st.builds(
     Subscription,
     id=st.text(st.characters(exclude_categories=("Cs",)), min_size=1, max_size=3),
-    destination=st.sampled_from("xy").map(lambda name: Destination(f"arn:aws:sns:r:t:{name}")),
+    destination=st.sampled_from("xy").map(lambda name: NotificationDestination(f"arn:aws:sns:r:t:{name}")),
     events=st.lists(plain_events, min_size=1, max_size=2, unique=True).map(tuple),
     since=moments,
     prefix=filters,
@@ -43,7 +43,9 @@ def test_it_wants_what_its_patterns_match(one: Subscription, event: str, key: st
 
 
 def filtered_by(prefix: str | None = None, suffix: str | None = None) -> Subscription:
-    return Subscription("id", Destination("arn:aws:sns:r:t:x"), ("s3:ObjectCreated:*",), START, prefix, suffix)
+    return Subscription(
+        "id", NotificationDestination("arn:aws:sns:r:t:x"), ("s3:ObjectCreated:*",), START, prefix, suffix
+    )
 
 
 @pytest.mark.parametrize(
@@ -62,21 +64,21 @@ def filtered_by(prefix: str | None = None, suffix: str | None = None) -> Subscri
 def test_filters_may_be_url_encoded(value: str, text: str, matches: bool) -> None:
     assert filtered_by(prefix=value).wants("s3:ObjectCreated:Put", f"{text}/k", START) == matches
     assert filtered_by(suffix=value).wants("s3:ObjectCreated:Put", f"k/{text}", START) == matches
-    assert (overlapping([filtered_by(prefix=value), filtered_by(prefix=text)]) is not None) == matches
-    assert (overlapping([filtered_by(suffix=value), filtered_by(suffix=text)]) is not None) == matches
+    assert (find_overlap([filtered_by(prefix=value), filtered_by(prefix=text)]) is not None) == matches
+    assert (find_overlap([filtered_by(suffix=value), filtered_by(suffix=text)]) is not None) == matches
 
 
 @given(subscriptions, subscriptions, single_events, keys, moments)
 def test_two_that_are_allowed_never_want_the_same(
     one: Subscription, other: Subscription, event: str, key: str, moment: datetime
 ) -> None:
-    if overlapping([one, other]) is None:
+    if find_overlap([one, other]) is None:
         assert not (one.wants(event, key, moment) and other.wants(event, key, moment))
 
 
 @given(subscriptions, subscriptions)
 def test_two_that_are_refused_want_something_in_common(one: Subscription, other: Subscription) -> None:
-    if overlapping([one, other]) is not None:
+    if find_overlap([one, other]) is not None:
         both = START + timedelta(days=1)
         prefix = max(one.prefix or "", other.prefix or "", key=len)
         suffix = max(one.suffix or "", other.suffix or "", key=len)
@@ -91,7 +93,7 @@ def test_what_both_configurations_want_is_not_lost_between_them(
     former: list[Subscription], fresh: list[Subscription], event: str, key: str, moment: datetime
 ) -> None:
     timeless = [each for each in fresh if each.wants(event, key, START + timedelta(days=1))]
-    told = {each.destination for each in replacing(former, fresh) if each.wants(event, key, moment)}
+    told = {each.destination for each in carry_over_start_times(former, fresh) if each.wants(event, key, moment)}
     assert {each.destination for each in former if each.wants(event, key, moment)} & {
         each.destination for each in timeless
     } <= told

@@ -15,22 +15,22 @@ from hypothesis import HealthCheck, given, settings
 from dataplane.contracts.values import ObjectAttributes, ObjectHeaders, ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.store import MetadataStore
-from dataplane.search.model.filters import AnyOf, Condition, Filter, Operator, parse_filter
-from dataplane.search.paging import Reader
-from dataplane.search.postgres.document_search import Bounds
-from dataplane.search.query import Query, parse_query
-from dataplane.search.service import Searches
+from dataplane.search.model.filters import AnyOf, FieldCondition, FilterOperator, SearchFilter, parse_filter
+from dataplane.search.paging import SearchCaller
+from dataplane.search.postgres.document_search import SearchBounds
+from dataplane.search.query import SearchQuery, parse_query
+from dataplane.search.service import SearchService
 from tests.support.metadata import make_bucket, make_inline
 from tests.support.postgres import Databases
 
 VALUES: Final = ("", "blue", "Blue", "true", "7", "07", "7.0", "-3", "é", "a%b", "$1")
 NAMES: Final = ("team", "n", "é")
 OBJECTS: Final = 60
-COMPARISONS: Final[Mapping[Operator, Callable[[Any, Any], bool]]] = {
-    Operator.GT: operator.gt,
-    Operator.GTE: operator.ge,
-    Operator.LT: operator.lt,
-    Operator.LTE: operator.le,
+COMPARISONS: Final[Mapping[FilterOperator, Callable[[Any, Any], bool]]] = {
+    FilterOperator.GT: operator.gt,
+    FilterOperator.GTE: operator.ge,
+    FilterOperator.LT: operator.lt,
+    FilterOperator.LTE: operator.le,
 }
 
 texts = st.sampled_from(VALUES)
@@ -79,19 +79,19 @@ def equals(value: str | None, wanted: Any) -> bool:
     return value == wanted if isinstance(wanted, str) else number(value) == wanted
 
 
-def fits(found: ObjectVersion, wanted: Filter) -> bool:
-    if not isinstance(wanted, Condition):
+def fits(found: ObjectVersion, wanted: SearchFilter) -> bool:
+    if not isinstance(wanted, FieldCondition):
         return (any if isinstance(wanted, AnyOf) else all)(fits(found, each) for each in wanted.filters)
     value: Any = value_of(found, wanted.field) if wanted.field != "size" else str(found.size)
     [first, *_] = wanted.values
     match wanted.operator:
-        case Operator.EQ | Operator.IN:
+        case FilterOperator.EQ | FilterOperator.IN:
             return any(equals(value, each) for each in wanted.values)
-        case Operator.NE | Operator.NIN:
+        case FilterOperator.NE | FilterOperator.NIN:
             return not any(equals(value, each) for each in wanted.values)
-        case Operator.EXISTS:
+        case FilterOperator.EXISTS:
             return (value is not None) == first
-        case Operator.STARTS_WITH:
+        case FilterOperator.STARTS_WITH:
             return value is not None and value.startswith(str(first))
     compared = value if isinstance(first, str) else number(value)
     return compared is not None and COMPARISONS[wanted.operator](compared, first)
@@ -124,13 +124,13 @@ class Stored:
         assert found is not None
         return found
 
-    def search(self, query: Query, *, hidden: Callable[[str], bool], max_compared: int) -> list[list[str]]:
+    def search(self, query: SearchQuery, *, hidden: Callable[[str], bool], max_compared: int) -> list[list[str]]:
         async def may_read(versions: Sequence[ObjectVersion], _with_tags: bool) -> list[bool]:
             return [not hidden(version.key) for version in versions]
 
         async def pages() -> list[list[str]]:
-            searches = Searches(self.store.pool, "secret", bounds=Bounds(compared=max_compared))
-            reader = Reader("ann", (KeyRange.below(query.prefix),), may_read)
+            searches = SearchService(self.store.pool, "secret", bounds=SearchBounds(compared=max_compared))
+            reader = SearchCaller("ann", (KeyRange.below(query.prefix),), may_read)
             found, token = [], ""
             while token is not None:
                 asked = replace(query, token=token)

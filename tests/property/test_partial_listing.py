@@ -10,7 +10,7 @@ from hypothesis import given, settings
 
 from dataplane.contracts.pages import ListedObject, ObjectPage
 from dataplane.contracts.values import BucketRecord
-from dataplane.objects.partial_listing import Visible, list_visible
+from dataplane.objects.partial_listing import VisibleKeys, list_visible
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "us-east-1", datetime(2026, 1, 1, tzinfo=UTC))
 KEYS = st.text("/ab-", min_size=1, max_size=6)
@@ -59,7 +59,7 @@ def test_pages_join_to_what_the_visible_keys_give(
     shared = {key for key in shared if key.startswith(prefix)}
     seen = {key for key in keys if key in shared or any(key.startswith(each) for each in prefixes)}
 
-    async def joined(objects: Keys, visible: Visible | None) -> list[tuple[str, bool]]:
+    async def joined(objects: Keys, visible: VisibleKeys | None) -> list[tuple[str, bool]]:
         found: list[tuple[str, bool]] = []
         after: str | None = ""
         while after is not None:
@@ -76,4 +76,4 @@ def test_pages_join_to_what_the_visible_keys_give(
         return found
 
     expected = asyncio.run(joined(Keys(seen), None))
-    assert asyncio.run(joined(Keys(keys), Visible.of(prefixes, shared))) == expected
+    assert asyncio.run(joined(Keys(keys), VisibleKeys.of(prefixes, shared))) == expected

@@ -12,9 +12,9 @@ import pytest
 from dataplane.access.actions import OBJECT_LIST
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.values import Principal
-from dataplane.objects.partial_listing import Visible, list_visible
-from dataplane.relations.bucket_schema import BUCKET, FOLDER, LIST, OBJECT, object_id, subject_of, things_of
-from s3gateway.authorization.relationships import Related
+from dataplane.objects.partial_listing import VisibleKeys, list_visible
+from dataplane.relations.bucket_schema import BUCKET, FOLDER, LIST, OBJECT, object_id, refs_for_key, subject_of
+from s3gateway.authorization.relationships import RelationshipRights
 from tests.property.test_partial_listing import BUCKET as PHOTOS
 from tests.property.test_partial_listing import Keys
 from tests.support.doubles.memory_permissions import MemoryPermissions
@@ -49,15 +49,15 @@ def test_others_keys_leave_no_trace(seed: int) -> None:
 
 async def _compare(permissions: MemoryPermissions, keys: set[str], chance: random.Random) -> None:
     async def may_list(key: str) -> bool:
-        return any(await permissions.held(1, subject_of(ANN), things_of(PHOTOS.name, key), (LIST,)))
+        return any(await permissions.held(1, subject_of(ANN), refs_for_key(PHOTOS.name, key), (LIST,)))
 
-    related = Related(permissions, ANN)
+    related = RelationshipRights(permissions, ANN)
     allowed = {key for key in keys if await may_list(key)}
     assert await related.listed(PHOTOS, keys) == allowed, "what a watch shows"
     prefix, limit = chance.choice(("", "a", "a/", "b.c/a")), chance.choice((1, 3, 1000))
     wanted: Any = {"prefix": prefix, "delimiter": chance.choice(("", "/")), "limit": limit}
     whole = await related.learn(PHOTOS, [(OBJECT_LIST, prefix)]) if prefix else False
-    visible = Visible.of([prefix], []) if whole else await related.visible(PHOTOS, prefix)
+    visible = VisibleKeys.of([prefix], []) if whole else await related.visible(PHOTOS, prefix)
     after: str | None = ""
     while after is not None:
         expected = await Keys(allowed).list_objects(PHOTOS, after=after, **wanted)

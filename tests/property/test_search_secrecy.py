@@ -14,19 +14,19 @@ import pytest
 
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectVersion
-from dataplane.metadata.listings.key_ranges import KeyRange, Ranges, united, without
+from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, difference, union
 from dataplane.metadata.store import MetadataStore
-from dataplane.search.backend import DatabaseWords, WordStore
-from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.backend import PostgresSearchBackend, SearchBackend
+from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer
 from dataplane.search.model import lexemes, passages
 from dataplane.search.model.definition import IndexDefinition
 from dataplane.search.model.field_values import FieldKind
-from dataplane.search.opensearch.client import OpenSearch
-from dataplane.search.opensearch.index import OpenSearchWords
-from dataplane.search.paging import Reader
-from dataplane.search.postgres.document_search import Bounds
+from dataplane.search.opensearch.client import OpenSearchClient
+from dataplane.search.opensearch.index import OpenSearchBackend
+from dataplane.search.paging import SearchCaller
+from dataplane.search.postgres.document_search import SearchBounds
 from dataplane.search.query import parse_query
-from dataplane.search.service import Searches
+from dataplane.search.service import SearchService
 from tests.support.indexed_bucket import InlineObjects
 from tests.support.metadata import make_bucket, make_inline, take_lease
 from tests.support.postgres import Databases
@@ -34,7 +34,7 @@ from tests.support.programs.open_search import CREDENTIALS, open_search
 
 FOLDERS = ("a/", "a/b/", "c/", "c/d/e/f/")
 WORDS = ("late", "invoice", "wind")
-BOUNDS = Bounds(compared=7, ranked=3, judged=6, sampled=3, common=2)
+BOUNDS = SearchBounds(compared=7, ranked=3, judged=6, sampled=3, common=2)
 
 
 @pytest.fixture
@@ -56,29 +56,29 @@ def some_text(chance: random.Random) -> str:
     return f" {'and ' * chance.choice((0, 0, 80))}".join(chance.choices(WORDS, k=2))
 
 
-def some_places(chance: random.Random) -> Ranges:
-    return united(KeyRange.below(chance.choice(FOLDERS)) for _ in range(chance.randint(0, 2)))
+def some_places(chance: random.Random) -> KeyRanges:
+    return union(KeyRange.below(chance.choice(FOLDERS)) for _ in range(chance.randint(0, 2)))
 
 
-def holds(ranges: Ranges, key: str) -> bool:
+def holds(ranges: KeyRanges, key: str) -> bool:
     return any(each.start <= key < each.stop for each in ranges)
 
 
 @pytest.fixture
-def opensearch() -> Iterator[OpenSearch]:
+def opensearch() -> Iterator[OpenSearchClient]:
     with open_search() as server:
-        cluster = OpenSearch(server.url, "anvil", CREDENTIALS)
+        cluster = OpenSearchClient(server.url, "anvil", CREDENTIALS)
         yield cluster
         cluster.close()
 
 
 @pytest.mark.parametrize(("seed", "elsewhere"), [*((n, False) for n in range(10)), *((n, True) for n in range(3))])
 async def test_what_may_not_be_read_leaves_no_trace(
-    module_databases: Databases, store: MetadataStore, opensearch: OpenSearch, seed: int, *, elsewhere: bool
+    module_databases: Databases, store: MetadataStore, opensearch: OpenSearchClient, seed: int, *, elsewhere: bool
 ) -> None:
     chance = random.Random(seed)
-    listed = united([*some_places(chance), KeyRange.below(chance.choice(("", "a/", "c/")))])
-    scope = KeyScope(sure := some_places(chance), without(some_places(chance), sure))
+    listed = union([*some_places(chance), KeyRange.below(chance.choice(("", "a/", "c/")))])
+    scope = KeyScope(sure := some_places(chance), difference(some_places(chance), sure))
     keys = [f"{chance.choice(FOLDERS)}{number}" for number in range(30)]
     rights = {
         key: {"owner": chance.choice(["default"] * 3 + ["other"]), "acl": chance.choice([""] * 4 + ["READ other"])}
@@ -101,11 +101,11 @@ async def test_what_may_not_be_read_leaves_no_trace(
         if holds(listed, key) or chance.random() < 0.5
     }
     buckets = [make_bucket(module_databases.regional_url) for _ in range(2)]
-    words = OpenSearchWords(store.pool, opensearch) if elsewhere else DatabaseWords(store.pool)
-    searches = Searches(store.pool, "secret", bounds=BOUNDS, words=words)
+    words = OpenSearchBackend(store.pool, opensearch) if elsewhere else PostgresSearchBackend(store.pool)
+    searches = SearchService(store.pool, "secret", bounds=BOUNDS, words=words)
     for bucket, found in zip(buckets, (texts, others), strict=True):
         await _fill(module_databases.regional_url, store, bucket, found, rights, words=words)
-    reader = Reader("ann", listed, may_read, scope)
+    reader = SearchCaller("ann", listed, may_read, scope)
     for _ in range(8):
         word, limit = chance.choice(WORDS), chance.choice((1, 2, 100))
         ordered = {"order_by": "first", "descending": chance.random() < 0.5}
@@ -131,17 +131,17 @@ async def _fill(
     texts: dict[str, str],
     rights: dict[str, dict[str, str]],
     *,
-    words: WordStore,
+    words: SearchBackend,
 ) -> None:
     for key, text in texts.items():
         attributes = ObjectAttributes(user_metadata={"first": text.split()[0]}, **rights[key])
         await store.put(bucket, make_inline(bucket, key, text.encode(), attributes, etag="e"))
-    await Searches(store.pool, "secret").indexes.put(bucket, IndexDefinition(fields={"first": FieldKind.TEXT}))
-    await IndexDocuments(store.pool, InlineObjects(), words).run(take_lease(url, LEASE))  # type: ignore[arg-type]
+    await SearchService(store.pool, "secret").indexes.put(bucket, IndexDefinition(fields={"first": FieldKind.TEXT}))
+    await DocumentIndexer(store.pool, InlineObjects(), words).run(take_lease(url, LEASE))  # type: ignore[arg-type]
 
 
 async def _pages(
-    searches: Searches, bucket: BucketRecord, query: dict[str, Any], reader: Reader
+    searches: SearchService, bucket: BucketRecord, query: dict[str, Any], reader: SearchCaller
 ) -> list[dict[str, Any]]:
     """As the caller sees them, without the times and tokens, which differ for each bucket."""
     found: list[dict[str, Any]] = []

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from s3gateway.select.comments import without_comments
-from s3gateway.select.errors import Refused
+from s3gateway.select.errors import SelectError
 from s3gateway.select.selection import CsvInput
 
 texts = st.text('a#"\\,§ \n', max_size=5)
@@ -42,5 +42,5 @@ def test_only_comment_rows_are_blanked_out(rows: list[str | list[str]], delimite
 
 
 def test_a_quote_that_never_closes_is_not_buffered_without_limit() -> None:
-    with pytest.raises(Refused, match="OverMaxRecordSize"):
+    with pytest.raises(SelectError, match="OverMaxRecordSize"):
         list(without_comments([b'"', *[b"a\n"] * 100], CsvInput(comment="#"), 50))

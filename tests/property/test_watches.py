@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from dataplane.metadata.journal.change_order import Look
+from dataplane.metadata.journal.change_order import TransactionSample
 from dataplane.watch import feed
 from dataplane.watch.errors import WatchCursorExpired
-from dataplane.watch.filters import Wanted
-from dataplane.watch.watches import Watches
+from dataplane.watch.filters import WatchFilter
+from dataplane.watch.watches import WatchManager
 from tests.support.doubles.memory_journal import BUCKETS, MemoryJournal
 
 
@@ -27,15 +27,15 @@ async def allowed() -> bool:
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in ("LOOK_SECONDS", "IDLE_SECONDS", "RESTING_SECONDS"):
+    for name in ("POLL_SECONDS", "IDLE_SECONDS", "LONG_IDLE_SECONDS"):
         monkeypatch.setattr(feed, name, 0)
-    monkeypatch.setattr(feed, "WAITING_LIMIT", 4)
+    monkeypatch.setattr(feed, "MAX_QUEUED", 4)
 
 
-async def beginning(journal: MemoryJournal, wanted: Wanted) -> str:
+async def beginning(journal: MemoryJournal, wanted: WatchFilter) -> str:
     """A token for all that is still to happen."""
     steps, journal.steps_left = journal.steps_left, 0
-    async with Watches(journal, "secret", limit=1).open(wanted, still_allowed=allowed) as watch:
+    async with WatchManager(journal, "secret", limit=1).open(wanted, still_allowed=allowed) as watch:
         journal.steps_left = steps
         return watch.token
 
@@ -54,7 +54,7 @@ class Consumer:
     """Is cut off now and then, keeps the last token, and asks another node."""
 
     journal: MemoryJournal
-    wanted: Wanted
+    wanted: WatchFilter
     token: str
     connections: list[Received] = field(default_factory=list)
 
@@ -64,11 +64,11 @@ class Consumer:
 
     async def run(self) -> None:
         """Until all is told."""
-        nodes = [Watches(self.journal, "secret", limit=20) for _ in range(2)]
+        nodes = [WatchManager(self.journal, "secret", limit=20) for _ in range(2)]
         while not (self.journal.over and self.seen[-1:] == self.journal.committed(self.wanted)[-1:]):
             await self._connect(self.journal.chance.choice(nodes))
 
-    async def _connect(self, node: Watches) -> None:
+    async def _connect(self, node: WatchManager) -> None:
         received, chance = Received(), self.journal.chance
         self.connections.append(received)
         async with node.open(self.wanted, token=self.token, still_allowed=allowed) as watch:
@@ -84,7 +84,7 @@ class Consumer:
                     return
 
 
-async def consume(journal: MemoryJournal, wanted: Wanted, token: str) -> list[int]:
+async def consume(journal: MemoryJournal, wanted: WatchFilter, token: str) -> list[int]:
     consumer = Consumer(journal, wanted, token)
     await consumer.run()
     return consumer.seen
@@ -97,14 +97,14 @@ async def test_watches_keep_the_guarantees_of_etcd(seed: int) -> None:
         each
         for bucket in BUCKETS
         for each in (
-            Wanted(bucket),
-            Wanted(bucket, prefix="a/"),
-            Wanted(bucket, prefix="b/1"),
-            Wanted(bucket, suffix="/2", events=("s3:ObjectRemoved:*",)),
+            WatchFilter(bucket),
+            WatchFilter(bucket, prefix="a/"),
+            WatchFilter(bucket, prefix="b/1"),
+            WatchFilter(bucket, suffix="/2", events=("s3:ObjectRemoved:*",)),
         )
     ]
     async with asyncio.timeout(60):
-        token = {bucket.id: await beginning(journal, Wanted(bucket)) for bucket in BUCKETS}
+        token = {bucket.id: await beginning(journal, WatchFilter(bucket)) for bucket in BUCKETS}
         consumers = [Consumer(journal, each, token[each.bucket.id]) for each in wanted]
         await asyncio.gather(*(consumer.run() for consumer in consumers))
         assert any(consumer.seen for consumer in consumers)
@@ -127,15 +127,15 @@ async def test_watches_keep_the_guarantees_of_etcd(seed: int) -> None:
 class BusyJournal(MemoryJournal):
     """Something happens before every look."""
 
-    async def look(self) -> tuple[Look, str]:
+    async def look(self) -> tuple[TransactionSample, str]:
         self.commit(BUCKETS[0].id, "a/1")
         return await super().look()
 
 
 async def test_a_watch_that_wants_none_of_the_changes_gets_newer_tokens_all_the_same() -> None:
     """Else the journal would be cut behind its token, however quiet the client's own part of the bucket is."""
-    journal, wanted = BusyJournal(), Wanted(BUCKETS[0], suffix="/2")
-    watches = Watches(journal, "secret", limit=10)
+    journal, wanted = BusyJournal(), WatchFilter(BUCKETS[0], suffix="/2")
+    watches = WatchManager(journal, "secret", limit=10)
     async with asyncio.timeout(60):
         async with watches.open(wanted, still_allowed=allowed) as watch:
             news = watch.news(0.05)
@@ -148,10 +148,10 @@ async def test_a_watch_that_wants_none_of_the_changes_gets_newer_tokens_all_the_
 
 @pytest.mark.parametrize("how", ["restored", "dropped"])
 async def test_missing_history_is_said_with_the_oldest_place(how: str) -> None:
-    journal, wanted = MemoryJournal(7, steps=200), Wanted(BUCKETS[0])
+    journal, wanted = MemoryJournal(7, steps=200), WatchFilter(BUCKETS[0])
     async with asyncio.timeout(60):
         seen = await consume(journal, wanted, await beginning(journal, wanted))
-        watches = Watches(journal, "secret", limit=10)
+        watches = WatchManager(journal, "secret", limit=10)
         async with watches.open(wanted, still_allowed=allowed) as watch:
             token = watch.token
         journal.steps_left = 200

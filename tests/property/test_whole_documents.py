@@ -9,16 +9,16 @@ import pytest
 
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model import lexemes, passages
-from dataplane.search.opensearch.client import OpenSearch
-from dataplane.search.opensearch.index import OpenSearchWords
-from dataplane.search.postgres.document_search import Bounds
+from dataplane.search.opensearch.client import OpenSearchClient
+from dataplane.search.opensearch.index import OpenSearchBackend
+from dataplane.search.postgres.document_search import SearchBounds
 from tests.support.indexed_bucket import IndexedBucket
 from tests.support.postgres import Databases
 from tests.support.programs.open_search import CREDENTIALS, open_search
 
 WORDS = [f"w{number}" for number in range(400)]
 FREQUENCIES = [1 / rank for rank in range(1, len(WORDS) + 1)]
-WORDS_ARE_COMMON = Bounds(common=0)
+WORDS_ARE_COMMON = SearchBounds(common=0)
 """Documents are then read from the newest on, without the index of words."""
 
 
@@ -27,8 +27,8 @@ async def bucket(request: pytest.FixtureRequest, module_databases: Databases) ->
     store = MetadataStore(module_databases.regional_url)
     await store.open()
     with open_search() as server:
-        cluster = OpenSearch(server.url, "anvil", CREDENTIALS)
-        words = OpenSearchWords(store.pool, cluster) if request.param == "opensearch" else None
+        cluster = OpenSearchClient(server.url, "anvil", CREDENTIALS)
+        words = OpenSearchBackend(store.pool, cluster) if request.param == "opensearch" else None
         bucket = IndexedBucket(store, module_databases.regional_url, words)
         yield bucket
         await bucket.searches.indexes.remove(bucket.record.id)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from gossip.core.config import MAX_MEMBERS
-from gossip.core.events import Event, MemberChanged
-from gossip.core.messages import Status
+from gossip.core.events import GossipEvent, MemberChanged
+from gossip.core.messages import MemberStatus
 from tests.simulation.world import SimulatedNode, World
 
 SUSPECTED_SECONDS = 2.0
@@ -40,7 +40,7 @@ class Watcher:
         for key in [key for key in self._incarnations if key[0] == id(node)]:
             del self._incarnations[key]
 
-    def _see(self, observer: SimulatedNode, event: Event) -> None:
+    def _see(self, observer: SimulatedNode, event: GossipEvent) -> None:
         if not isinstance(event, MemberChanged):
             self.told.append(observer.index)
             return
@@ -48,11 +48,11 @@ class Watcher:
         if member.incarnation < self._incarnations.get(key, 0):
             raise Violation(self._tell(observer, f"went back to incarnation {member.incarnation} of", member.id))
         self._incarnations[key] = member.incarnation
-        if member.status is Status.DEAD and member.id in self._left:
+        if member.status is MemberStatus.DEAD and member.id in self._left:
             raise Violation(self._tell(observer, "calls dead, though it left,", member.id))
         if self._world.by_id[member.id].swim is not None:
-            self.false_deaths += member.status is Status.DEAD
-            self.false_suspicions += member.status is Status.SUSPECT
+            self.false_deaths += member.status is MemberStatus.DEAD
+            self.false_suspicions += member.status is MemberStatus.SUSPECT
 
     def _tell(self, observer: SimulatedNode, what: str, member: bytes) -> str:
         return f"{self._world.now:.3f} s: node {observer.index} {what} node {self._world.by_id[member].index}"
@@ -68,11 +68,11 @@ def require_no_island(world: World) -> None:
             raise Violation(f"{world.now:.3f} s: only {known_to} of {len(world.nodes)} nodes know node {node.index}")
 
 
-def require_believed(world: World, crashed: Collection[SimulatedNode], least: Status) -> None:
+def require_believed(world: World, crashed: Collection[SimulatedNode], least: MemberStatus) -> None:
     """All that run believe at least so badly of those that crashed."""
     for observer in world.running:
         assert observer.swim is not None
-        assert observer.swim.news_waiting <= world.config.max_news
+        assert observer.swim.pending_updates <= world.config.max_news
         believed = {member.id: member.status for member in observer.swim.members}
         for node in crashed:
             if node.id in believed and believed[node.id] < least:
@@ -92,8 +92,8 @@ def require_no_false_death(world: World, watcher: Watcher) -> None:
 
 def disagreement(world: World, left: Collection[SimulatedNode]) -> str:
     """Who still believes something that is not so; "" where all know who runs, who died and who left."""
-    truth = {node.id: Status.ALIVE if node.swim else Status.DEAD for node in world.nodes}
-    truth |= {node.id: Status.LEFT for node in left}
+    truth = {node.id: MemberStatus.ALIVE if node.swim else MemberStatus.DEAD for node in world.nodes}
+    truth |= {node.id: MemberStatus.LEFT for node in left}
     for observer in world.running:
         assert observer.swim is not None
         members = observer.swim.members

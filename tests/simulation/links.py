@@ -19,7 +19,7 @@ class Weather:
 
     loss: float = 0.0
     duplicates: float = 0.02
-    least_delay_seconds: float = 0.0005
+    min_delay_seconds: float = 0.0005
     mean_delay_seconds: float = 0.005
 
 
@@ -49,4 +49,4 @@ class Links:
         return seconds
 
     def _delay(self) -> float:
-        return self.weather.least_delay_seconds - self.weather.mean_delay_seconds * math.log(1 - self._chance.random())
+        return self.weather.min_delay_seconds - self.weather.mean_delay_seconds * math.log(1 - self._chance.random())

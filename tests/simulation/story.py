@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from gossip.core.config import Config
-from gossip.core.messages import Status
+from gossip.core.config import SwimConfig
+from gossip.core.messages import MemberStatus
 from tests.simulation.checkers import (
     DEAD_SECONDS,
     SUSPECTED_SECONDS,
@@ -46,7 +46,7 @@ class Outcome:
 
 
 class Story:
-    def __init__(self, seed: int, size: int, loss: float, config: Config | None = None) -> None:
+    def __init__(self, seed: int, size: int, loss: float, config: SwimConfig | None = None) -> None:
         self.world = World(seed, size, Weather(loss=loss), config)
         self.watcher = Watcher(self.world)
         self.left: list[SimulatedNode] = []
@@ -104,13 +104,13 @@ class Story:
         for node in crashed:
             world.crash(node)
         world.run(started + SUSPECTED_SECONDS)
-        require_believed(world, crashed, Status.SUSPECT)
+        require_believed(world, crashed, MemberStatus.SUSPECT)
         if len(running) > 3:
             self.left.append(leaver)
             self.watcher.has_left(leaver)
             world.leave(leaver)
         world.run(started + DEAD_SECONDS)
-        require_believed(world, crashed, Status.DEAD)
+        require_believed(world, crashed, MemberStatus.DEAD)
         require_no_false_death(world, self.watcher)
 
     def _tear(self) -> None:

@@ -8,9 +8,9 @@ import sys
 
 import pytest
 
-from gossip.core.config import Config
-from gossip.core.events import Event, MemberChanged
-from gossip.core.messages import Status
+from gossip.core.config import SwimConfig
+from gossip.core.events import GossipEvent, MemberChanged
+from gossip.core.messages import MemberStatus
 from tests.simulation.__main__ import replay, run
 from tests.simulation.checkers import Violation
 from tests.simulation.links import Weather
@@ -30,16 +30,16 @@ def test_clusters_notice_what_happens_and_agree_again(nodes: int, seeds: int, lo
 @pytest.mark.parametrize(
     ("config", "complaint"),
     [
-        (Config(period_seconds=20.0), "not yet SUSPECT"),
-        (Config(suspicion_seconds=12.0), "not yet DEAD"),
-        (Config(reconnect_seconds=1e6, exchange_seconds=1e6), "after all was mended"),
+        (SwimConfig(period_seconds=20.0), "not yet SUSPECT"),
+        (SwimConfig(suspicion_seconds=12.0), "not yet DEAD"),
+        (SwimConfig(reconnect_seconds=1e6, exchange_seconds=1e6), "after all was mended"),
     ],
 )
-def test_clusters_that_are_slow_or_never_meet_again_would_be_found(config: Config, complaint: str) -> None:
+def test_clusters_that_are_slow_or_never_meet_again_would_be_found(config: SwimConfig, complaint: str) -> None:
     assert any(complaint in violation_of(seed, config) for seed in range(12))
 
 
-def violation_of(seed: int, config: Config) -> str:
+def violation_of(seed: int, config: SwimConfig) -> str:
     try:
         Story(seed, 5, 0.0, config).tell()
     except Violation as violation:
@@ -49,11 +49,11 @@ def violation_of(seed: int, config: Config) -> str:
 
 def test_nodes_that_are_far_apart_do_not_suspect_each_other() -> None:
     """Their answers take longer than the pings of a probe: that is measured once, and waited for from then on."""
-    world = World(7, 5, Weather(least_delay_seconds=0.35))
+    world = World(7, 5, Weather(min_delay_seconds=0.35))
     suspected: list[float] = []
 
-    def note(_: SimulatedNode, event: Event) -> None:
-        if isinstance(event, MemberChanged) and event.member.status is Status.SUSPECT:
+    def note(_: SimulatedNode, event: GossipEvent) -> None:
+        if isinstance(event, MemberChanged) and event.member.status is MemberStatus.SUSPECT:
             suspected.append(world.now)
 
     world.on_event = note

@@ -12,9 +12,9 @@ from collections.abc import Callable
 from typing import Any
 
 from gossip.core.codec import MAX_DATAGRAM_BYTES
-from gossip.core.config import Config
-from gossip.core.events import Event
-from gossip.core.metadata import Metadata
+from gossip.core.config import SwimConfig
+from gossip.core.events import GossipEvent
+from gossip.core.metadata import MemberMetadata
 from gossip.core.swim import Swim
 from tests.simulation.links import Links, Weather
 
@@ -46,14 +46,14 @@ class SimulatedNode:
 
 
 class World:
-    def __init__(self, seed: int, size: int, weather: Weather, config: Config | None = None) -> None:
+    def __init__(self, seed: int, size: int, weather: Weather, config: SwimConfig | None = None) -> None:
         self.chance = random.Random(f"{seed}/{size}")
         self.links = Links(weather, self.chance)
-        self.config = config or Config()
+        self.config = config or SwimConfig()
         self.nodes = [SimulatedNode(index, self.chance) for index in range(size)]
         self.by_id = {node.id: node for node in self.nodes}
         self.now = 0.0
-        self.on_event: Callable[[SimulatedNode, Event], None] = lambda node, event: None
+        self.on_event: Callable[[SimulatedNode, GossipEvent], None] = lambda node, event: None
         self._heap: list[tuple[float, int, Callable[..., None], tuple[Any, ...]]] = []
         self._count = 0
 
@@ -76,7 +76,9 @@ class World:
 
     def start(self, node: SimulatedNode) -> None:
         """With nothing but its identity, as after a crash."""
-        metadata = Metadata((f"/dns4/anvil{node.index}/udp/7443/quic-v1",), "eu", f"rack{node.index % 7}", "0.1.0")
+        metadata = MemberMetadata(
+            (f"/dns4/anvil{node.index}/udp/7443/quic-v1",), "eu", f"rack{node.index % 7}", "0.1.0"
+        )
         chance = random.Random(self.chance.getrandbits(64))
         node.swim = Swim(node.id, metadata, chance, node.clock(self.now), self.config)
         node.stands_still = False

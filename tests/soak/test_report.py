@@ -10,7 +10,7 @@ import pytest
 
 from benchmarks.soak import recording
 from benchmarks.soak.judge import WARM_UP_SHARE, Point
-from benchmarks.soak.plot import COLOURS, MOST_POINTS, Panel, draw, rounded_up, thinned
+from benchmarks.soak.plot import COLOURS, MAX_POINTS, Panel, draw, rounded_up, thinned
 from benchmarks.soak.recording import Recording, series_of
 from benchmarks.soak.report import LEDGER_GRAIN, LEDGERS, RULES, Result, panels, series_with_load
 
@@ -103,7 +103,7 @@ def test_points_stand_where_their_values_are() -> None:
 
 def test_a_long_line_is_thinned_without_hiding_a_peak() -> None:
     line = [Point(float(second), 1000.0 if second == 777 else 1.0) for second in range(2000)]
-    assert len(thinned(line)) <= MOST_POINTS
+    assert len(thinned(line)) <= MAX_POINTS
     assert max(point.value for point in thinned(line)) == 1000.0
     assert thinned(line[:5]) == line[:5]
 

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from uuid import UUID
 
-from anvil_site.backup.manifest import Manifest, blob_file, folder_of, write_manifest
-from anvil_site.backup.targets.base import Target, read_file, write_file
+from anvil_site.backup.manifest import Manifest, backup_folder, blob_file, write_manifest
+from anvil_site.backup.targets.base import BackupTarget, read_file, write_file
 from anvil_site.backup.targets.packed_files import PackedFile
 
 
@@ -17,7 +17,7 @@ def blob_id(number: int) -> str:
 
 
 def add_backup(
-    target: Target,
+    target: BackupTarget,
     backup_id: str,
     blobs: Sequence[int] = (),
     *,
@@ -25,7 +25,7 @@ def add_backup(
     unreadable: Sequence[int] = (),
 ) -> Manifest:
     """Write a backup of the numbered blobs. `by` is its deployment, or None for the files of an older version."""
-    listed = PackedFile(target, f"{folder_of(backup_id)}/blobs.gz", None)
+    listed = PackedFile(target, f"{backup_folder(backup_id)}/blobs.gz", None)
     for number in blobs:
         listed.write(f"{blob_id(number)}\t1\n".encode())
         if number not in unreadable:
@@ -34,9 +34,9 @@ def add_backup(
     manifest = Manifest(backup_id, "", "here", "1", {}, {}, {}, [], listed.close(), list(map(blob_id, unreadable)))
     write_manifest(target, manifest, by or "")
     if by is None:
-        digests = f"{folder_of(backup_id)}/manifest.sha256"
+        digests = f"{backup_folder(backup_id)}/manifest.sha256"
         write_file(target, digests, read_file(target, digests).splitlines(keepends=True)[0])
-        target.remove(f"{folder_of(backup_id)}/deployment")
+        target.remove(f"{backup_folder(backup_id)}/deployment")
     return manifest
 
 

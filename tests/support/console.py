@@ -8,15 +8,15 @@ from functools import partial
 
 from anvil_site.explain.explanation import explain
 from control import deployment
-from control.deployment import Deployment, RegionalSide
+from control.deployment import Deployment, RegionalServices
 from control.models import AdminUser, Role, Tenant
 from control.services.accounts import admin_users
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 
-ORIGIN = Origin("command:test")
+ORIGIN = AuditOrigin("command:test")
 PASSWORD = "correct-horse-battery"
 KEY_RING = KeyRing("test", {"test": bytes(range(32))})
 
@@ -24,7 +24,7 @@ KEY_RING = KeyRing("test", {"test": bytes(range(32))})
 @contextmanager
 def installed_deployment() -> Iterator[Deployment]:
     """Over the region us-east-1, which exists then."""
-    side = RegionalSide("us-east-1", RegionalBucketStates())
+    side = RegionalServices("us-east-1", RegionalBucketStates())
     made = Deployment(KEY_RING, side, explain=partial(explain, accountless="", region=side.region))
     regions.ensure("us-east-1", origin=ORIGIN)
     deployment.install(made)

@@ -11,7 +11,7 @@ from pathlib import Path
 from dataplane.contracts.values import Checksum, ObjectVersion, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
-from dataplane.objects.metadata_port import Metadata
+from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
 from dataplane.ports import Digest
@@ -77,7 +77,7 @@ class Engine:
 @asynccontextmanager
 async def running_engine(
     root: Path,
-    metadata: Metadata,
+    metadata: MetadataPort,
     *,
     stores: int | Stores = 6,
     settings: ObjectSettings | None = None,

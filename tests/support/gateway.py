@@ -10,7 +10,7 @@ from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.pipeline import Handler
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
@@ -30,8 +30,8 @@ def gateway_over(
 
 def _services(
     directory: MemoryDirectory, objects: MemoryObjects | None, settings: GatewaySettings | None, **others: Any
-) -> Services:
-    return Services(directory, objects, settings or GatewaySettings(), **others)  # type: ignore[arg-type]
+) -> GatewayServices:
+    return GatewayServices(directory, objects, settings or GatewaySettings(), **others)  # type: ignore[arg-type]
 
 
 async def answer_ok(_call: Call) -> Response:

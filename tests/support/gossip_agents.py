@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from gossip.addresses import ClusterAddress
-from gossip.agent import Agent, Terms
+from gossip.agent import GossipAgent, JoinSettings
 from gossip.cluster_secret import derive
-from gossip.core.metadata import Metadata
-from gossip.identity import NodeKey, id_text
-from gossip.view import View
+from gossip.core.metadata import MemberMetadata
+from gossip.identity import NodeKey, format_node_id
+from gossip.view import MembershipView
 from tests.support.waiting import until
 
 SECRET = "a secret that the nodes of a cluster share"
@@ -26,8 +26,8 @@ class AgentProcess:
     def __init__(self, *secrets: str, key: Ed25519PrivateKey | None = None) -> None:
         self.secrets = secrets or (SECRET,)
         self.key = key or Ed25519PrivateKey.generate()
-        self.id = id_text(NodeKey(self.key).id)
-        self.view: View | None = None
+        self.id = format_node_id(NodeKey(self.key).id)
+        self.view: MembershipView | None = None
         self.heard: list[bytes] = []
         self.stop = asyncio.Event()
 
@@ -36,12 +36,12 @@ class AgentProcess:
         udp.bind(("127.0.0.1", 0))
         self.address = ClusterAddress("ip4", *udp.getsockname())
         secrets = [derive(secret) for secret in self.secrets]
-        terms = Terms(NodeKey(self.key), secrets, [lambda: tuple(peers)], must_join)
-        self.agent = Agent(terms, Metadata((str(self.address),), "eu"), udp, self.show, self.heard.append)
+        terms = JoinSettings(NodeKey(self.key), secrets, [lambda: tuple(peers)], must_join)
+        self.agent = GossipAgent(terms, MemberMetadata((str(self.address),), "eu"), udp, self.show, self.heard.append)
         self.running = asyncio.create_task(self.agent.run(self.stop))
         return self
 
-    def show(self, view: View) -> None:
+    def show(self, view: MembershipView) -> None:
         self.view = view
 
     def states(self) -> dict[str, str]:

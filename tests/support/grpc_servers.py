@@ -13,17 +13,17 @@ import uvicorn
 from starlette.responses import Response
 from uvicorn.server import ServerState
 
-from anvil_http.grpc.server import Service, start_grpc
+from anvil_http.grpc.server import GrpcService, start_grpc
 from anvil_http.multiplexer import mux_protocol
 from dataplane.native.interceptors import native_interceptors
 from tests.support.waiting import until
 
-ServeGrpc = Callable[[Path, Sequence[Service]], AbstractAsyncContextManager[grpc.aio.Channel]]
+ServeGrpc = Callable[[Path, Sequence[GrpcService]], AbstractAsyncContextManager[grpc.aio.Channel]]
 """Starts a server, given a directory for its Unix socket and the services, and yields a channel to it."""
 
 
 @asynccontextmanager
-async def serve_with_grpcio(folder: Path, services: Sequence[Service]) -> AsyncIterator[grpc.aio.Channel]:
+async def serve_with_grpcio(folder: Path, services: Sequence[GrpcService]) -> AsyncIterator[grpc.aio.Channel]:
     server = grpc.aio.server(interceptors=native_interceptors())
     for service in services:
         service.add_to(server)
@@ -37,7 +37,7 @@ async def serve_with_grpcio(folder: Path, services: Sequence[Service]) -> AsyncI
 
 
 @asynccontextmanager
-async def serve_with_anvil(folder: Path, services: Sequence[Service]) -> AsyncIterator[grpc.aio.Channel]:
+async def serve_with_anvil(folder: Path, services: Sequence[GrpcService]) -> AsyncIterator[grpc.aio.Channel]:
     server = await start_grpc(folder / "grpc", services, native_interceptors())
     protocol: Any = mux_protocol(grpc=server.bridge)
     config = uvicorn.Config(Response(status_code=404), http=protocol, ws="none", lifespan="off", log_config=None)

@@ -10,13 +10,13 @@ from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts.values import ObjectVersion
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore
-from dataplane.search.backend import WordStore
-from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.backend import SearchBackend
+from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer
 from dataplane.search.model.definition import parse_definition
-from dataplane.search.paging import Reader
-from dataplane.search.postgres.document_search import BOUNDS, Bounds
+from dataplane.search.paging import SearchCaller
+from dataplane.search.postgres.document_search import BOUNDS, SearchBounds
 from dataplane.search.query import parse_query
-from dataplane.search.service import Page, Searches
+from dataplane.search.service import SearchPage, SearchService
 from tests.support.metadata import make_bucket, make_inline, take_lease
 
 
@@ -33,10 +33,10 @@ async def read_all(versions: Sequence[ObjectVersion], _with_tags: bool) -> list[
 
 
 class IndexedBucket:
-    def __init__(self, store: MetadataStore, url: str, words: WordStore | None = None) -> None:
+    def __init__(self, store: MetadataStore, url: str, words: SearchBackend | None = None) -> None:
         self.store, self.url, self.words = store, url, words
         self.record = make_bucket(url)
-        self.searches = Searches(store.pool, "secret", words=words)
+        self.searches = SearchService(store.pool, "secret", words=words)
 
     async def put(self, texts: dict[str, str]) -> None:
         for key, text in texts.items():
@@ -47,7 +47,7 @@ class IndexedBucket:
 
     async def build(self, objects: Any = None) -> None:
         """Run the indexer once."""
-        builder = IndexDocuments(self.store.pool, objects or InlineObjects(), self.words)  # type: ignore[arg-type]
+        builder = DocumentIndexer(self.store.pool, objects or InlineObjects(), self.words)  # type: ignore[arg-type]
         async with aclosing(builder):
             await builder.run(take_lease(self.url, LEASE))
 
@@ -56,9 +56,9 @@ class IndexedBucket:
         await self.define(**definition)
         await self.build()
 
-    async def page(self, text: str, bounds: Bounds = BOUNDS, **query: Any) -> Page:
-        searches = Searches(self.store.pool, "secret", words=self.words, bounds=bounds)
-        reader = Reader("ann", ALL_KEYS, read_all, KeyScope(ALL_KEYS))
+    async def page(self, text: str, bounds: SearchBounds = BOUNDS, **query: Any) -> SearchPage:
+        searches = SearchService(self.store.pool, "secret", words=self.words, bounds=bounds)
+        reader = SearchCaller("ann", ALL_KEYS, read_all, KeyScope(ALL_KEYS))
         return await searches.page(self.record, parse_query({"text": text, **query}), reader)
 
     async def found(self, text: str, **query: Any) -> list[str]:

@@ -20,8 +20,8 @@ import uvicorn
 import uvloop
 from starlette.types import Receive, Scope, Send
 
-from anvil_http.grpc.server import GrpcServer, Service, start_grpc
-from anvil_http.limits import Limits
+from anvil_http.grpc.server import GrpcServer, GrpcService, start_grpc
+from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import mux_protocol
 from tests.support.waiting import wait_until
 
@@ -37,7 +37,7 @@ class Probe:
     ended: dict[str, str] = field(default_factory=dict)
     gates: dict[str, threading.Event] = field(default_factory=dict)
     running: int = 0
-    most_running: int = 0
+    max_running: int = 0
     ready: bool = True
 
     def gate(self, path: str) -> threading.Event:
@@ -68,7 +68,7 @@ class App:
         probe, path = self.probe, scope["path"]
         probe.scopes[path] = scope
         probe.running += 1
-        probe.most_running = max(probe.most_running, probe.running)
+        probe.max_running = max(probe.max_running, probe.running)
         try:
             await self._route(scope, receive, send)
             probe.ended[path] = "returned"
@@ -159,8 +159,8 @@ class Running:
     def __init__(  # noqa: PLR0917  called by `listening` alone
         self,
         app: Any,
-        limits: Limits,
-        services: Sequence[Service],
+        limits: ListenerLimits,
+        services: Sequence[GrpcService],
         interceptors: Sequence[grpc.aio.ServerInterceptor[Any, Any]],
         loop: str,
         refusal: Any = None,
@@ -239,13 +239,15 @@ class Running:
 def listening(
     app: Any = None,
     *,
-    limits: Limits | None = None,
-    services: Sequence[Service] = (),
+    limits: ListenerLimits | None = None,
+    services: Sequence[GrpcService] = (),
     interceptors: Sequence[grpc.aio.ServerInterceptor[Any, Any]] = (),
     loop: str = "uvloop",
     refusal: Any = None,
 ) -> Iterator[Running]:
-    running = Running(app if app is not None else App(), limits or Limits(), services, interceptors, loop, refusal)
+    running = Running(
+        app if app is not None else App(), limits or ListenerLimits(), services, interceptors, loop, refusal
+    )
     running.start()
     try:
         yield running

@@ -15,11 +15,11 @@ from dataplane.contracts.values import (
     BlobRecord,
     BucketRecord,
     Encryption,
+    ErasureProfile,
     InlineBody,
     NewVersion,
     ObjectAttributes,
     PartRecord,
-    Profile,
     Versioning,
 )
 from dataplane.tasks.lease_state import HeldLease
@@ -42,7 +42,7 @@ def make_bucket(
 
 def make_blob(size: int = 1 << 20) -> BlobRecord:
     seal = Encryption("key-1", os.urandom(60))
-    return BlobRecord(uuid.uuid4(), size, Profile(4, 2), 1 << 20, (3, 1, 4, 5, 9, 2), seal, os.urandom(32))
+    return BlobRecord(uuid.uuid4(), size, ErasureProfile(4, 2), 1 << 20, (3, 1, 4, 5, 9, 2), seal, os.urandom(32))
 
 
 def make_inline(

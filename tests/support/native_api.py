@@ -25,7 +25,7 @@ from dataplane.native.v1 import (
     watch_pb2_grpc,
 )
 from dataplane.runtime.clock import SYSTEM_CLOCK
-from dataplane.watch.watches import Watches
+from dataplane.watch.watches import WatchManager
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import EVERYTHING, MemoryDirectory
 from tests.support.doubles.memory_journal import MemoryJournal
@@ -92,7 +92,7 @@ class NativeApi:
             SYSTEM_CLOCK,
             authorizer=gateway.authorizer,
             objects=self.objects,  # type: ignore[arg-type]
-            watches=Watches(self.journal, SECRET, limit=10),
+            watches=WatchManager(self.journal, SECRET, limit=10),
             leases=self.leases,
         )
 

@@ -11,7 +11,7 @@ from google.protobuf.descriptor import FieldDescriptor, MethodDescriptor
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
-from anvil_http.grpc.calls import Servicers
+from anvil_http.grpc.calls import ServicerRegistry
 from dataplane.errors import DomainError
 from dataplane.native.services import NativeService
 from dataplane.native.v1 import (
@@ -118,7 +118,7 @@ def ask_any(
 
 
 async def _ask(method: Any, message: Any, services: Callable[[], Awaitable[Sequence[NativeService]]]) -> None:
-    servicers: Any = Servicers([])
+    servicers: Any = ServicerRegistry([])
     for service in await services():
         service.add_to(servicers)
     handler = await servicers.find(f"/{method.containing_service.full_name}/{method.name}")

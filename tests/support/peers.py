@@ -14,7 +14,7 @@ from typing import Any, cast
 
 import uvicorn
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import mux_protocol
 from dataplane.contracts.values import Peer, StoreCondition, StoreRecord
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
@@ -22,9 +22,9 @@ from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import prepare_store
 from dataplane.transport.local import LocalLimits, LocalTransport
 from dataplane.transport.peers.auth import PeerKeys
-from dataplane.transport.peers.exchange import Talk
+from dataplane.transport.peers.exchange import Exchange
 from dataplane.transport.peers.link import PeerSession
-from dataplane.transport.peers.replay_cache import SeenNonces, create_nonce_table
+from dataplane.transport.peers.replay_cache import ReplayCache, create_nonce_table
 from dataplane.transport.peers.server import PeerServer
 from dataplane.transport.region import RegionTransport
 from tests.support.waiting import until
@@ -38,7 +38,7 @@ class _PeerServer(PeerServer):
 
     node: PeerNode
 
-    async def serve(self, path: str, talk: Talk) -> None:
+    async def serve(self, path: str, talk: Exchange) -> None:
         self.node.requests.append(path)
         await self.node.speaks.wait()
         if self.node.answer_seconds:
@@ -97,7 +97,7 @@ class PeerNode:
         self.requests: list[str] = []
         """Paths, in the order in which they came."""
         self._application = _PeerServer(
-            self.transport, PeerKeys(secrets), node_id, SeenNonces(create_nonce_table()), clock=clock
+            self.transport, PeerKeys(secrets), node_id, ReplayCache(create_nonce_table()), clock=clock
         )
         self._application.node = self
         self._server: _Server | None = None
@@ -111,7 +111,7 @@ class PeerNode:
         upgrade = None if self.only_http else self._application.upgrade
         config = uvicorn.Config(
             cast(Any, self._application),
-            http=cast(Any, mux_protocol(Limits(body_stall_seconds=600.0), upgrade=upgrade)),
+            http=cast(Any, mux_protocol(ListenerLimits(body_stall_seconds=600.0), upgrade=upgrade)),
             lifespan="off",
             interface="asgi3",
             proxy_headers=False,
@@ -163,20 +163,22 @@ class Region:
         self.transport = RegionTransport(first.transport, self._session)
         self.know_all()
 
-    def begin_anew(self, *, first_word_seconds: float = 30.0) -> None:
+    def discard_and_rebuild(self, *, first_word_seconds: float = 30.0) -> None:
         """As after a start: which stores there are is known, and not yet who lives."""
-        self.transport = RegionTransport(self._first.transport, self._session, first_word_seconds=first_word_seconds)
-        self.transport.obey(self.conditions())
+        self.transport = RegionTransport(
+            self._first.transport, self._session, membership_wait_seconds=first_word_seconds
+        )
+        self.transport.apply_store_states(self.conditions())
 
     def without(self, *node_ids: str) -> None:
         """Membership has found out that these are gone."""
-        self.transport.know_peers(
+        self.transport.set_peers(
             {node_id: node.peer for node_id, node in self.nodes.items() if node_id not in node_ids}
         )
 
     def know_all(self) -> None:
-        self.transport.obey(self.conditions())
-        self.transport.know_peers({node_id: node.peer for node_id, node in self.nodes.items()})
+        self.transport.apply_store_states(self.conditions())
+        self.transport.set_peers({node_id: node.peer for node_id, node in self.nodes.items()})
 
     def conditions(self) -> dict[int, StoreCondition]:
         records = [record for node in self.nodes.values() for record in node.records.values()]

@@ -12,7 +12,7 @@ from typing import Any
 import psycopg
 from prometheus_client.parser import text_string_to_metric_families
 
-from anvil_site.snapshots.catalog import LEASE_NAME, Catalog
+from anvil_site.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from dataplane.shards.snapshot_ids import LEAF, MARKER
 from tests.integration.node.conftest import Node
 from tests.support.metadata import rows
@@ -39,23 +39,23 @@ def database_options(databases: Databases) -> dict[str, str]:
     return {"GLOBAL_DATABASE_URL": databases.global_url, "REGIONAL_DATABASE_URL": databases.regional_url}
 
 
-def read_catalog(databases: Databases) -> Catalog:
+def read_catalog(databases: Databases) -> SnapshotCatalog:
     found = rows(databases.regional_url, "SELECT cursor FROM lease WHERE name = %s", [LEASE_NAME])
-    return Catalog.from_cursor(found[0][0] if found else None)
+    return SnapshotCatalog.from_cursor(found[0][0] if found else None)
 
 
-def wait_for_snapshot(databases: Databases) -> Catalog:
+def wait_for_snapshot(databases: Databases) -> SnapshotCatalog:
     """Wait for a snapshot that starts after this call. Something must have changed, or change soon."""
     [(now,)] = rows(databases.regional_url, "SELECT extract(epoch FROM clock_timestamp())::float8")
     with psycopg.connect(databases.global_url) as connection:  # A change, in case the last one was saved already.
         connection.execute("UPDATE control_region SET name = name")
         connection.execute("SELECT pg_stat_force_next_flush()")
 
-    def made() -> Catalog | None:
+    def made() -> SnapshotCatalog | None:
         catalog = read_catalog(databases)
         return catalog if (catalog.started_at or 0) > now and not catalog.discarded else None
 
-    catalog: Catalog = wait_until(made, "a new snapshot is complete", pause_seconds=POLL_SECONDS)
+    catalog: SnapshotCatalog = wait_until(made, "a new snapshot is complete", pause_seconds=POLL_SECONDS)
     return catalog
 
 

@@ -16,14 +16,14 @@ from dataplane.contracts.values import BlobRecord, BucketRecord, NewVersion, Obj
 from dataplane.jobs.scans.losses import LossSweep
 from dataplane.jobs.scans.orphans import OrphanSweep
 from dataplane.jobs.scans.passes import PassState
-from dataplane.jobs.scans.scrub import ScrubStore
+from dataplane.jobs.scans.scrub import StoreScrub
 from dataplane.jobs.scans.store_passes import PassSettings, StorePasses
-from dataplane.metadata.redundancy.sweep_rows import HealingRows
+from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.objects.settings import ObjectSettings
 from dataplane.runtime.clock import Clock
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from tests.support.crashes.damage import write_blob
 from tests.support.engine import Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket
@@ -71,7 +71,7 @@ class PassBench:
     url: str
     engine: Engine
     metadata: MetadataStore
-    rows: HealingRows
+    rows: RepairScanRows
     leases: LeaseRows
     bucket: BucketRecord
     clock: WallClock
@@ -97,7 +97,7 @@ class PassBench:
     async def commit(self, key: str, blob: BlobRecord) -> None:
         await self.metadata.put(self.bucket, NewVersion(self.bucket.id, key, blob.size, "etag", PLAIN, blob=blob))
 
-    def scrub(self, number: int) -> ScrubStore:
+    def scrub(self, number: int) -> StoreScrub:
         return self.passes.scrub(self.passes.stores[number - 1])
 
     def orphan_sweep(self, number: int) -> OrphanSweep:
@@ -154,7 +154,7 @@ async def pass_bench(
         try:
             async with running_engine(root, metadata, stores=stores, settings=engine) as running:
                 reports, clock = RecordedReports(), WallClock()
-                rows = HealingRows(metadata.pool)
+                rows = RepairScanRows(metadata.pool)
                 passes = make_passes(running, rows, reports, leases, clock, settings=settings, known_since=known_since)
                 try:
                     yield PassBench(
@@ -169,7 +169,7 @@ async def pass_bench(
 
 def make_passes(
     engine: Engine,
-    rows: HealingRows,
+    rows: RepairScanRows,
     reports: RecordedReports,
     leases: LeaseRows,
     clock: Clock,
@@ -186,7 +186,7 @@ def make_passes(
         rows=rows,
         reports=reports,
         leases=leases,
-        keeper=LeaseKeeper(leases, "steward"),
+        keeper=LeaseManager(leases, "steward"),
         settings=settings,
         clock=clock,
     )

@@ -11,7 +11,7 @@ from typing import Final
 
 from tests.support.node_process import RunningNode
 
-MOST_CONNECTIONS: Final = 500
+MAX_CONNECTIONS: Final = 500
 """Opened until every worker has its share: who accepts one is chance."""
 ESTABLISHED: Final = "01"
 
@@ -20,7 +20,7 @@ def connect_to_every_worker(node: RunningNode, workers: int, each: int) -> list[
     """Open connections, `each` with every one of the `workers`."""
     held: dict[int, list[http.client.HTTPConnection]] = defaultdict(list)
     with ExitStack() as on_failure:
-        for _ in range(MOST_CONNECTIONS):
+        for _ in range(MAX_CONNECTIONS):
             connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=60)
             on_failure.callback(connection.close)
             connection.request("GET", "/")  # A response proves that a worker has accepted the connection.
@@ -33,7 +33,7 @@ def connect_to_every_worker(node: RunningNode, workers: int, each: int) -> list[
             if len(held) == workers and all(len(some) == each for some in held.values()):
                 on_failure.pop_all()
                 return [connection for some in held.values() for connection in some]
-        raise AssertionError(f"{MOST_CONNECTIONS} connections did not reach {workers} workers {each} times each")
+        raise AssertionError(f"{MAX_CONNECTIONS} connections did not reach {workers} workers {each} times each")
 
 
 def _holder(node: RunningNode, connection: http.client.HTTPConnection) -> int | None:

@@ -20,7 +20,7 @@ from anvil_site.cli import translate
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.observability.metrics_endpoint import NODE_METRICS
-from dataplane.access.acl import Permission
+from dataplane.access.acl import AclPermission
 from dataplane.contracts.values import STORAGE_CLASSES
 from dataplane.telemetry.metrics import DEFINITIONS
 from docs.generator.commands import own_commands
@@ -46,7 +46,7 @@ OF_OTHER_PROGRAMS = re.compile(
     r"RCLONE_CONFIG_\w+|ANVIL_(SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
     r"|ANVIL_FAILPOINTS|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
-PROTOCOL_CODES = {code.name for code in (*grpc.StatusCode, *ErrorCodes, *Permission)} | set(STORAGE_CLASSES)
+PROTOCOL_CODES = {code.name for code in (*grpc.StatusCode, *ErrorCodes, *AclPermission)} | set(STORAGE_CLASSES)
 SECTIONS = ("start", "use", "extensions", "deploy", "operate", "security", "design", "develop")
 PROSE = ("README.md", "SECURITY.md", "CONTRIBUTING.md", *(f"docs/{section}" for section in SECTIONS))
 

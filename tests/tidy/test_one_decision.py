@@ -8,12 +8,12 @@ from pathlib import Path
 from tests.tidy import repository
 
 EVALUATING_METHODS = {
-    **dict.fromkeys(("judge", "judge_any", "means_action", "means_principal", "means_resource"), ""),
+    **dict.fromkeys(("judge", "evaluate_any", "matches_action", "matches_principal", "matches_resource"), ""),
     "applies": "statement",
     "standing": "policies",
 }
 """Method -> how the name of its owner ends. Other classes have methods of these names too."""
-EVALUATING_FUNCTIONS = {"matches", "covers_action", "covers_resource", "reaches_below", "reach", "bucket_permission"}
+EVALUATING_FUNCTIONS = {"matches", "covers_action", "covers_resource", "overlaps_prefix", "reach", "bucket_permission"}
 EXCEPTIONS = {
     # These only list the grants and statements that apply to a request. The decision is the gateway's.
     ("anvil_site/explain/explanation.py", "matches"),

@@ -9,12 +9,12 @@ import botocore.loaders
 import pytest
 from botocore.model import ServiceModel
 
-from s3gateway.routing.spec import Operation, Support
+from s3gateway.routing.spec import Operation, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from tests.tidy import repository
 
 KNOWN_OPERATIONS = 116
-SERVED = [operation for operation in OPERATIONS if operation.support is not Support.REFUSED]
+SERVED = [operation for operation in OPERATIONS if operation.support is not SupportLevel.REFUSED]
 
 
 def test_every_operation_of_s3_has_a_row() -> None:

@@ -6,15 +6,15 @@ import ast
 
 from tests.tidy import repository
 
-MOST_LINES_OF_A_FILE = 600
-MOST_LINES_OF_A_TEST_FILE = 800
-MOST_LINES_OF_A_FUNCTION = 60
+MAX_LINES_OF_A_FILE = 600
+MAX_LINES_OF_A_TEST_FILE = 800
+MAX_LINES_OF_A_FUNCTION = 60
 
 
 def test_no_file_is_too_long() -> None:
     too_long = []
     for path in repository.python_files():
-        limit = MOST_LINES_OF_A_TEST_FILE if repository.is_test(path) else MOST_LINES_OF_A_FILE
+        limit = MAX_LINES_OF_A_TEST_FILE if repository.is_test(path) else MAX_LINES_OF_A_FILE
         count = len(repository.text(path).splitlines())
         if count > limit:
             too_long.append(f"{path}: {count} lines, at most {limit}")
@@ -36,6 +36,6 @@ def test_no_function_is_too_long() -> None:
         for node in ast.walk(repository.tree(path)):
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
                 count = function_lines(node)
-                if count > MOST_LINES_OF_A_FUNCTION:
+                if count > MAX_LINES_OF_A_FUNCTION:
                     too_long.append(f"{path}:{node.lineno} {node.name}: {count} lines")
-    assert not too_long, f"at most {MOST_LINES_OF_A_FUNCTION} lines a function:\n" + "\n".join(too_long)
+    assert not too_long, f"at most {MAX_LINES_OF_A_FUNCTION} lines a function:\n" + "\n".join(too_long)

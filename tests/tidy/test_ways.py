@@ -7,10 +7,10 @@ import pkgutil
 import tomllib
 
 import dataplane.native.v1
-from dataplane.access.exemptions import EXEMPTIONS, Work
+from dataplane.access.exemptions import EXEMPTIONS, ExemptWork
 from dataplane.metadata.tasks.kinds import TaskKind
 from docs.generator.jobs import LEASES
-from s3gateway.routing.spec import Scope, Support
+from s3gateway.routing.spec import ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from tests.support.node_process import ROOT
 from tests.support.ways.all_ways import EXEMPT_JOBS, NO_WAYS, WAYS
@@ -23,8 +23,8 @@ _ENGINE = ("dataplane.metadata.", "anvil_site.node.engine")
 
 def _operations() -> set[str]:
     """Return the served S3 operations, without those that need only a right to a bucket's configuration."""
-    served = [row for row in OPERATIONS if row.support is Support.SERVED and not row.superseded_by]
-    return {row.name for row in served if row.scope is Scope.OBJECT or row.action not in _CONFIGURING}
+    served = [row for row in OPERATIONS if row.support is SupportLevel.SERVED and not row.superseded_by]
+    return {row.name for row in served if row.scope is ResourceScope.OBJECT or row.action not in _CONFIGURING}
 
 
 def _native_calls() -> set[str]:
@@ -51,7 +51,7 @@ def test_ways_have_names_of_their_own() -> None:
 
 
 def test_every_kind_of_exempt_work_has_a_row() -> None:
-    assert {row.work for row in EXEMPTIONS} == set(Work)
+    assert {row.work for row in EXEMPTIONS} == set(ExemptWork)
 
 
 def test_only_the_apis_and_exempt_work_may_import_the_engines_writes() -> None:

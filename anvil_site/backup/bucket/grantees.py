@@ -22,7 +22,7 @@ from dataplane.contracts.values import DocumentKind
 from dataplane.errors import MalformedPolicy
 
 
-def doubtful_grants(connection: Connection, tables: SavedTables, saved: SavedBucket, bucket_id: int) -> list[str]:
+def stale_grant_warnings(connection: Connection, tables: SavedTables, saved: SavedBucket, bucket_id: int) -> list[str]:
     """Return a warning for each tenant name in restored grants that no longer identifies the original tenant."""
     present = dict(Tenant.objects.values_list("name", "created_at"))
     changed = {
@@ -32,10 +32,10 @@ def doubtful_grants(connection: Connection, tables: SavedTables, saved: SavedBuc
     } - {saved.tenant["name"]}
     if not changed:
         return []
-    uses = {(name, "ACLs or owners of restored objects") for name in _of_objects(connection)}
+    uses = {(name, "ACLs or owners of restored objects") for name in _object_grantees(connection)}
     if saved.is_same_as(Bucket.objects.get(pk=bucket_id)):
-        uses |= {(name, "the saved bucket ACL") for name in _of_acl(saved.document(DocumentKind.ACL))}
-        uses |= {(name, "the saved bucket policy") for name in _of_policy(saved)}
+        uses |= {(name, "the saved bucket ACL") for name in _acl_grantees(saved.document(DocumentKind.ACL))}
+        uses |= {(name, "the saved bucket policy") for name in _policy_grantees(saved)}
     return [
         f"Check {where}: {name!r} is named there, and the tenant that had this name is not in this cluster. Any tenant "
         "with the name gets that access."
@@ -44,17 +44,17 @@ def doubtful_grants(connection: Connection, tables: SavedTables, saved: SavedBuc
     ]
 
 
-def _of_objects(connection: Connection) -> Iterator[str]:
+def _object_grantees(connection: Connection) -> Iterator[str]:
     for acl, owner in connection.cursor().stream(f"SELECT DISTINCT acl, owner FROM {VERSIONS}"):
-        yield from (*_of_acl(acl), owner or "")
+        yield from (*_acl_grantees(acl), owner or "")
     connection.rollback()
 
 
-def _of_acl(text: str | None) -> list[str]:
+def _acl_grantees(text: str | None) -> list[str]:
     return [grant.grantee for grant in read_acl(text or "", "")]
 
 
-def _of_policy(saved: SavedBucket) -> Iterator[str]:
+def _policy_grantees(saved: SavedBucket) -> Iterator[str]:
     if (text := saved.document(DocumentKind.POLICY)) is None:
         return
     with suppress(MalformedPolicy):  # Such a policy denies everything.

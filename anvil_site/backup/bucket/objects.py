@@ -29,27 +29,27 @@ from dataplane.metadata.models import BlobRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
-_KEYS_AT_ONCE: Final = 32
+_BATCH_KEYS: Final = 32
 VERSIONS: Final = "backup_version"
 PARTS: Final = "backup_part"
 BLOBS: Final = "backup_blob"
 
-_FORGET_PRESENT: Final = f"""
+_SKIP_EXISTING_KEYS: Final = f"""
     DELETE FROM {VERSIONS} v
     WHERE EXISTS (SELECT FROM {OBJECT_VERSION} o WHERE o.bucket_id = %(bucket_id)s AND o.key = v.key)
     """
 
 # Another bucket has other replication rules, so nothing counts as copied to their destinations.
-_FORGET_REPLICATION: Final = f"""
+_RESET_REPLICATION: Final = f"""
     UPDATE {VERSIONS} SET replication_state = NULL, replication = CASE
         WHEN replication IN ('{ReplicationStatus.REPLICA}', '{ReplicationStatus.EXCLUDED}') THEN replication END
     WHERE bucket_id <> %(bucket_id)s AND (replication IS NOT NULL OR replication_state IS NOT NULL)
     """
 
-SORT_OUT: Final = (
+PREPARE_TABLES: Final = (
     f"CREATE INDEX ON {VERSIONS} (key COLLATE \"C\", id)",
-    _FORGET_PRESENT,
-    _FORGET_REPLICATION,
+    _SKIP_EXISTING_KEYS,
+    _RESET_REPLICATION,
     f"CREATE UNIQUE INDEX ON {VERSIONS} (id)",
     f"DELETE FROM {PARTS} p WHERE NOT EXISTS (SELECT FROM {VERSIONS} v WHERE v.id = p.version_row_id)",
     f"CREATE INDEX ON {PARTS} (version_row_id)",
@@ -60,10 +60,10 @@ SORT_OUT: Final = (
 )  # fmt: skip
 
 _NEXT_KEYS: Final = f"""
-    SELECT DISTINCT key COLLATE "C" AS key FROM {VERSIONS} WHERE key COLLATE "C" > %s ORDER BY 1 LIMIT {_KEYS_AT_ONCE}
+    SELECT DISTINCT key COLLATE "C" AS key FROM {VERSIONS} WHERE key COLLATE "C" > %s ORDER BY 1 LIMIT {_BATCH_KEYS}
     """
 
-_NEEDED: Final = f"""
+_BLOB_REFERENCES: Final = f"""
     SELECT blob_id, count(*) FROM (
         SELECT blob_id FROM {VERSIONS} WHERE key = ANY (%(keys)s) AND blob_id IS NOT NULL
         UNION ALL
@@ -71,14 +71,14 @@ _NEEDED: Final = f"""
     ) used GROUP BY blob_id ORDER BY blob_id
     """
 
-_HOLD_BUCKET: Final = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND NOT deleted FOR KEY SHARE"
+_LOCK_BUCKET: Final = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND NOT deleted FOR KEY SHARE"
 
-_SHARE: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND refs > 0"
+_ADD_REFERENCES: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND refs > 0"
 """The statement that adds references to a blob if the cluster still has it."""
 
 
 @dataclass(slots=True)
-class Report:
+class BucketRestoreReport:
     """Counts the results of a restore and reports each version that is omitted or changed."""
 
     say: Callable[[str], None]
@@ -92,7 +92,7 @@ class Report:
         self.left_out += 1
         self.say(f"{what} is left out: {reason}.")
 
-    def made_private(self, key: str, version_id: str, reason: str) -> None:
+    def record_acl_change(self, key: str, version_id: str, reason: str) -> None:
         self.changed += 1
         self.say(f"{_version(key, version_id)} loses {reason}.")
 
@@ -101,7 +101,9 @@ def _version(key: str, version_id: str) -> str:
     return f"{key!r} (version {version_id})" if version_id else repr(key)
 
 
-def leave_out(connection: Connection, condition: str, values: Mapping[str, Any], reason: str, report: Report) -> None:
+def exclude_versions(
+    connection: Connection, condition: str, values: Mapping[str, Any], reason: str, report: BucketRestoreReport
+) -> None:
     """Exclude the versions that match an SQL condition from the restore.
 
     Excluding a current version also excludes the older versions of its key, because one of them would otherwise be
@@ -114,11 +116,13 @@ def leave_out(connection: Connection, condition: str, values: Mapping[str, Any],
     connection.commit()
 
 
-def leave_out_blob(connection: Connection, keys: Sequence[str], blob_id: UUID, reason: str, report: Report) -> None:
+def exclude_blob(
+    connection: Connection, keys: Sequence[str], blob_id: UUID, reason: str, report: BucketRestoreReport
+) -> None:
     """Exclude the versions of `keys` that refer to the blob from the restore."""
     in_parts = f"EXISTS (SELECT FROM {PARTS} p WHERE p.version_row_id = {VERSIONS}.id AND p.blob_id = %(blob_id)s)"
     condition = f"key = ANY (%(keys)s) AND (blob_id = %(blob_id)s OR {in_parts})"
-    leave_out(connection, condition, {"keys": list(keys), "blob_id": blob_id}, reason, report)
+    exclude_versions(connection, condition, {"keys": list(keys), "blob_id": blob_id}, reason, report)
 
 
 def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[int, int, int]:
@@ -133,7 +137,7 @@ def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[i
 
 
 def count_behind_marker(connection: Connection, bucket_id: int) -> int:
-    """Count the objects of the backup that have a delete marker now. Call it before `SORT_OUT`."""
+    """Count the objects of the backup that have a delete marker now. Call it before `PREPARE_TABLES`."""
     query = f"""
         SELECT count(*) FROM {VERSIONS} v JOIN {OBJECT_VERSION} o ON o.bucket_id = %s AND o.key = v.key
         WHERE v.is_current AND NOT v.delete_marker AND o.is_current AND o.delete_marker
@@ -148,7 +152,7 @@ def next_keys(connection: Connection, after: str) -> list[str]:
 
 def blobs_of(connection: Connection, keys: Sequence[str]) -> tuple[dict[UUID, int], list[BlobRecord]]:
     """Return the number of references from `keys` to each blob, and the blobs that the cluster lacks."""
-    needed = dict(connection.execute(_NEEDED, {"keys": list(keys)}).fetchall())
+    needed = dict(connection.execute(_BLOB_REFERENCES, {"keys": list(keys)}).fetchall())
     query = f"""
         SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOBS} b
         WHERE id = ANY (%s) AND NOT EXISTS (SELECT FROM {BLOB} o WHERE o.id = b.id AND o.refs > 0)
@@ -170,14 +174,14 @@ def commit(
     Return False and leave the live tables unchanged if a blob was deleted or a client wrote one of the keys in the
     meantime.
     """
-    if not connection.execute(_HOLD_BUCKET, [bucket_id]).rowcount:
+    if not connection.execute(_LOCK_BUCKET, [bucket_id]).rowcount:
         raise BackupFailed("the bucket was deleted while it was restored")
     new = {blob.id: blob for blob in written}
-    for blob_id, times in needed.items():
+    for blob_id, ref_count in needed.items():
         taken = (
-            _insert_blob(connection, new[blob_id], times)
+            _insert_blob(connection, new[blob_id], ref_count)
             if blob_id in new
-            else connection.execute(_SHARE, [times, blob_id]).rowcount
+            else connection.execute(_ADD_REFERENCES, [ref_count, blob_id]).rowcount
         )
         if not taken:
             connection.rollback()
@@ -186,20 +190,20 @@ def commit(
         _insert_versions(connection, keys, bucket_id)
     except UniqueViolation:
         connection.rollback()
-        connection.execute(_FORGET_PRESENT, {"bucket_id": bucket_id})
+        connection.execute(_SKIP_EXISTING_KEYS, {"bucket_id": bucket_id})
         connection.commit()
         return False
     connection.commit()
     return True
 
 
-def _insert_blob(connection: Connection, blob: BlobRecord, times: int) -> int:
+def _insert_blob(connection: Connection, blob: BlobRecord, ref_count: int) -> int:
     """Insert a blob row and return the row count, which is 0 if another process inserted it first.
 
     A row that is awaiting deletion is overwritten, and the deleting process then skips it.
     """
     changed = {
-        "refs": times,
+        "refs": ref_count,
         "k": blob.profile.k,
         "m": blob.profile.m,
         "stores": list(blob.stores),

@@ -16,23 +16,30 @@ from django.db import transaction
 
 from anvil_site.backup.blob_files import read_blob
 from anvil_site.backup.bucket import objects
-from anvil_site.backup.bucket.grantees import doubtful_grants
-from anvil_site.backup.bucket.objects import BLOBS, PARTS, SORT_OUT, VERSIONS, Report
-from anvil_site.backup.bucket.rows import BUCKET, DOCUMENT, TENANT, BucketRequest, SavedBucket, destination
+from anvil_site.backup.bucket.grantees import stale_grant_warnings
+from anvil_site.backup.bucket.objects import BLOBS, PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
+from anvil_site.backup.bucket.rows import (
+    BUCKET,
+    DOCUMENT,
+    TENANT,
+    BucketRestoreRequest,
+    SavedBucket,
+    resolve_destination,
+)
 from anvil_site.backup.bucket.rules import BucketRules
-from anvil_site.backup.deployment import Deployment
+from anvil_site.backup.deployment import DeploymentIdentity
 from anvil_site.backup.manifest import Manifest
-from anvil_site.backup.progress import Progress
-from anvil_site.backup.restore import all_stores, require_fit, require_intact
+from anvil_site.backup.progress import BackupProgress
+from anvil_site.backup.restore import open_cluster_engine, require_compatible, require_intact
 from anvil_site.backup.saved_tables import SavedTables
-from anvil_site.backup.snapshot import Connection, connected, take_time
+from anvil_site.backup.snapshot import Connection, disable_timeouts, open_connection
 from anvil_site.backup.tables import load
-from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Target
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.database_access import urls_by_alias
-from anvil_site.node.engine import Engine, buckets_in, write_settings
+from anvil_site.node.engine import Engine, tenant_buckets_lookup, write_settings
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import load_bucket
 from control.services import audit
@@ -52,10 +59,10 @@ from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.coded_content import write_content
-from dataplane.usage.quotas import QuotaKeeper
+from dataplane.usage.quotas import QuotaEnforcer
 
 _ATTEMPTS: Final = 5
-_NEEDED: Final = (
+_REQUIRED_TABLES: Final = (
     BUCKET,
     DOCUMENT,
     TENANT,
@@ -73,11 +80,11 @@ class BucketRestore:
         self,
         options: Options,
         node: RunningNode,
-        target: Target,
+        target: BackupTarget,
         manifest: Manifest,
-        progress: Progress,
+        progress: BackupProgress,
         *,
-        report: Report,
+        report: BucketRestoreReport,
     ) -> None:
         self._options = options
         self._node = node
@@ -88,41 +95,41 @@ class BucketRestore:
         self._report = report
         self._settings = write_settings(options)
 
-    async def run(self, request: BucketRequest) -> None:
+    async def run(self, request: BucketRestoreRequest) -> None:
         """Restore the keys that the destination lacks. May raise `BackupFailed`, `ShardFailure` or `DomainError`."""
-        with connected(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
+        with open_connection(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
             await asyncio.to_thread(_require_session, connection)
             saved, bucket, rules = await in_thread(self._prepare, request)
             await asyncio.to_thread(self._load, connection, saved.id, bucket.id)
             await asyncio.to_thread(rules.apply_to_all, connection, self._report)
-            for notice in await in_thread(doubtful_grants, connection, self._tables, saved, bucket.id):
+            for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
                 self._report.say(notice)
-            async with all_stores(self._options, self._node) as engine:
-                quotas = QuotaKeeper(UsageRows(engine.metadata.pool), buckets_in(self._options.region))
+            async with open_cluster_engine(self._options, self._node) as engine:
+                quotas = QuotaEnforcer(UsageRows(engine.metadata.pool), tenant_buckets_lookup(self._options.region))
                 _, versions, size = await asyncio.to_thread(objects.totals, connection)
                 try:
-                    async with quotas.room(bucket, objects=versions, size=size) as room:
-                        room.give_back()
+                    async with quotas.room(bucket, objects=versions, size=size) as reservation:
+                        reservation.release()
                     await in_thread(self._record, request, bucket, versions)
                     await self._restore_keys(connection, bucket, rules, engine, quotas)
                 except StorageQuotaExceeded as error:
                     raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
         await in_thread(self._report_other_rows, saved, bucket)
 
-    def _prepare(self, request: BucketRequest) -> tuple[SavedBucket, BucketRecord, BucketRules]:
-        require_fit(self._options, self._manifest)
-        needed = [table for table in self._manifest.tables if table["table"] in _NEEDED]
+    def _prepare(self, request: BucketRestoreRequest) -> tuple[SavedBucket, BucketRecord, BucketRules]:
+        require_compatible(self._options, self._manifest)
+        needed = [table for table in self._manifest.tables if table["table"] in _REQUIRED_TABLES]
         require_intact(self._target, self._manifest, needed)
-        is_from_here = Deployment.of(self._options).is_maker_of(self._target, self._manifest.id)
-        saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_from_here)
-        bucket = destination(self._options, saved, request, self._report.say)
+        is_own_backup = DeploymentIdentity.of(self._options).is_creator_of(self._target, self._manifest.id)
+        saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_own_backup)
+        bucket = resolve_destination(self._options, saved, request, self._report.say)
         record = load_bucket(bucket.name)
         if record is None or record.id != bucket.pk:
             raise BackupFailed("the bucket was deleted while it was restored")
         return saved, record, BucketRules(saved, bucket, ignore_new_defaults=request.ignore_new_defaults)
 
     def _load(self, connection: Connection, old_id: int, bucket_id: int) -> None:
-        take_time(connection)
+        disable_timeouts(connection)
         for name, table, text in (
             (VERSIONS, OBJECT_VERSION, self._tables.lines(OBJECT_VERSION, bucket_id=str(old_id))),
             (PARTS, VERSION_PART, self._tables.lines(VERSION_PART)),
@@ -131,11 +138,11 @@ class BucketRestore:
             connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
             load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
         self._report.behind_marker = objects.count_behind_marker(connection, bucket_id)
-        for change in SORT_OUT:
+        for change in PREPARE_TABLES:
             connection.execute(change, {"bucket_id": bucket_id})
         connection.commit()
 
-    def _record(self, request: BucketRequest, bucket: BucketRecord, versions: int) -> None:
+    def _record(self, request: BucketRestoreRequest, bucket: BucketRecord, versions: int) -> None:
         """Write the audit entry before the first object, so that an interrupted restore has one too."""
         details = {
             "backup": self._manifest.id,
@@ -149,7 +156,7 @@ class BucketRestore:
             audit.record(request.origin, "backup.restore_bucket", bucket.name, tenant=bucket.tenant_name, after=details)
 
     async def _restore_keys(
-        self, connection: Connection, bucket: BucketRecord, rules: BucketRules, engine: Engine, quotas: QuotaKeeper
+        self, connection: Connection, bucket: BucketRecord, rules: BucketRules, engine: Engine, quotas: QuotaEnforcer
     ) -> None:
         after = ""
         while keys := await asyncio.to_thread(objects.next_keys, connection, after):
@@ -169,7 +176,7 @@ class BucketRestore:
                     written[blob.id] = await self._write(blob, engine)
                 except DamagedFile as damage:
                     arguments = (connection, keys, blob.id, str(damage), self._report)
-                    await asyncio.to_thread(objects.leave_out_blob, *arguments)
+                    await asyncio.to_thread(objects.exclude_blob, *arguments)
             needed, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
             new = [written[blob.id] for blob in missing if blob.id in written]
             if await asyncio.to_thread(objects.commit, connection, keys, bucket_id, needed, new):

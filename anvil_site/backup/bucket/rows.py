@@ -18,16 +18,16 @@ from psycopg import sql
 from psycopg.errors import UniqueViolation
 
 from anvil_site.backup.saved_tables import Row, SavedTables
-from anvil_site.backup.snapshot import Connection, connected
-from anvil_site.backup.tables import go_on_after, last_numbers
+from anvil_site.backup.snapshot import Connection, open_connection
+from anvil_site.backup.tables import advance_sequences, sequence_values
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.node.database_access import urls_by_alias
 from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services import audit
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import DocumentKind
 from dataplane.errors import TooManyBuckets
 from dataplane.metadata.database.tables import BUCKET_STATE
@@ -50,9 +50,9 @@ These references are not valid in another deployment or for a recreated tenant.
 
 
 @dataclass(frozen=True, slots=True)
-class BucketRequest:
+class BucketRestoreRequest:
     bucket: str
-    origin: Origin
+    origin: AuditOrigin
     into: str | None = None
     """An existing bucket of the same tenant to restore into instead of the original."""
     allow_recreated_tenant: bool = False
@@ -67,7 +67,7 @@ class SavedBucket:
     tenant: Row
     state: Row
     documents: list[Row]
-    is_from_here: bool
+    is_own_backup: bool
     """Whether this deployment created the backup, in which case the ids in it are valid here."""
 
     @classmethod
@@ -93,7 +93,9 @@ class SavedBucket:
         return next((row["text"] for row in self.documents if row["kind"] == kind), None)
 
 
-def destination(options: Options, saved: SavedBucket, request: BucketRequest, say: Callable[[str], None]) -> Bucket:
+def resolve_destination(
+    options: Options, saved: SavedBucket, request: BucketRestoreRequest, report: Callable[[str], None]
+) -> Bucket:
     """Return the bucket to restore into, recreating it if necessary.
 
     Raise `BackupFailed` if the bucket or its tenant may belong to a different customer.
@@ -109,7 +111,7 @@ def destination(options: Options, saved: SavedBucket, request: BucketRequest, sa
     if present is None:
         if request.into is not None:
             raise BackupFailed(f"There is no bucket {name!r}. Create it for the tenant {owner!r} first.")
-        return _bring_back(options, saved, tenant, request.origin, say)
+        return _recreate_bucket(options, saved, tenant, request.origin, report)
     if request.into is None and not saved.is_same_as(present):
         raise BackupFailed(
             f"The bucket {name!r} is not the one in the backup: it was deleted and created again, and other people "
@@ -124,7 +126,7 @@ def destination(options: Options, saved: SavedBucket, request: BucketRequest, sa
     return present
 
 
-def _tenant(saved: SavedBucket, request: BucketRequest) -> Tenant:
+def _tenant(saved: SavedBucket, request: BucketRestoreRequest) -> Tenant:
     name = saved.tenant["name"] or ""
     tenant = Tenant.objects.filter(name=name).first()
     if tenant is None:
@@ -144,17 +146,17 @@ def _created(row: Row) -> datetime:
     return datetime.fromisoformat(row["created_at"] or "")
 
 
-def _bring_back(
-    options: Options, saved: SavedBucket, tenant: Tenant, origin: Origin, say: Callable[[str], None]
+def _recreate_bucket(
+    options: Options, saved: SavedBucket, tenant: Tenant, origin: AuditOrigin, report: Callable[[str], None]
 ) -> Bucket:
     name = saved.row["name"] or ""
-    keeps_destinations = saved.is_from_here and tenant.created_at == _created(saved.tenant)
-    with transaction.atomic(), connected(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
+    keeps_destinations = saved.is_own_backup and tenant.created_at == _created(saved.tenant)
+    with transaction.atomic(), open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
         limit = Tenant.objects.select_for_update(no_key=True).get(pk=tenant.pk).bucket_limit
         if tenant.buckets.count() >= limit:
             raise TooManyBuckets(limit)
         control: Connection = connections[GLOBAL_ALIAS].connection
-        number = _number(control, regional, saved)
+        number = _choose_bucket_id(control, regional, saved)
         changed = {"id": number, "tenant_id": tenant.pk, "region_id": Region.objects.get(name=options.region).pk}
         try:
             _insert(control, BUCKET, {**saved.row, **changed, "state": BucketPhase.READY.value})
@@ -164,11 +166,11 @@ def _bring_back(
             if keeps_destinations or document["kind"] not in _WITH_DESTINATIONS:
                 _insert(control, DOCUMENT, {**document, "bucket_id": number}, without="id")
             else:
-                say(f"Set the {document['kind']} configuration again: it was for another deployment or tenant.")
+                report(f"Set the {document['kind']} configuration again: it was for another deployment or tenant.")
         if keeps_destinations and (target := _unconfirmed_log_target(saved, tenant)):
-            say(f"Set the logging configuration again: until then, {target!r} of another tenant gets no logs.")
+            report(f"Set the logging configuration again: until then, {target!r} of another tenant gets no logs.")
         audit.record(origin, "bucket.create", name, tenant=tenant.name, after={"name": name, "region": options.region})
-        announce(Changed.BUCKET, name)
+        publish_invalidation(InvalidationKind.BUCKET, name)
         regional.execute(f"DELETE FROM {BUCKET_STATE} WHERE bucket_id = %s", [number])
         _insert(regional, BUCKET_STATE, {**saved.state, "bucket_id": number, "deleted": False})
         regional.commit()  # Commit this first, so that the bucket is never visible without its state.
@@ -184,15 +186,15 @@ def _unconfirmed_log_target(saved: SavedBucket, tenant: Tenant) -> str | None:
     return None if target is None or str(target.pk) in recorded else target.name
 
 
-def _number(control: Connection, regional: Connection, saved: SavedBucket) -> int:
+def _choose_bucket_id(control: Connection, regional: Connection, saved: SavedBucket) -> int:
     """Return the bucket's original id, or a new id if another bucket has used it and rows may still refer to it."""
     query = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND created <> %s::timestamptz"
     was_used = regional.execute(query, [saved.id, saved.state["created"]]).fetchone() is not None
     if was_used or Bucket.objects.filter(pk=saved.id).exists():
         [(number,)] = control.execute("SELECT nextval(%s)", [_SEQUENCE]).fetchall()
         return int(number)
-    if last_numbers(control).get(_SEQUENCE, 0) < saved.id:
-        go_on_after(control, {_SEQUENCE: saved.id})
+    if sequence_values(control).get(_SEQUENCE, 0) < saved.id:
+        advance_sequences(control, {_SEQUENCE: saved.id})
     return saved.id
 
 

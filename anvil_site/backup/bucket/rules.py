@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from anvil_site.backup.bucket.objects import VERSIONS, Report, leave_out
+from anvil_site.backup.bucket.objects import VERSIONS, BucketRestoreReport, exclude_versions
 from anvil_site.backup.bucket.rows import SavedBucket
 from anvil_site.backup.snapshot import Connection
 from anvil_site.backup.targets.base import BackupFailed
@@ -25,7 +25,7 @@ from dataplane.contracts.values import DocumentKind, Versioning
 from dataplane.metadata.models import BucketStateRow
 from s3gateway.http.errors import S3Error
 from s3gateway.routing.addressing import check_key
-from s3gateway.shapes.default_encryption import PLAIN_DEFAULT, DefaultEncryption, read_default_encryption
+from s3gateway.shapes.default_encryption import SSE_S3_DEFAULT, DefaultEncryption, read_default_encryption
 from s3gateway.shapes.public_access import parse_public_access
 from s3gateway.xml.reader import parse
 
@@ -69,16 +69,18 @@ class BucketRules:
             str(key) for key in EncryptionKey.objects.filter(tenant=bucket.tenant).values_list("pk", flat=True)
         ]
 
-    def apply_to_all(self, connection: Connection, report: Report) -> None:
+    def apply_to_all(self, connection: Connection, report: BucketRestoreReport) -> None:
         """Exclude versions that would be unreadable in this bucket.
 
         Raise `BackupFailed` if any remaining version conflicts with the bucket's settings.
         """
-        leave_out(connection, "key = ''", {}, _INVALID_KEY, report)
+        exclude_versions(connection, "key = ''", {}, _INVALID_KEY, report)
         if not self._has_old_number:
-            leave_out(connection, "seal IS NOT NULL", {}, "SSE-C and SSE-KMS bind it to the original bucket", report)
+            exclude_versions(
+                connection, "seal IS NOT NULL", {}, "SSE-C and SSE-KMS bind it to the original bucket", report
+            )
         lost_key = "regexp_replace(seal ->> 'holder', '.*/', '') <> ALL (%(ids)s::text[]) AND seal ? 'holder'"
-        leave_out(connection, lost_key, {"ids": self._key_ids}, "its SSE-KMS key has been deleted", report)
+        exclude_versions(connection, lost_key, {"ids": self._key_ids}, "its SSE-KMS key has been deleted", report)
         for conflict in self._conflicts:
             query = f"SELECT count(*), min(key) FROM {VERSIONS} WHERE {conflict.condition}"
             [(count, key)] = connection.execute(query).fetchall()
@@ -93,20 +95,22 @@ class BucketRules:
                 RETURNING key, version_id
                 """
             for key, version_id in connection.cursor().stream(query, [self._owner]):
-                report.made_private(key, version_id, "its ACL and owner: the bucket in the backup had ACLs disabled")
+                report.record_acl_change(
+                    key, version_id, "its ACL and owner: the bucket in the backup had ACLs disabled"
+                )
             connection.commit()
 
-    def apply_to_keys(self, connection: Connection, keys: Sequence[str], report: Report) -> None:
+    def apply_to_keys(self, connection: Connection, keys: Sequence[str], report: BucketRestoreReport) -> None:
         """Leave out invalid keys, and remove the public grants that are blocked or had no effect."""
         if invalid := [key for key in keys if not _is_valid(key)]:
-            leave_out(connection, "key = ANY (%(keys)s)", {"keys": invalid}, _INVALID_KEY, report)
+            exclude_versions(connection, "key = ANY (%(keys)s)", {"keys": invalid}, _INVALID_KEY, report)
         if self._why_not_public:
             query = f"SELECT id, key, version_id, acl FROM {VERSIONS} WHERE key = ANY (%s) AND acl IS NOT NULL"
             for row_id, key, version_id, text in connection.execute(query, [list(keys)]).fetchall():
                 if is_public(acl := read_acl(text, "")):
                     kept = write_acl(without_public(acl), "")
                     connection.execute(f"UPDATE {VERSIONS} SET acl = %s WHERE id = %s", [kept, row_id])
-                    report.made_private(key, version_id, f"its public grants: {self._why_not_public}")
+                    report.record_acl_change(key, version_id, f"its public grants: {self._why_not_public}")
         connection.commit()
 
 
@@ -135,7 +139,7 @@ def _default_conflicts(saved: SavedBucket, state: BucketStateRow, encryption: st
     Unchanged defaults are ignored, because the versions already coexisted with them.
     """
     now, then = _encryption(encryption), _encryption(saved.document(DocumentKind.ENCRYPTION))
-    if now.algorithm != PLAIN_DEFAULT.algorithm and (now.algorithm, now.key) != (then.algorithm, then.key):
+    if now.algorithm != SSE_S3_DEFAULT.algorithm and (now.algorithm, now.key) != (then.algorithm, then.key):
         reason = f"are not encrypted with {now.algorithm}, which is the bucket's default now. {_OVERRIDE}"
         yield _Conflict("seal IS NULL AND NOT delete_marker", reason)
     if now.refuses_customer_keys and not then.refuses_customer_keys:
@@ -148,4 +152,4 @@ def _default_conflicts(saved: SavedBucket, state: BucketStateRow, encryption: st
 
 
 def _encryption(document: str | None) -> DefaultEncryption:
-    return PLAIN_DEFAULT if document is None else read_default_encryption(document)
+    return SSE_S3_DEFAULT if document is None else read_default_encryption(document)

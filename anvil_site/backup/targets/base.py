@@ -14,13 +14,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
-from anvil_site.backup.targets.external_sort import in_order
+from anvil_site.backup.targets.external_sort import sort_names
 from dataplane.shards.durable_directory import make_durable_directory, sync_directory
 
 CHUNK_BYTES: Final = 1 << 20
 _SMALL_FILE_BYTES: Final = 64 << 20
 _UNFINISHED: Final = ".unfinished."
-_LEFT_BEHIND_SECONDS: Final = 24 * 3600
+_STALE_FILE_SECONDS: Final = 24 * 3600
 
 
 class BackupFailed(Exception):
@@ -31,14 +31,14 @@ class DamagedFile(BackupFailed):
     """A backup file is missing or corrupt. Other files may still be intact."""
 
 
-class Entry(NamedTuple):
+class TargetEntry(NamedTuple):
     name: str
     size: int
     modified: float
     """The modification time in Unix seconds, according to the target's clock."""
 
 
-class Writing(Protocol):
+class TargetWriter(Protocol):
     """A file that is being written. It becomes visible under its name on `commit`."""
 
     def write(self, data: bytes) -> None: ...
@@ -53,7 +53,7 @@ class Writing(Protocol):
 class FileSink(Protocol):
     """A place that files are written to."""
 
-    def create(self, name: str) -> Writing: ...
+    def create(self, name: str) -> TargetWriter: ...
 
 
 class FileSource(Protocol):
@@ -64,10 +64,10 @@ class FileSource(Protocol):
         ...
 
 
-class Target(FileSink, FileSource, Protocol):
+class BackupTarget(FileSink, FileSource, Protocol):
     """A thread-safe storage location for backups. Every method raises `BackupFailed` if the location is unusable."""
 
-    def entries(self, folder: str) -> Iterator[Entry]:
+    def entries(self, folder: str) -> Iterator[TargetEntry]:
         """Yield all files under the folder, recursively, sorted by name."""
         ...
 
@@ -78,12 +78,12 @@ class Target(FileSink, FileSource, Protocol):
 
 def write_file(target: FileSink, name: str, data: bytes) -> None:
     """Write a small file, replacing any that has this name."""
-    writing = target.create(name)
+    writer = target.create(name)
     try:
-        writing.write(data)
-        writing.commit()
+        writer.write(data)
+        writer.commit()
     finally:
-        writing.abandon()
+        writer.abandon()
 
 
 def read_file(target: FileSource, name: str) -> bytes:
@@ -103,9 +103,9 @@ class FolderTarget:
     def __str__(self) -> str:
         return str(self._root)
 
-    def entries(self, folder: str) -> Iterator[Entry]:
+    def entries(self, folder: str) -> Iterator[TargetEntry]:
         try:
-            yield from _below(self._root / folder, f"{folder}/")
+            yield from _walk(self._root / folder, f"{folder}/")
         except OSError as error:
             raise BackupFailed(f"{self._root / folder} cannot be read: {error}") from error
 
@@ -120,9 +120,9 @@ class FolderTarget:
             failure = DamagedFile if error.errno == errno.EIO else BackupFailed
             raise failure(f"{self._root / name} cannot be read: {error}") from error
 
-    def create(self, name: str) -> Writing:
+    def create(self, name: str) -> TargetWriter:
         try:
-            return _FileWriting(self._root / name)
+            return _FileWriter(self._root / name)
         except OSError as error:
             raise BackupFailed(f"{self._root / name} cannot be written: {error}") from error
 
@@ -137,7 +137,7 @@ class FolderTarget:
                 raise BackupFailed(f"{path} cannot be removed: {error}") from error
 
 
-class _FileWriting:
+class _FileWriter:
     def __init__(self, path: Path) -> None:
         make_durable_directory(path.parent, 0o700)
         self._path = path
@@ -165,22 +165,22 @@ class _FileWriting:
         self._temporary.unlink(missing_ok=True)
 
 
-def _below(folder: Path, prefix: str) -> Iterator[Entry]:
+def _walk(folder: Path, prefix: str) -> Iterator[TargetEntry]:
     """Yield the files under a folder in name order. Skip unfinished files, and delete those older than a day."""
     try:
         found = os.scandir(folder)
     except FileNotFoundError:
         return
     with found:
-        for name in in_order(f"{one.name}/" if one.is_dir() else one.name for one in found):
+        for name in sort_names(f"{one.name}/" if one.is_dir() else one.name for one in found):
             if name.endswith("/"):
-                yield from _below(folder / name, prefix + name)
+                yield from _walk(folder / name, prefix + name)
                 continue
             try:
                 status = (folder / name).stat()
             except FileNotFoundError:  # A running backup has renamed or removed the file.
                 continue
             if not name.startswith(_UNFINISHED):
-                yield Entry(prefix + name, status.st_size, status.st_mtime)
-            elif time.time() - status.st_mtime > _LEFT_BEHIND_SECONDS:
+                yield TargetEntry(prefix + name, status.st_size, status.st_mtime)
+            elif time.time() - status.st_mtime > _STALE_FILE_SECONDS:
                 (folder / name).unlink()

@@ -9,18 +9,18 @@ from heapq import merge
 from itertools import islice
 from typing import IO, Final
 
-RUN_NAMES: Final = 10_000
+RUN_LENGTH: Final = 10_000
 """The number of names that are sorted in memory at a time (about a megabyte)."""
-RUNS_AT_ONCE: Final = 32
+MERGE_FAN_IN: Final = 32
 """The number of equally long runs that are merged into one, which limits the number of open files."""
 
 
-def in_order(names: Iterable[str]) -> Iterator[str]:
+def sort_names(names: Iterable[str]) -> Iterator[str]:
     """Read all names, then yield them in sorted order. Raise `OSError` if the temporary directory is full."""
     rest = iter(names)
     levels: list[list[IO[str]]] = []
     try:
-        while len(run := sorted(islice(rest, RUN_NAMES))) == RUN_NAMES:
+        while len(run := sorted(islice(rest, RUN_LENGTH))) == RUN_LENGTH:
             _add(levels, 0, run)
         yield from merge(run, *(_read(file) for files in levels for file in files))
     finally:
@@ -34,7 +34,7 @@ def _add(levels: list[list[IO[str]]], level: int, run: Iterable[str]) -> None:
     files = levels[level]
     files.append(tempfile.TemporaryFile("w+", encoding="ascii"))  # noqa: SIM115 - `in_order` closes it
     files[-1].writelines(json.dumps(name) + "\n" for name in run)
-    if len(files) == RUNS_AT_ONCE:
+    if len(files) == MERGE_FAN_IN:
         _add(levels, level + 1, merge(*map(_read, files)))
         _close(files)
 

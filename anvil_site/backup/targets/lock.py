@@ -13,7 +13,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 
 Result = TypeVar("Result")
 
@@ -21,14 +21,16 @@ _LEASE_SECONDS: Final = 30.0
 _PAUSE_SECONDS: Final = 1.0
 
 
-async def alone(options: Options, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]) -> Result:
+async def run_exclusively(
+    options: Options, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]
+) -> Result:
     """Run `work` under the named lease and return its result.
 
     Wait long enough for the lease of a killed process to expire. Raise `BackupFailed` if another process still holds
     the lease, and `LeaseLostError` if it is lost. Exceptions from `work` propagate.
     """
     leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
-    keeper = LeaseKeeper(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
+    keeper = LeaseManager(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
     deadline = asyncio.get_running_loop().time() + _LEASE_SECONDS + 2 * _PAUSE_SECONDS
     results: list[Result] = []
 

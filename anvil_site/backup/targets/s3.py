@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from anvil.s3.errors import CommandFailed, NotThere
+from anvil.s3.errors import CommandFailed, NotFoundError
 from anvil.s3.protocol import StoredPart, content_md5
-from anvil_cli.s3.client import Place, Store, Upload
-from anvil_site.backup.targets.base import BackupFailed, DamagedFile, Entry, Writing
+from anvil_cli.s3.client import ObjectPath, S3Client, UploadHandle
+from anvil_site.backup.targets.base import BackupFailed, DamagedFile, TargetEntry, TargetWriter
 
 PART_BYTES: Final = 16 << 20
 """The part size. With 10,000 parts it allows files of 156 GiB, thirty times the size of the largest blob."""
@@ -17,55 +17,55 @@ PART_BYTES: Final = 16 << 20
 class S3Target:
     """A backup target in an S3 bucket. The key of `place` is the prefix, which is empty or ends with a slash."""
 
-    def __init__(self, store: Store, place: Place, shown: str) -> None:
+    def __init__(self, store: S3Client, place: ObjectPath, display_name: str) -> None:
         self._store = store
         self._place = place
-        self._shown = shown
+        self._display_name = display_name
 
     def __str__(self) -> str:
-        return self._shown
+        return self._display_name
 
-    def entries(self, folder: str) -> Iterator[Entry]:
+    def entries(self, folder: str) -> Iterator[TargetEntry]:
         start = len(self._place.key)
         try:
-            for one in self._store.objects(self._at(f"{folder}/")):
-                yield Entry(one.key[start:], one.size, one.modified)
+            for one in self._store.objects(self._object_path(f"{folder}/")):
+                yield TargetEntry(one.key[start:], one.size, one.modified)
         except CommandFailed as error:
             raise BackupFailed(f"{self} cannot be listed: {error}") from error
 
     def read(self, name: str) -> Iterator[bytes]:
-        place, offset = self._at(name), 0
+        place, offset = self._object_path(name), 0
         try:
             size = self._store.head(place)[0].size
             while offset < size:
                 last = min(offset + PART_BYTES, size) - 1
                 yield self._store.read(place, {"range": f"bytes={offset}-{last}"})[1]
                 offset = last + 1
-        except NotThere as error:
-            raise DamagedFile(f"{self._shown}{name} is missing") from error
+        except NotFoundError as error:
+            raise DamagedFile(f"{self._display_name}{name} is missing") from error
         except CommandFailed as error:
-            raise BackupFailed(f"{self._shown}{name} cannot be read: {error}") from error
+            raise BackupFailed(f"{self._display_name}{name} cannot be read: {error}") from error
 
-    def create(self, name: str) -> Writing:
-        return _ObjectWriting(self._store, self._at(name), f"{self._shown}{name}")
+    def create(self, name: str) -> TargetWriter:
+        return _ObjectWriter(self._store, self._object_path(name), f"{self._display_name}{name}")
 
     def remove(self, name: str) -> None:
         try:
-            self._store.delete(self._at(name))
+            self._store.delete(self._object_path(name))
         except CommandFailed as error:
-            raise BackupFailed(f"{self._shown}{name} cannot be removed: {error}") from error
+            raise BackupFailed(f"{self._display_name}{name} cannot be removed: {error}") from error
 
-    def _at(self, name: str) -> Place:
-        return Place(self._place.bucket, self._place.key + name)
+    def _object_path(self, name: str) -> ObjectPath:
+        return ObjectPath(self._place.bucket, self._place.key + name)
 
 
-class _ObjectWriting:
-    def __init__(self, store: Store, place: Place, shown: str) -> None:
+class _ObjectWriter:
+    def __init__(self, store: S3Client, place: ObjectPath, display_name: str) -> None:
         self._store = store
         self._place = place
-        self._shown = shown
+        self._display_name = display_name
         self._waiting = bytearray()
-        self._upload: Upload | None = None
+        self._upload: UploadHandle | None = None
         self._parts: list[StoredPart] = []
 
     def write(self, data: bytes) -> None:
@@ -105,4 +105,4 @@ class _ObjectWriting:
             raise self._failed(error) from error
 
     def _failed(self, error: CommandFailed) -> BackupFailed:
-        return BackupFailed(f"{self._shown} cannot be written: {error}")
+        return BackupFailed(f"{self._display_name} cannot be written: {error}")

@@ -16,13 +16,13 @@ from pathlib import Path
 
 import psycopg
 
-from anvil_site.child_process import Account, account_of
+from anvil_site.child_process import UnixAccount, account_of
 from anvil_site.databases.mirrors import wal
 from anvil_site.databases.mirrors.directory import BaseBackup, MirrorDamaged, MirrorDirectory
-from anvil_site.databases.mirrors.primary import Primary, Progress, SlotProgress
-from anvil_site.databases.mirrors.programs import Program, ProgramFailed
+from anvil_site.databases.mirrors.primary import PrimaryServer, SlotProgress, WalProgress
+from anvil_site.databases.mirrors.programs import PostgresProgram, ProgramFailed
 from anvil_site.databases.mirrors.status import MirrorState, MirrorStatus
-from anvil_site.drive_calls import DriveTimeout, describe, on_drive
+from anvil_site.drive_calls import DriveTimeout, call_on_drive, describe_os_error
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.drive_thread import start_drive_call
 
@@ -32,9 +32,9 @@ STALL_SECONDS = 4.0
 """How long commits wait for a mirror that makes no progress. Requests wait 10 seconds for a lock."""
 REPLACE_AFTER_SECONDS = 20.0
 """How long a mirror may make no progress before another store gets one."""
-_LOOK_SECONDS = 1.0
+_DRIVE_TIMEOUT_SECONDS = 1.0
 _RETRY_BACKOFF = Backoff(first_seconds=0.5, factor=2.0, max_seconds=30.0)
-_STREAM_IS_BROKEN = ("has already been removed", "is ahead of the WAL flush position", "has incorrect size")
+_BROKEN_STREAM_MESSAGES = ("has already been removed", "is ahead of the WAL flush position", "has incorrect size")
 
 
 class MirrorLost(Exception):
@@ -42,7 +42,7 @@ class MirrorLost(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class _Files:
+class _FileState:
     base: BaseBackup | None
     base_bytes: int
     checked_at: float
@@ -54,7 +54,7 @@ class Mirror:
     Use it from a single thread; the WAL receiver is killed when that thread exits.
     """
 
-    def __init__(self, files: MirrorDirectory, primary: Primary, *, is_current: bool) -> None:
+    def __init__(self, files: MirrorDirectory, primary: PrimaryServer, *, is_current: bool) -> None:
         self.files = files
         self.is_current = is_current
         """Whether the node's record lists the mirror as holding every acknowledged commit."""
@@ -63,12 +63,12 @@ class Mirror:
         self.fault = ""
         """The reason for the most recent failure of the receiver or a base backup."""
         self._primary = primary
-        self._found = _Files(None, 0, time.time())
+        self._file_state = _FileState(None, 0, time.time())
         self._slot = SlotProgress(None, is_synchronous=False, is_lost=False)
         self._received = 0
         self._target: int | None = None
         self._stalled_seconds = 0.0
-        self._receiver: Program | None = None
+        self._receiver: PostgresProgram | None = None
         self._receiver_retry = _Retry()
         self._job: Future[object] | None = None
         self._job_retry = _Retry()
@@ -107,7 +107,12 @@ class Mirror:
     @property
     def may_be_awaited(self) -> bool:
         """Whether the mirror has a base backup and is so close to the server that commits would hardly wait."""
-        if self._found.base is None or self._job is not None or self._slot.flushed is None or self._stalled_seconds:
+        if (
+            self._file_state.base is None
+            or self._job is not None
+            or self._slot.flushed is None
+            or self._stalled_seconds
+        ):
             return False
         return self._target is not None and self._target - self._slot.flushed <= wal.SEGMENT_BYTES
 
@@ -116,18 +121,18 @@ class Mirror:
         return self.is_awaited and self._slot.is_synchronous and self._has_passed_barrier()
 
     def status(self) -> MirrorStatus:
-        base = self._found.base
+        base = self._file_state.base
         state: MirrorState = "current" if self.is_current else "behind" if base and self.is_stalled else "building"
         segments = 1 if base is None else max(0, self._received - base.start) // wal.SEGMENT_BYTES + 1
-        return MirrorStatus(str(self.files.store), state, self._found.base_bytes + segments * wal.SEGMENT_BYTES)
+        return MirrorStatus(str(self.files.store), state, self._file_state.base_bytes + segments * wal.SEGMENT_BYTES)
 
-    def follow(self, progress: Progress, elapsed_seconds: float) -> None:
+    def follow(self, progress: WalProgress, elapsed_seconds: float) -> None:
         """Record the server's progress and restart the receiver if necessary.
 
         May raise `MirrorLost` or `PrimaryDamaged`.
         """
         self._collect_job(progress)
-        self._look_at_files()
+        self._refresh_file_state()
         if (slot := progress.slots.get(self.files.id)) is None:
             try:
                 self._primary.create_slot(self.files.id)
@@ -136,27 +141,27 @@ class Mirror:
         else:
             self._slot = slot
         self._measure(progress, elapsed_seconds)
-        self._keep_receiving()
+        self._ensure_receiver()
         # A failing primary can cause these faults too, and then the mirror is needed. Wait for a stall to be sure.
         if self.is_stalled and self._slot.is_lost:
             raise MirrorLost("it fell too far behind")
-        if self.is_stalled and any(text in self.fault for text in _STREAM_IS_BROKEN):
+        if self.is_stalled and any(text in self.fault for text in _BROKEN_STREAM_MESSAGES):
             raise MirrorLost(self.fault)
 
     def maintain(self, scrub_interval_seconds: float) -> None:
         """Start a base backup, the deletion of older files or a scrub, if one is due."""
-        base = self._found.base
+        base = self._file_state.base
         if self._job is not None or self._slot.flushed is None or self.is_stalled or not self._job_retry.is_due():
             return
         if base is not None and base != self._pruned_for:
             if self._has_passed_barrier():
                 self._start_job(lambda: self._prune(base))
-        elif base is None or self._received - base.start > max(MIN_WAL_BYTES, self._found.base_bytes):
+        elif base is None or self._received - base.start > max(MIN_WAL_BYTES, self._file_state.base_bytes):
             self._start_job(lambda: self._primary.back_up(self.files))
         elif self._unchecked_from is not None and not self._stalled_seconds:
             start, received, self._unchecked_from = max(base.start, self._unchecked_from), self._received, None
             self._start_job(lambda: _check_wal(self.files, start, received))
-        elif self.is_current and time.time() - self._found.checked_at >= scrub_interval_seconds:
+        elif self.is_current and time.time() - self._file_state.checked_at >= scrub_interval_seconds:
             received = self._received
             self._start_job(lambda: _scrub(self.files, base, received))
 
@@ -187,7 +192,7 @@ class Mirror:
     def _start_job(self, function: Callable[[], object]) -> None:
         self._job, self._barrier = start_drive_call("mirror-job", function), None
 
-    def _collect_job(self, progress: Progress) -> None:
+    def _collect_job(self, progress: WalProgress) -> None:
         if self._job is None:
             # `progress` is known to postdate the last job only in the call after the one that collected the job.
             if self._barrier is None and (self._slot.is_synchronous or not self.is_awaited):
@@ -201,27 +206,29 @@ class Mirror:
         except MirrorDamaged as error:
             raise MirrorLost(str(error)) from error
         except (OSError, ProgramFailed, psycopg.Error) as error:
-            self.fault = describe(error) if isinstance(error, OSError) else " ".join(str(error).split())
+            self.fault = describe_os_error(error) if isinstance(error, OSError) else " ".join(str(error).split())
             if not self.is_current:
                 raise MirrorLost(self.fault) from error
             self._job_retry.failed()
         else:
             self._job_retry = _Retry()
 
-    def _look_at_files(self) -> None:
+    def _refresh_file_state(self) -> None:
         try:
-            self._found = on_drive(self.files.store, lambda _: _look_at(self.files), _LOOK_SECONDS)
+            self._file_state = call_on_drive(
+                self.files.store, lambda _: _read_file_state(self.files), _DRIVE_TIMEOUT_SECONDS
+            )
         except DriveTimeout:
             self._barrier = None  # There may be a base backup that has not been seen yet.
         except FileNotFoundError:
             raise MirrorLost("its files are gone") from None
         except OSError as error:
-            raise MirrorLost(describe(error)) from error
+            raise MirrorLost(describe_os_error(error)) from error
         else:
-            if self._found.base is None and self.is_awaited:
+            if self._file_state.base is None and self.is_awaited:
                 raise MirrorLost("its base backup is gone")
 
-    def _measure(self, progress: Progress, elapsed_seconds: float) -> None:
+    def _measure(self, progress: WalProgress, elapsed_seconds: float) -> None:
         # The server must confirm that commits wait for a current mirror.
         flushed = self._slot.flushed if self._slot.is_synchronous or not self.is_current else None
         if flushed is not None and (flushed > self._received or flushed >= (self._target or progress.flushed)):
@@ -231,19 +238,21 @@ class Mirror:
         else:
             self._stalled_seconds += elapsed_seconds
 
-    def _keep_receiving(self) -> None:
+    def _ensure_receiver(self) -> None:
         if self._receiver is not None and not self._receiver.is_running():
             self.fault = self._receiver.messages() or "its WAL receiver was killed"
             self.close()
         if self._receiver is None and self._receiver_retry.is_due():
             self._receiver_retry.failed()  # The attempt counts as failed until it makes progress.
             try:
-                account = on_drive(self.files.store, self._prepare_receiver, _LOOK_SECONDS)
-                self._receiver = Program("pg_receivewal", self._primary.receiver_arguments(self.files), account=account)
+                account = call_on_drive(self.files.store, self._prepare_receiver, _DRIVE_TIMEOUT_SECONDS)
+                self._receiver = PostgresProgram(
+                    "pg_receivewal", self._primary.receiver_arguments(self.files), account=account
+                )
             except OSError as error:
-                self.fault = describe(error)
+                self.fault = describe_os_error(error)
 
-    def _prepare_receiver(self, _: Path) -> Account | None:
+    def _prepare_receiver(self, _: Path) -> UnixAccount | None:
         self.files.prepare_for_receiver()
         if numbers := wal.segments_in(self.files.wal):
             # Start one segment earlier to include the record that extends into the last one.
@@ -267,14 +276,14 @@ class _Retry:
         self._due_at = time.monotonic() + _RETRY_BACKOFF.delay_seconds(self.failures)
 
 
-def _look_at(files: MirrorDirectory) -> _Files:
+def _read_file_state(files: MirrorDirectory) -> _FileState:
     files.wal.stat()
     base = next(iter(files.base_backups()), None)
     try:
         checked_at = files.checked_marker.stat().st_mtime
     except FileNotFoundError:
         checked_at = 0.0
-    return _Files(base, 0 if base is None else base.path.stat().st_size, checked_at)
+    return _FileState(base, 0 if base is None else base.path.stat().st_size, checked_at)
 
 
 def _scrub(files: MirrorDirectory, base: BaseBackup, received: int) -> None:
@@ -284,7 +293,7 @@ def _scrub(files: MirrorDirectory, base: BaseBackup, received: int) -> None:
     except OSError as error:
         if error.errno != errno.EIO:
             raise
-        raise MirrorDamaged(f"its base backup cannot be read: {describe(error)}") from error
+        raise MirrorDamaged(f"its base backup cannot be read: {describe_os_error(error)}") from error
     _check_wal(files, base.start, received)
     files.checked_marker.touch()
 

@@ -20,13 +20,13 @@ import psycopg
 
 from anvil_site.databases.mirrors.directory import MirrorDirectory
 from anvil_site.databases.mirrors.mirror import MIN_WAL_BYTES, Mirror, MirrorLost
-from anvil_site.databases.mirrors.placement import Placement
-from anvil_site.databases.mirrors.primary import Primary, PrimaryDamaged, Progress
+from anvil_site.databases.mirrors.placement import MirrorPlacement
+from anvil_site.databases.mirrors.primary import PrimaryDamaged, PrimaryServer, WalProgress
 from anvil_site.databases.mirrors.primary_check import PrimaryCheck
 from anvil_site.databases.mirrors.status import DatabaseStatus
-from anvil_site.databases.wal_activity import WrittenLog
-from anvil_site.drive_calls import describe, on_drive
-from anvil_site.storage_layout import Layout
+from anvil_site.databases.wal_activity import WalActivity
+from anvil_site.drive_calls import call_on_drive, describe_os_error
+from anvil_site.storage_layout import StorageLayout
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.runtime.failpoints import hit
@@ -43,7 +43,7 @@ _COOLDOWN = Backoff(first_seconds=2.0, factor=2.0, max_seconds=600.0)
 
 
 @dataclass(frozen=True, slots=True)
-class StoreRoom:
+class MirrorStoreInfo:
     """The device, free space and mirrors of a store that responds and accepts writes."""
 
     device: int
@@ -52,10 +52,10 @@ class StoreRoom:
     """The mirror directories in it, including those that are no longer in use."""
 
 
-class Stores(Protocol):
+class MirrorStores(Protocol):
     """The interface to the node's stores and the node record that is saved on them."""
 
-    def usable(self) -> Mapping[Path, StoreRoom]: ...
+    def usable(self) -> Mapping[Path, MirrorStoreInfo]: ...
 
     def record_mirrors(self, mirrors: Sequence[MirrorDirectory]) -> None:
         """Durably record that exactly these mirrors are current. Raises OSError."""
@@ -64,13 +64,13 @@ class Stores(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Upkeep:
+class MirrorMaintenance:
     """The settings for building, replacing and checking mirrors.
 
     A command that runs the database has none, and only streams WAL to the current mirrors.
     """
 
-    placement: Placement
+    placement: MirrorPlacement
     retained_wal_bytes: int
     scrub_interval_seconds: float
     on_failure: Callable[[str], None]
@@ -87,23 +87,23 @@ class MirrorSet:
 
     def __init__(
         self,
-        layout: Layout,
-        primary: Primary,
+        layout: StorageLayout,
+        primary: PrimaryServer,
         current: Sequence[MirrorDirectory],
-        stores: Stores,
-        upkeep: Upkeep | None,
+        stores: MirrorStores,
+        upkeep: MirrorMaintenance | None,
     ) -> None:
         self._layout = layout
         self._primary = primary
         self._stores = stores
-        self._upkeep = upkeep
-        self._wanted = upkeep.placement.wanted_mirrors(layout.root) if upkeep else len(current)
+        self._maintenance = upkeep
+        self._target_count = upkeep.placement.wanted_mirrors(layout.root) if upkeep else len(current)
         self._mirrors = [Mirror(files, primary, is_current=True) for files in current]
         self._check = PrimaryCheck(primary)
-        self._log = WrittenLog(layout.postgres)
-        self._asked_at = float("-inf")
+        self._log = WalActivity(layout.postgres)
+        self._polled_at = float("-inf")
         self._is_configured = False
-        self._is_tidy = False
+        self._slots_are_clean = False
         self._is_recorded = True
         """Whether the list of mirrors recorded on the stores is known to match `current()`."""
         self._faults: dict[Path, _Fault] = {}
@@ -127,7 +127,7 @@ class MirrorSet:
 
     def cancel_backups(self) -> None:
         """End base backups and checks, which would delay the shutdown of the server."""
-        self._upkeep = None
+        self._maintenance = None
         self._primary.cancel_backups()
 
     def stop(self) -> None:
@@ -147,7 +147,7 @@ class MirrorSet:
             except psycopg.Error as error:  # The server is restarting, so nothing is being committed.
                 self._check.note_error(error)
             except OSError as error:
-                logger.warning("Cannot update the database's mirrors", extra={"reason": describe(error)})
+                logger.warning("Cannot update the database's mirrors", extra={"reason": describe_os_error(error)})
                 self._note_full_drive(error)
             except Exception:  # Commits would wait forever if this thread ended.
                 logger.exception("Supervision of the database's mirrors failed")
@@ -161,7 +161,7 @@ class MirrorSet:
     def _note_full_drive(self, error: OSError) -> None:
         """Report a failure if the primary store is too full to release a stalled mirror, even without its ballast."""
         is_blocked = any(mirror.is_awaited and mirror.is_stalled for mirror in self._mirrors)
-        if error.errno in (errno.ENOSPC, errno.EDQUOT) and is_blocked and (upkeep := self._upkeep) is not None:
+        if error.errno in (errno.ENOSPC, errno.EDQUOT) and is_blocked and (upkeep := self._maintenance) is not None:
             upkeep.on_failure(f"The primary store {self._layout.root} is full.")
 
     def _tick(self, elapsed_seconds: float) -> None:
@@ -170,11 +170,11 @@ class MirrorSet:
         `elapsed_seconds` is the intended pause before this call, so that time during which the whole process was
         suspended does not count as a stall.
         """
-        upkeep = self._upkeep
+        upkeep = self._maintenance
         if self._is_idle():
             return
         progress = self._primary.progress()
-        self._asked_at = time.monotonic()
+        self._polled_at = time.monotonic()
         for mirror in tuple(self._mirrors):
             try:
                 mirror.follow(progress, elapsed_seconds)
@@ -186,33 +186,33 @@ class MirrorSet:
         if not self._is_recorded:
             self._record(self.current())
         if upkeep is not None:
-            self._keep_up(upkeep, progress)
+            self._maintain(upkeep, progress)
 
     def _is_idle(self) -> bool:
-        if not self._wanted and not self._mirrors and self._is_tidy:
+        if not self._target_count and not self._mirrors and self._slots_are_clean:
             self._primary.close()
             self._delete_unused()
             return True
-        is_settled = self._is_tidy and self._is_recorded and all(mirror.is_settled for mirror in self._mirrors)
-        return self._log.is_untouched() and is_settled and time.monotonic() - self._asked_at < _IDLE_SECONDS
+        is_settled = self._slots_are_clean and self._is_recorded and all(mirror.is_settled for mirror in self._mirrors)
+        return self._log.is_untouched() and is_settled and time.monotonic() - self._polled_at < _IDLE_SECONDS
 
-    def _keep_up(self, upkeep: Upkeep, progress: Progress) -> None:
-        if self._wanted and not self._is_configured:
+    def _maintain(self, upkeep: MirrorMaintenance, progress: WalProgress) -> None:
+        if self._target_count and not self._is_configured:
             self._primary.limit_retained_wal(upkeep.retained_wal_bytes)
             self._is_configured = True
-        if self._wanted:
+        if self._target_count:
             self._check.run(progress.checksum_failures, upkeep.scrub_interval_seconds)
         for mirror in self._mirrors:
             self._promote(mirror)
             if not self._check.damage:
                 mirror.maintain(upkeep.scrub_interval_seconds)
         if not self._check.damage:
-            self._arrange(upkeep.placement)
+            self._place_mirrors(upkeep.placement)
             self._delete_unused()
         unused_slots = progress.slots.keys() - {mirror.files.id for mirror in self._mirrors}
         for mirror_id in unused_slots:
             self._primary.drop_slot(mirror_id)
-        self._is_tidy = not unused_slots
+        self._slots_are_clean = not unused_slots
         if all(mirror.is_current for mirror in self._mirrors):
             self._complete.set()
 
@@ -262,31 +262,34 @@ class MirrorSet:
         seconds = _COOLDOWN.next_seconds(earlier.cooldown_seconds if earlier else 0.0)
         self._faults[store] = _Fault(reason, seconds, time.monotonic() + seconds)
 
-    def _arrange(self, placement: Placement) -> None:
+    def _place_mirrors(self, placement: MirrorPlacement) -> None:
         """Build mirrors on the best stores, and discard the others once those are current."""
         usable = self._stores.usable()
-        sound = [mirror for mirror in self._mirrors if not mirror.needs_replacement]
-        occupied = [mirror.files.store for mirror in sorted(sound, key=lambda mirror: not mirror.is_current)]
+        healthy = [mirror for mirror in self._mirrors if not mirror.needs_replacement]
+        occupied = [mirror.files.store for mirror in sorted(healthy, key=lambda mirror: not mirror.is_current)]
         devices = {path: room.device for path, room in usable.items() if path in occupied or self._is_free(path)}
         # A drive that is slow for a moment keeps its mirror. It counts as a device of its own meanwhile.
         devices |= {path: -1 - number for number, path in enumerate(occupied) if path not in usable}
         used = [usable[self._layout.root].device] if self._layout.root in usable else []
-        chosen = placement.choose(self._wanted, devices, occupied, used)
+        chosen = placement.choose(self._target_count, devices, occupied, used)
         if not set(chosen) <= set(occupied):
             # A store with room for the next base backup is better, but a tight one is better than no mirror.
             size_bytes = self._database_bytes()
             for needed_bytes in (2 * size_bytes + MIN_WAL_BYTES + _SLACK_BYTES, size_bytes + _SLACK_BYTES):
-                roomy = {
+                with_space = {
                     path: device
                     for path, device in devices.items()
                     if path in occupied or usable[path].free_bytes >= needed_bytes
                 }
-                chosen, self._needed_bytes = placement.choose(self._wanted, roomy, occupied, used), needed_bytes
-                if len(chosen) == self._wanted:
+                chosen, self._needed_bytes = (
+                    placement.choose(self._target_count, with_space, occupied, used),
+                    needed_bytes,
+                )
+                if len(chosen) == self._target_count:
                     break
         for store in (path for path in chosen if path not in occupied):
             self._build(store)
-        if sum(files.store in chosen for files in self.current()) >= self._wanted:
+        if sum(files.store in chosen for files in self.current()) >= self._target_count:
             for mirror in [mirror for mirror in self._mirrors if mirror.files.store not in chosen]:
                 self._discard(mirror, mirror.reason if mirror.needs_replacement else "")
 
@@ -307,9 +310,9 @@ class MirrorSet:
     def _build(self, store: Path) -> None:
         files = MirrorDirectory.new(store)
         try:
-            on_drive(store, lambda _: files.create(), 2.0)
+            call_on_drive(store, lambda _: files.create(), 2.0)
         except OSError as error:
-            self._note_fault(store, describe(error))
+            self._note_fault(store, describe_os_error(error))
         else:
             self._mirrors.append(Mirror(files, self._primary, is_current=False))
             logger.info("Building a database mirror", extra={"path": str(store)})
@@ -325,7 +328,7 @@ class MirrorSet:
             self._deletions[files] = start_drive_call("mirror-job", files.delete)
 
     def _report(self) -> None:
-        upkeep = self._upkeep
+        upkeep = self._maintenance
         if upkeep is None:
             return
         if self._check.damage and self.current() and upkeep.on_damage is not None:
@@ -333,7 +336,7 @@ class MirrorSet:
         status = self.status()
         if status != self._published:
             try:
-                on_drive(self._layout.root, lambda _: status.write(self._layout))
+                call_on_drive(self._layout.root, lambda _: status.write(self._layout))
             except OSError:
                 return  # The primary store's monitor reports this failure.
             self._published = status
@@ -347,7 +350,9 @@ class MirrorSet:
         )
         unrecorded = "" if self._is_recorded else "The list of the database's mirrors cannot be written to the stores."
         problems = tuple(filter(None, (self._damage_problem(), self._shortage_problem(), unrecorded, *failing)))
-        return DatabaseStatus(str(self._layout.root), self._wanted, mirrors, problems, tuple(self._stores.notices()))
+        return DatabaseStatus(
+            str(self._layout.root), self._target_count, mirrors, problems, tuple(self._stores.notices())
+        )
 
     def _damage_problem(self) -> str:
         if not self._check.damage:
@@ -359,14 +364,14 @@ class MirrorSet:
 
     def _shortage_problem(self) -> str:
         count = len(self.current())
-        if count >= self._wanted:
+        if count >= self._target_count:
             return ""
-        sentences = [f"The embedded database has {count} of {self._wanted} current mirrors."]
+        sentences = [f"The embedded database has {count} of {self._target_count} current mirrors."]
         others = [mirror for mirror in tuple(self._mirrors) if not mirror.is_current]
         for mirror in others:
             state = f"is behind: {mirror.reason}" if mirror.is_stalled else "is being built"
             sentences.append(f"The mirror on {mirror.files.store} {state}.")
-        if count + sum(not mirror.needs_replacement for mirror in others) < self._wanted:
+        if count + sum(not mirror.needs_replacement for mirror in others) < self._target_count:
             sentences += [f"The mirror on {path} failed: {fault.reason}." for path, fault in dict(self._faults).items()]
             room = f" with {self._needed_bytes >> 20} MiB free" if self._needed_bytes else ""
             sentences.append(f"Another mirror needs a working store{room}: replace the failed drive or free space.")

@@ -17,7 +17,7 @@ def tolerated_losses(store_count: int) -> int:
 
 
 @dataclass(frozen=True, slots=True)
-class Placement:
+class MirrorPlacement:
     paths: Sequence[Path]
     """All storage paths of the node."""
     choice: Literal["auto", "off"] | Sequence[Path]

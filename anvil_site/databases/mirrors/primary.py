@@ -14,7 +14,7 @@ import psycopg
 from psycopg import sql
 
 from anvil_site.databases.mirrors.directory import BaseBackup, MirrorDirectory
-from anvil_site.databases.mirrors.programs import Program, ProgramFailed
+from anvil_site.databases.mirrors.programs import PostgresProgram, ProgramFailed
 from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
 from anvil_site.durable_files import write_private
 
@@ -53,7 +53,7 @@ class SlotProgress:
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class WalProgress:
     flushed: int
     """The WAL position that the server has synced."""
     checksum_failures: int
@@ -88,7 +88,7 @@ def write_configuration(directory: Path, mirror_ids: Collection[str]) -> None:
     write_private(directory / _CONFIGURATION_FILE, text.encode(), inherit_owner=True)
 
 
-class Primary:
+class PrimaryServer:
     """A client for managing replication on the embedded server.
 
     Methods raise psycopg.Error while the server is unavailable. `back_up` and `check` may be called from any thread;
@@ -98,19 +98,19 @@ class Primary:
     def __init__(self, server: EmbeddedPostgres) -> None:
         self._server = server
         self._connection: psycopg.Connection[Any] | None = None
-        self._programs: set[Program] = set()
+        self._programs: set[PostgresProgram] = set()
 
     @property
     def directory(self) -> Path:
         return self._server.directory
 
-    def progress(self) -> Progress:
+    def progress(self) -> WalProgress:
         [(flushed, failures, slots)] = self._execute(_PROGRESS, SLOT_PREFIX)
         by_id = {
             name.removeprefix(SLOT_PREFIX): SlotProgress(position, bool(is_synchronous), bool(is_lost))
             for name, position, is_synchronous, is_lost in slots
         }
-        return Progress(flushed, failures, by_id)
+        return WalProgress(flushed, failures, by_id)
 
     def size_bytes(self) -> int:
         [(size,)] = self._execute("SELECT sum(pg_database_size(oid))::bigint FROM pg_database")
@@ -168,16 +168,16 @@ class Primary:
             self._connection.close()
 
     @contextmanager
-    def _base_backup(self, *target: str) -> Iterator[Program]:
+    def _base_backup(self, *target: str) -> Iterator[PostgresProgram]:
         common = ("--dbname", self._server.url("postgres"), "--wal-method=none", "--checkpoint=fast", "--no-manifest")
-        with closing(Program("pg_basebackup", [*common, *target], read_output=True)) as program:
+        with closing(PostgresProgram("pg_basebackup", [*common, *target], read_output=True)) as program:
             self._programs.add(program)
             try:
                 yield program
             finally:
                 self._programs.discard(program)
 
-    def _confirm(self, program: Program) -> None:
+    def _confirm(self, program: PostgresProgram) -> None:
         """Wait for `pg_basebackup` to finish, and raise `PrimaryDamaged` if files are corrupt or missing.
 
         The program verifies page checksums but silently skips missing table files, so those are checked separately.

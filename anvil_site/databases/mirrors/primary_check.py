@@ -8,7 +8,7 @@ from concurrent.futures import Future
 
 import psycopg
 
-from anvil_site.databases.mirrors.primary import Primary, PrimaryDamaged, reports_damage
+from anvil_site.databases.mirrors.primary import PrimaryDamaged, PrimaryServer, reports_damage
 from anvil_site.databases.mirrors.programs import ProgramFailed
 from dataplane.runtime.drive_thread import start_drive_call
 
@@ -18,7 +18,7 @@ _RETRY_SECONDS = 30.0
 
 
 class PrimaryCheck:
-    def __init__(self, primary: Primary) -> None:
+    def __init__(self, primary: PrimaryServer) -> None:
         self.damage = ""
         """A description of the known damage, or "" if there is none."""
         self._primary = primary

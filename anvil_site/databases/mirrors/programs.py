@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.child_process import Account, before_exec
+from anvil_site.child_process import UnixAccount, make_preexec_fn
 from anvil_site.databases.postgres import find_binaries, program_environment
 
 _MAX_MESSAGE_BYTES = 4096
@@ -18,11 +18,16 @@ class ProgramFailed(Exception):
     """A program exited with an error. The message contains the end of its error output."""
 
 
-class Program:
+class PostgresProgram:
     """A running program. Its error output is collected in memory, because any drive may be full or hang."""
 
     def __init__(
-        self, name: str, arguments: Sequence[str | Path], *, account: Account | None = None, read_output: bool = False
+        self,
+        name: str,
+        arguments: Sequence[str | Path],
+        *,
+        account: UnixAccount | None = None,
+        read_output: bool = False,
     ) -> None:
         """Start the program, as `account` if one is given. Raises OSError."""
         self._name = name
@@ -36,7 +41,7 @@ class Program:
                 env=program_environment(),
                 cwd="/",
                 start_new_session=True,
-                preexec_fn=before_exec(signal.SIGKILL, account, search_all_paths=account is not None),  # noqa: PLW1509
+                preexec_fn=make_preexec_fn(signal.SIGKILL, account, search_all_paths=account is not None),  # noqa: PLW1509
             )
         except BaseException:
             self._errors.close()
@@ -80,9 +85,9 @@ class Program:
                 self._process.stdout.close()
 
 
-def output_of(name: str, *arguments: str | Path) -> str:
+def capture_output(name: str, *arguments: str | Path) -> str:
     """Run a program and return its standard output, whatever its exit status. Raises OSError."""
-    program = Program(name, arguments, read_output=True)
+    program = PostgresProgram(name, arguments, read_output=True)
     try:
         return program.read().decode(errors="replace")
     finally:

@@ -6,7 +6,7 @@ import dataclasses
 import json
 from typing import Literal
 
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 
 MirrorState = Literal["current", "building", "behind"]
 """The state of a mirror.
@@ -40,14 +40,14 @@ class DatabaseStatus:
     def current_mirrors(self) -> int:
         return sum(mirror.state == "current" for mirror in self.mirrors)
 
-    def write(self, layout: Layout) -> None:
+    def write(self, layout: StorageLayout) -> None:
         """Replace the published status. It is not synced, because it only describes the running node."""
         temporary = layout.database_status.with_suffix(".new")
         temporary.write_text(json.dumps(dataclasses.asdict(self), indent=1))
         temporary.replace(layout.database_status)
 
 
-def read_database_status(layout: Layout) -> DatabaseStatus | None:
+def read_database_status(layout: StorageLayout) -> DatabaseStatus | None:
     """Return the published status, or None unless a node with an embedded database runs on `layout`."""
     try:
         document = json.loads(layout.database_status.read_bytes())

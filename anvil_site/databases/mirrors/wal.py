@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from anvil_site.databases.mirrors.programs import output_of
+from anvil_site.databases.mirrors.programs import capture_output
 
 SEGMENT_BYTES = 16 << 20
 PARTIAL_SUFFIX = ".partial"
@@ -45,7 +45,7 @@ def format_position(position: int) -> str:
 
 def read_control_data(data_directory: Path) -> ControlData | None:
     """Return the control data, or None if the file is missing or damaged."""
-    text = output_of("pg_controldata", data_directory)
+    text = capture_output("pg_controldata", data_directory)
     identifier = re.search(r"^Database system identifier: +(\d+)$", text, re.MULTILINE)
     redo = re.search(r"^Latest checkpoint's REDO location: +(\S+)$", text, re.MULTILINE)
     if identifier is None or redo is None:
@@ -84,7 +84,7 @@ def valid_end(segments: Mapping[int, Path], start: int) -> int:
         with (links / segment_name(following)).open("wb") as empty:
             empty.truncate(SEGMENT_BYTES)
         bounds = (segment_name(first), segment_name(following))
-        summary = output_of("pg_waldump", "--stats", "--path", links, "--start", format_position(start), *bounds)
+        summary = capture_output("pg_waldump", "--stats", "--path", links, "--start", format_position(start), *bounds)
     found = re.search(r"^WAL statistics between \S+ and (\S+):$", summary, re.MULTILINE)
     return parse_position(found[1]) if found else 0
 

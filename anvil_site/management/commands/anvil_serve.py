@@ -7,7 +7,7 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, load_options
 from control.management.command import AnvilCommand
 
@@ -34,7 +34,7 @@ class Command(AnvilCommand):
         environ = environment_with_flags(os.environ, flags)
         try:
             options = load_options(environ)
-        except BadOptions as error:
+        except InvalidOptions as error:
             sys.stderr.write(f"anvil: {error}\n")
             sys.exit(USAGE)
         # Export the flags, so that this process and its children see the same options.

@@ -7,9 +7,14 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.management.backup_command import BackupCommand, add_adopt, run_with_progress, target_of
+from anvil_site.management.backup_command import (
+    BackupCommand,
+    add_adopt_argument,
+    run_with_progress,
+    target_from_argument,
+)
 from control.management.arguments import limit
-from control.management.output import FAILED
+from control.management.output import EXIT_FAILURE
 
 
 class Command(BackupCommand):
@@ -25,36 +30,36 @@ class Command(BackupCommand):
         parser.add_argument(
             "--verify", action="store_true", help="read the new backup again and repair it, before any is removed"
         )
-        add_adopt(parser)
+        add_adopt_argument(parser)
 
     def run(self, **given: Any) -> None:
         from anvil_site.backup.create import create
-        from anvil_site.backup.progress import Progress
+        from anvil_site.backup.progress import BackupProgress
         from anvil_site.configuration.option_sources import load_options
 
-        target, progress = target_of(given["target"]), Progress()
+        target, progress = target_from_argument(given["target"]), BackupProgress()
         chosen = {name: given[name] for name in ("keep", "verify", "adopt")}
-        made = run_with_progress(create(load_options(os.environ), target, progress, **chosen), progress)
-        manifest = made.manifest
+        result = run_with_progress(create(load_options(os.environ), target, progress, **chosen), progress)
+        manifest = result.manifest
         self.show(
             {
                 "backup": manifest.id,
-                "deployment": made.deployment,
+                "deployment": result.deployment,
                 "instant": manifest.instant,
                 "rows": progress.rows,
                 "blobs": manifest.blobs["rows"],
                 "blobs_written": progress.blobs,
                 "bytes_written": progress.bytes,
-                "repaired": made.repaired,
+                "repaired": result.repaired,
                 "unreadable": manifest.unreadable,
-                "removed": made.removed,
-                "foreign": made.foreign,
+                "removed": result.removed,
+                "foreign": result.foreign,
                 "server_keys": sorted(manifest.keys),
             }
         )
-        for problem in made.problems:
+        for problem in result.problems:
             self.stderr.write(problem)
-        if made.foreign and given["keep"] is not None:
+        if result.foreign and given["keep"] is not None:
             self.stderr.write("Backups that are not known to be from this deployment are kept; --adopt includes them.")
-        if manifest.unreadable or made.problems:
-            sys.exit(FAILED)
+        if manifest.unreadable or result.problems:
+            sys.exit(EXIT_FAILURE)

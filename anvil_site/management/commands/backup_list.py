@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-from anvil_site.backup.targets.base import BackupFailed, Target
-from anvil_site.management.backup_command import BackupCommand, place_of, target_of
-from control.management.output import FAILED
+from anvil_site.backup.targets.base import BackupFailed, BackupTarget
+from anvil_site.management.backup_command import BackupCommand, location_from_argument, target_from_argument
+from control.management.output import EXIT_FAILURE
 
 _COLUMNS: Final = ("backup", "region", "version", "rows", "blobs", "unreadable", "server_keys", "deployment")
 
@@ -19,7 +19,7 @@ class Command(BackupCommand):
     def run(self, **given: Any) -> None:
         from anvil_site.backup.manifest import complete_backups
 
-        place, target = place_of(given["target"]), target_of(given["target"])
+        place, target = location_from_argument(given["target"]), target_from_argument(given["target"])
         if place.is_local and not Path(place.text).is_dir():
             raise BackupFailed(f"There is no folder {place.text!r}. Check the path, and that its drive is mounted.")
         found, rows = complete_backups(target), []
@@ -30,10 +30,10 @@ class Command(BackupCommand):
                 self.stderr.write(str(error))
         self.list(rows, columns=_COLUMNS)
         if len(rows) < len(found):
-            sys.exit(FAILED)
+            sys.exit(EXIT_FAILURE)
 
 
-def _row(target: Target, backup_id: str) -> dict[str, Any]:
+def _row(target: BackupTarget, backup_id: str) -> dict[str, Any]:
     from anvil_site.backup.manifest import read_deployment, read_manifest
 
     manifest = read_manifest(target, backup_id)

@@ -9,16 +9,21 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.backup.manifest import Manifest, chosen
-from anvil_site.backup.progress import Progress
-from anvil_site.backup.targets.base import Target
-from anvil_site.management.backup_command import BackupCommand, add_backup, run_with_progress, target_of
-from control.management.output import FAILED, USAGE, printable
+from anvil_site.backup.manifest import Manifest, select_manifest
+from anvil_site.backup.progress import BackupProgress
+from anvil_site.backup.targets.base import BackupTarget
+from anvil_site.management.backup_command import (
+    BackupCommand,
+    add_backup_argument,
+    run_with_progress,
+    target_from_argument,
+)
+from control.management.output import EXIT_FAILURE, EXIT_USAGE, printable
 
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
-_OF_A_BUCKET: Final = ("into", "allow_recreated_tenant", "ignore_new_defaults")
+_BUCKET_OPTIONS: Final = ("into", "allow_recreated_tenant", "ignore_new_defaults")
 
 
 class Command(BackupCommand):
@@ -28,11 +33,11 @@ class Command(BackupCommand):
         "interrupted, run it again. Remotes, webhooks and backup schedules come back paused. With --bucket the "
         "cluster may be in use. Exit 1 if anything was left out."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         super().arguments(parser)
-        add_backup(parser)
+        add_backup_argument(parser)
         only = parser.add_mutually_exclusive_group()
         only.add_argument(
             "--region-only",
@@ -62,25 +67,32 @@ class Command(BackupCommand):
     def run(self, **given: Any) -> None:
         from anvil_site.configuration.option_sources import load_options
 
-        if given["bucket"] is None and (stray := [name for name in _OF_A_BUCKET if given[name] not in (None, False)]):
-            raise CommandError(f"--{stray[0].replace('_', '-')} needs --bucket", returncode=USAGE)
+        if given["bucket"] is None and (
+            stray := [name for name in _BUCKET_OPTIONS if given[name] not in (None, False)]
+        ):
+            raise CommandError(f"--{stray[0].replace('_', '-')} needs --bucket", returncode=EXIT_USAGE)
         if "" in (given["bucket"], given["into"]):
-            raise CommandError("--bucket and --into need the name of a bucket", returncode=USAGE)
-        target = target_of(given["target"])
+            raise CommandError("--bucket and --into need the name of a bucket", returncode=EXIT_USAGE)
+        target = target_from_argument(given["target"])
         restore = self._restore_all if given["bucket"] is None else self._restore_bucket
-        if not restore(load_options(os.environ), target, chosen(target, given["backup"]), given):
-            sys.exit(FAILED)
+        if not restore(load_options(os.environ), target, select_manifest(target, given["backup"]), given):
+            sys.exit(EXIT_FAILURE)
 
-    def _restore_bucket(self, options: Options, target: Target, manifest: Manifest, given: dict[str, Any]) -> bool:
-        from anvil_site.backup.bucket.objects import Report
+    def _restore_bucket(
+        self, options: Options, target: BackupTarget, manifest: Manifest, given: dict[str, Any]
+    ) -> bool:
+        from anvil_site.backup.bucket.objects import BucketRestoreReport
         from anvil_site.backup.bucket.restore import BucketRestore
-        from anvil_site.backup.bucket.rows import BucketRequest
-        from anvil_site.management.local_node import node_here
+        from anvil_site.backup.bucket.rows import BucketRestoreRequest
+        from anvil_site.management.local_node import require_local_node
 
-        progress, report = Progress(), Report(self.stderr.write)
-        request = BucketRequest(given["bucket"], self.origin(given), **{name: given[name] for name in _OF_A_BUCKET})
+        progress, report = BackupProgress(), BucketRestoreReport(self.stderr.write)
+        request = BucketRestoreRequest(
+            given["bucket"], self.origin(given), **{name: given[name] for name in _BUCKET_OPTIONS}
+        )
         run_with_progress(
-            BucketRestore(options, node_here(), target, manifest, progress, report=report).run(request), progress
+            BucketRestore(options, require_local_node(), target, manifest, progress, report=report).run(request),
+            progress,
         )
         self.show(
             {
@@ -104,13 +116,18 @@ class Command(BackupCommand):
             )
         return not report.left_out
 
-    def _restore_all(self, options: Options, target: Target, manifest: Manifest, given: dict[str, Any]) -> bool:
-        from anvil_site.backup.paused_work import advice, paused_work
-        from anvil_site.backup.restore import Request, restore
-        from anvil_site.management.local_node import node_here
+    def _restore_all(self, options: Options, target: BackupTarget, manifest: Manifest, given: dict[str, Any]) -> bool:
+        from anvil_site.backup.paused_work import paused_work, resume_instructions
+        from anvil_site.backup.restore import BackupRestoreRequest, restore
+        from anvil_site.management.local_node import require_local_node
 
-        progress, request = Progress(), Request(self.origin(given), given["region_only"], given["without_pgvector"])
-        losses = run_with_progress(restore(options, node_here(), target, manifest, progress, request=request), progress)
+        progress, request = (
+            BackupProgress(),
+            BackupRestoreRequest(self.origin(given), given["region_only"], given["without_pgvector"]),
+        )
+        losses = run_with_progress(
+            restore(options, require_local_node(), target, manifest, progress, request=request), progress
+        )
         for damage in losses.damaged:
             self.stderr.write(damage)
         paused = paused_work(options.region)
@@ -133,6 +150,6 @@ class Command(BackupCommand):
                 "Clients use the access keys of the backup; those in credentials.env of this node are gone. "
                 "Replace them in that file, in aliases and in your shell with a key of the original cluster."
             )
-        for line in advice(paused, options):
+        for line in resume_instructions(paused, options):
             self.stderr.write(printable(line))
         return not (losses.damaged or losses.unreadable)

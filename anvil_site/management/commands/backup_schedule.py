@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING, Any, Final
 from django.core.management.base import CommandError
 
 from anvil_site.backup.targets.base import BackupFailed
-from anvil_site.management.backup_command import BackupCommand, add_adopt, place_of
-from control.backup_destination import BackupPlace
+from anvil_site.management.backup_command import BackupCommand, add_adopt_argument, location_from_argument
+from control.backup_destination import BackupDestination
 from control.management.arguments import limit
-from control.management.output import USAGE
+from control.management.output import EXIT_USAGE
 
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
 _COLUMNS: Final = ("place", "node", "every_seconds", "keep", "due", "last_backup", "last_error", "verified", "paused")
 _PERIOD: Final = re.compile(r"(\d{1,6})([mhd])")
-_LONGEST_DAYS: Final = 24_000
+_MAX_DAYS: Final = 24_000
 """The maximum period, which must fit in 31 bits when stored in seconds."""
-_SECONDS: Final = {"m": 60, "h": 3600, "d": 86400}
+_UNIT_SECONDS: Final = {"m": 60, "h": 3600, "d": 86400}
 
 
 class Command(BackupCommand):
@@ -31,7 +31,7 @@ class Command(BackupCommand):
         "folder is that of this node; the credential for a bucket is stored encrypted. An existing schedule keeps the "
         "settings that are not given, and stays paused without --resume."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument(
@@ -45,39 +45,39 @@ class Command(BackupCommand):
             metavar="TIME",
             help="how often a backup is read again and repaired, or `never`; default: 7d",
         )
-        add_adopt(parser)
+        add_adopt_argument(parser)
         only = parser.add_mutually_exclusive_group()
         only.add_argument("--remove", action="store_true", help="end the schedule; its backups stay")
         only.add_argument("--resume", action="store_true", help="resume a schedule that a restore has paused")
 
     def run(self, **given: Any) -> None:
         from anvil_site.configuration.option_sources import load_options
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.models import Region
         from control.services import backup_schedules
 
         options = load_options(os.environ)
         region, text, origin = Region.objects.get(name=options.region), given["target"], self.origin(given)
-        settings = backup_schedules.Settings(given["every"], given["keep"], given["verify_every"])
+        settings = backup_schedules.ScheduleSettings(given["every"], given["keep"], given["verify_every"])
         if text is None:
-            if given["remove"] or given["resume"] or given["adopt"] or settings != backup_schedules.Settings():
-                raise CommandError("name the PLACE of the schedule", returncode=USAGE)
+            if given["remove"] or given["resume"] or given["adopt"] or settings != backup_schedules.ScheduleSettings():
+                raise CommandError("name the PLACE of the schedule", returncode=EXIT_USAGE)
             self.list([_row(schedule) for schedule in region.backup_schedules.all()], columns=_COLUMNS)
             return
         # A restored schedule may name an alias that this node does not have.
         if (given["remove"] or given["resume"]) and not region.backup_schedules.filter(place=text).exists():
-            text = place_of(text).text
+            text = location_from_argument(text).text
         if given["remove"]:
             backup_schedules.remove(region, text, origin=origin)
             self.show({"removed": text})
             return
-        key_ring = installed().key_ring
-        paused = backup_schedules.scheduled(region, text) if given["resume"] else None
-        place = place_of(text) if paused is None else backup_schedules.place_of(paused, key_ring)
+        key_ring = get_deployment().key_ring
+        paused = backup_schedules.get_schedule(region, text) if given["resume"] else None
+        place = location_from_argument(text) if paused is None else backup_schedules.destination_of(paused, key_ring)
         if place.session_token:
             raise CommandError(
                 f"The credential for {place.text} is temporary. A schedule needs a permanent access key.",
-                returncode=USAGE,
+                returncode=EXIT_USAGE,
             )
         node_id = _node_id() if place.is_local else ""
         backup_schedules.validate_period(given["every"])
@@ -89,27 +89,27 @@ class Command(BackupCommand):
         if schedule.paused:
             self.stderr.write("The schedule is paused. Run the command with --resume to start it.")
 
-    def _check_owner(self, options: Options, place: BackupPlace, *, adopt: bool) -> None:
-        from anvil_site.backup.deployment import Deployment
-        from anvil_site.backup.ownership import ForeignPlaceError, claim, require_usable
-        from anvil_site.backup.targets.locations import target_at
+    def _check_owner(self, options: Options, place: BackupDestination, *, adopt: bool) -> None:
+        from anvil_site.backup.deployment import DeploymentIdentity
+        from anvil_site.backup.ownership import ForeignTargetError, claim, require_usable
+        from anvil_site.backup.targets.locations import open_target
 
-        target, deployment = target_at(place), Deployment.of(options)
+        target, deployment = open_target(place), DeploymentIdentity.of(options)
         if adopt:
             claim(target, deployment, adopt=True)
             return
         try:
             require_usable(target, deployment)
-        except ForeignPlaceError:
+        except ForeignTargetError:
             raise
         except BackupFailed as error:
             self.stderr.write(f"The place cannot be used at the moment: {error}")
 
 
 def _node_id() -> str:
-    from anvil_site.management.local_node import node_here
+    from anvil_site.management.local_node import require_local_node
 
-    return node_here().node_id
+    return require_local_node().node_id
 
 
 def _row(schedule: Any) -> dict[str, Any]:
@@ -132,9 +132,9 @@ def _period(text: str) -> int:
     match = _PERIOD.fullmatch(text)
     if match is None:
         raise ArgumentTypeError(f"{text!r} is not a time as 30m, 6h or 1d")
-    seconds = int(match[1]) * _SECONDS[match[2]]
-    if not 0 < seconds <= _LONGEST_DAYS * _SECONDS["d"]:
-        raise ArgumentTypeError(f"{text!r} is not between 1m and {_LONGEST_DAYS}d")
+    seconds = int(match[1]) * _UNIT_SECONDS[match[2]]
+    if not 0 < seconds <= _MAX_DAYS * _UNIT_SECONDS["d"]:
+        raise ArgumentTypeError(f"{text!r} is not between 1m and {_MAX_DAYS}d")
     return seconds
 
 

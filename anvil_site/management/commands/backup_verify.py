@@ -8,8 +8,13 @@ from argparse import ArgumentParser
 from collections.abc import Iterable
 from typing import Any
 
-from anvil_site.management.backup_command import BackupCommand, add_backup, run_with_progress, target_of
-from control.management.output import FAILED
+from anvil_site.management.backup_command import (
+    BackupCommand,
+    add_backup_argument,
+    run_with_progress,
+    target_from_argument,
+)
+from control.management.output import EXIT_FAILURE
 
 
 class Command(BackupCommand):
@@ -20,18 +25,18 @@ class Command(BackupCommand):
 
     def arguments(self, parser: ArgumentParser) -> None:
         super().arguments(parser)
-        add_backup(parser)
+        add_backup_argument(parser)
         parser.add_argument(
             "--repair", action="store_true", help="copy damaged content again now; run it on a node that owns PLACE"
         )
 
     def run(self, **given: Any) -> None:
-        from anvil_site.backup.manifest import chosen
-        from anvil_site.backup.progress import Progress
+        from anvil_site.backup.manifest import select_manifest
+        from anvil_site.backup.progress import BackupProgress
         from anvil_site.backup.verify import verify
 
-        target, progress = target_of(given["target"]), Progress()
-        manifest = chosen(target, given["backup"])
+        target, progress = target_from_argument(given["target"]), BackupProgress()
+        manifest = select_manifest(target, given["backup"])
         findings: Iterable[str] = verify(target, manifest, progress)
         damaged = repaired = 0
         if given["repair"]:
@@ -56,4 +61,4 @@ class Command(BackupCommand):
         if damaged:
             if not given["repair"]:
                 self.stderr.write("Add --repair to copy content again. Damaged metadata needs a new backup.")
-            sys.exit(FAILED)
+            sys.exit(EXIT_FAILURE)

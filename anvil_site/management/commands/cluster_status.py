@@ -15,14 +15,19 @@ from django.db import DatabaseError, InterfaceError
 
 from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.management.local_node import local_url, node_here
-from anvil_site.node.cluster.membership_feed import feed_path, look
-from anvil_site.node.database_access import install_deployment, open_databases, point_django_at, urls_by_alias
+from anvil_site.management.local_node import local_url, require_local_node
+from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
+from anvil_site.node.database_access import (
+    configure_django_databases,
+    install_deployment,
+    open_databases,
+    urls_by_alias,
+)
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability.process_statistics import age_seconds
-from control.management.output import FAILED, ControlCommand, printable
+from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.sizes import in_units
-from gossip.view import SeenMember, View
+from gossip.view import MembershipView, MemberView
 
 COLUMNS = ("node", "state", "since", "address", "region", "cell", "stores", "free", "version")
 DATABASE_COLUMNS = ("database", "path", "state", "size")
@@ -39,7 +44,7 @@ class Command(ControlCommand):
     )
 
     def run(self, **options: Any) -> None:
-        node = node_here()
+        node = require_local_node()
         view = _view(node)
         document = _document()
         members = view.members if view is not None else (_single_member(node, document),)
@@ -52,7 +57,7 @@ class Command(ControlCommand):
         if waiting:
             self.stderr.write(f"The node is not ready: {waiting}")
         if waiting or not document["well"]:
-            sys.exit(FAILED)
+            sys.exit(EXIT_FAILURE)
 
     def _write_details(self, document: dict[str, Any]) -> None:
         if "healing" in document:
@@ -70,22 +75,22 @@ class Command(ControlCommand):
 
 def _document() -> dict[str, Any]:
     """Return the cluster status from the databases, or a report of the outage if they are unreachable."""
-    from control.deployment import installed
+    from control.deployment import get_deployment
     from control.management.cluster_rows import cluster_document
     from control.management.store_rows import database_row
     from control.services import cluster_status
 
-    given = open_databases(load_options(os.environ), may_make=False)
-    point_django_at(urls_by_alias(given))
+    given = open_databases(load_options(os.environ), may_create=False)
+    configure_django_databases(urls_by_alias(given))
     install_deployment(given)
     try:
         return cluster_document(cluster_status.status())
     except (DatabaseError, InterfaceError) as error:
         reason = " ".join(str(error).split())
-        database = installed().database()
-        troubles = [f"The state of repairs is unknown: the database is unreachable: {reason}"]
-        troubles += database.problems if database is not None else ()
-        return {"well": False, "troubles": troubles, "database": database_row(database)}
+        database = get_deployment().database()
+        problems = [f"The state of repairs is unknown: the database is unreachable: {reason}"]
+        problems += database.problems if database is not None else ()
+        return {"well": False, "troubles": problems, "database": database_row(database)}
 
 
 def _database_lines(database: dict[str, Any]) -> list[dict[str, Any]]:
@@ -97,11 +102,11 @@ def _database_lines(database: dict[str, Any]) -> list[dict[str, Any]]:
     ]
 
 
-def _single_member(node: RunningNode, document: dict[str, Any]) -> SeenMember:
+def _single_member(node: RunningNode, document: dict[str, Any]) -> MemberView:
     """Describe a node that runs alone as gossip would. Its space is zero while the database is unreachable."""
     row: dict[str, Any] = next((each for each in document.get("nodes", ()) if each["node_id"] == node.node_id), {})
-    away = document.get("stores", {}).get("away", ())
-    return SeenMember(
+    unavailable = document.get("stores", {}).get("away", ())
+    return MemberView(
         node_id=node.node_id,
         state="alive",
         since=row["started_at"].timestamp() if row else time.time() - age_seconds(node.pid),
@@ -109,13 +114,13 @@ def _single_member(node: RunningNode, document: dict[str, Any]) -> SeenMember:
         region=node.region,
         cell=row.get("cell") or "",
         version=row.get("version", __version__),
-        stores=sum(store.number not in away for store in node.stores),
+        stores=sum(store.number not in unavailable for store in node.stores),
         capacity_bytes=row.get("capacity_bytes", 0),
         free_bytes=row.get("free_bytes", 0),
     )
 
 
-def _row(member: SeenMember) -> dict[str, Any]:
+def _row(member: MemberView) -> dict[str, Any]:
     return {
         "node_id": member.node_id,
         "state": member.state,
@@ -130,7 +135,7 @@ def _row(member: SeenMember) -> dict[str, Any]:
     }
 
 
-def _line(member: SeenMember) -> dict[str, Any]:
+def _line(member: MemberView) -> dict[str, Any]:
     row = _row(member)
     gib = member.free_bytes / (1 << 30), member.capacity_bytes / (1 << 30)
     return {
@@ -142,15 +147,15 @@ def _line(member: SeenMember) -> dict[str, Any]:
     }
 
 
-def _view(node: RunningNode) -> View | None:
+def _view(node: RunningNode) -> MembershipView | None:
     """Return the members as the node sees them, or None if it runs alone. Raise `CommandError` if it is down."""
     if not node.cluster_addresses:
         _require_listening()
         return None
     try:
-        return look(feed_path(node.socket_dir), _TIMEOUT_SECONDS)
+        return fetch_view(feed_path(node.socket_dir), _TIMEOUT_SECONDS)
     except (OSError, ValueError) as error:
-        raise CommandError(f"The node's steward does not answer: {error}", returncode=FAILED) from error
+        raise CommandError(f"The node's steward does not answer: {error}", returncode=EXIT_FAILURE) from error
 
 
 def _require_listening() -> None:
@@ -161,5 +166,5 @@ def _require_listening() -> None:
     except OSError as error:
         raise CommandError(
             f"The node does not answer at {url.netloc}: {error.strerror or error}. Start it with `anvil serve`.",
-            returncode=FAILED,
+            returncode=EXIT_FAILURE,
         ) from error

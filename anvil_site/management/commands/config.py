@@ -8,8 +8,8 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.configuration.option_definition import BadOptions, Option
-from anvil_site.configuration.option_sources import load_options, text_of
+from anvil_site.configuration.option_definition import InvalidOptions, Option
+from anvil_site.configuration.option_sources import format_option_value, load_options
 from anvil_site.configuration.options import OPTIONS, Options
 from control.management.command import AnvilCommand
 
@@ -28,10 +28,10 @@ class Command(AnvilCommand):
     def handle(self, *_: Any, **given: Any) -> None:
         try:
             options = load_options(os.environ)
-        except BadOptions as error:
+        except InvalidOptions as error:
             self.stderr.write(str(error))
             sys.exit(USAGE)
-        rows = [row_of(option, options) for option in OPTIONS]
+        rows = [option_row(option, options) for option in OPTIONS]
         match given["format"]:
             case "json":
                 self.stdout.write(json.dumps(rows, indent=2))
@@ -44,10 +44,10 @@ class Command(AnvilCommand):
                     self.stdout.write(f"{row['option']:<{width}}  {row['value']}")
 
 
-def row_of(option: Option, options: Options) -> dict[str, str]:
+def option_row(option: Option, options: Options) -> dict[str, str]:
     value = getattr(options, option.name)
     is_set = value not in (None, ())
-    shown = ("(set)" if option.secret else text_of(value)) if is_set else ""
+    shown = ("(set)" if option.secret else format_option_value(value)) if is_set else ""
     return {
         "option": option.variable,
         "value": shown,

@@ -12,7 +12,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from control.management.output import FAILED, ControlCommand
+from control.management.output import EXIT_FAILURE, ControlCommand
 
 
 class Command(ControlCommand):
@@ -26,16 +26,16 @@ class Command(ControlCommand):
         parser.add_argument("--log", type=Path, help="the node's log, of which the last 16 MiB are added")
 
     def run(self, **given: Any) -> None:
-        from anvil_site.management.diagnostics import facts
+        from anvil_site.management.diagnostics import collect_diagnostics
 
         path = Path(given["file"] or f"anvil-debug-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.tar.gz")
         try:
             descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         except OSError as error:
-            raise CommandError(f"{path} cannot be written: {error.strerror}", returncode=FAILED) from error
+            raise CommandError(f"{path} cannot be written: {error.strerror}", returncode=EXIT_FAILURE) from error
         names = []
         with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w:gz") as bundle:
-            for name, data in facts(given["log"]):
+            for name, data in collect_diagnostics(given["log"]):
                 member = tarfile.TarInfo(name)
                 member.size, member.mtime, member.mode = len(data), int(time.time()), 0o600
                 bundle.addfile(member, io.BytesIO(data))

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.local_node import local_url, open_directly
+from anvil_site.management.local_node import local_url, open_without_proxy
 from control.management.command import AnvilCommand
 
 _TIMEOUT_SECONDS = 5.0
@@ -30,7 +30,7 @@ class Command(AnvilCommand):
         if not url.startswith(("http://", "https://")):
             raise CommandError(f"{url} is not an http address", returncode=USAGE)
         try:
-            with open_directly(url, _TIMEOUT_SECONDS) as reply:
+            with open_without_proxy(url, _TIMEOUT_SECONDS) as reply:
                 self.stdout.write(reply.read().decode(), ending="")
         except urllib.error.HTTPError as error:
             self.stdout.write(error.read().decode(errors="replace"), ending="")

@@ -10,12 +10,12 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from anvil.s3.errors import FAILED, CommandFailed, UsageMistaken
-from anvil_cli.output import Output
-from anvil_cli.s3.client import Place
-from anvil_cli.s3_import.buckets import SKIPPABLE, import_bucket, report_deleted_buckets
-from anvil_cli.s3_import.context import Options
-from anvil_cli.session import Session
+from anvil.s3.errors import EXIT_FAILURE, CommandFailed, UsageError
+from anvil_cli.output import CommandOutput
+from anvil_cli.s3.client import ObjectPath
+from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
+from anvil_cli.s3_import.context import ImportOptions
+from anvil_cli.session import CommandSession
 from control.management.command import AnvilCommand
 
 
@@ -43,9 +43,9 @@ class Command(AnvilCommand):
         add(
             "--skip",
             action="append",
-            choices=SKIPPABLE,
+            choices=SKIPPABLE_SETTINGS,
             metavar="SETTING",
-            help=f"neither copy nor check this setting; may be repeated: {', '.join(SKIPPABLE)}",
+            help=f"neither copy nor check this setting; may be repeated: {', '.join(SKIPPABLE_SETTINGS)}",
         )
         add(
             "--journal",
@@ -57,9 +57,9 @@ class Command(AnvilCommand):
         add("--json", action="store_true", help="one JSON object for each bucket")
 
     def handle(self, *_: Any, **given: Any) -> None:
-        output = Output(as_json=given["json"])
+        output = CommandOutput(as_json=given["json"])
         state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state")
-        options = Options(
+        options = ImportOptions(
             given["journal"] or state / "anvil" / "imports",
             given["delete"],
             given["delete_all"],
@@ -68,7 +68,7 @@ class Command(AnvilCommand):
             frozenset(given["skip"] or ()),
         )
         try:
-            _import(Session(os.environ, output, given["jobs"]), given["sources"], given["to"], options)
+            _import(CommandSession(os.environ, output, given["jobs"]), given["sources"], given["to"], options)
         except CommandFailed as error:
             raise CommandError(str(error), returncode=error.status) from error
         except KeyboardInterrupt:  # Threads may be waiting for the network.
@@ -77,18 +77,18 @@ class Command(AnvilCommand):
         finally:
             output.close()
         if output.has_failed:
-            raise CommandError("the import is incomplete; see the lines above", returncode=FAILED)
+            raise CommandError("the import is incomplete; see the lines above", returncode=EXIT_FAILURE)
 
 
-def _import(session: Session, sources: list[str], to: str, options: Options) -> None:
+def _import(session: CommandSession, sources: list[str], to: str, options: ImportOptions) -> None:
     destination = session.remote(to)
     remotes = [session.remote(text) for text in sources]
     if destination.place.bucket or any(remote.alias == destination.alias for remote in remotes):
-        raise UsageMistaken(f"--to {to!r} must be an alias of another store, as `new:`: buckets keep their names")
+        raise UsageError(f"--to {to!r} must be an alias of another store, as `new:`: buckets keep their names")
     target = session.store(destination)
     for remote in remotes:
         source = session.store(remote)
-        places = [remote.place] if remote.place.bucket else [Place(name) for name, _ in source.buckets()]
+        places = [remote.place] if remote.place.bucket else [ObjectPath(name) for name, _ in source.buckets()]
         for place in places:
             import_bucket(source, target, place, options, workers=session.workers, output=session.output)
         if not remote.place.bucket:

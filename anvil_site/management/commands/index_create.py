@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_json_request
 from control.management.command import AnvilCommand
 from dataplane.search.model.languages import DEFAULT_LANGUAGE, LANGUAGES
 
@@ -46,7 +46,7 @@ class Command(AnvilCommand):
             definition["language"] = given["language"]
         if given["fields_only"]:
             definition["fields_only"] = True
-        ask(caller_of_environment(), "PUT", bucket, {"searchIndex": ""}, definition)
+        send_json_request(require_endpoint(), "PUT", bucket, {"searchIndex": ""}, definition)
         self.stdout.write(f"The index is being built; `anvil index show s3://{bucket}` says when it is ready.")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_json_request
 from control.management.command import AnvilCommand
 
 
@@ -17,4 +17,4 @@ class Command(AnvilCommand):
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, _prefix = bucket_and_prefix(given["target"])
-        ask(caller_of_environment(), "DELETE", bucket, {"searchIndex": ""})
+        send_json_request(require_endpoint(), "DELETE", bucket, {"searchIndex": ""})

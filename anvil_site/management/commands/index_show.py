@@ -6,9 +6,9 @@ import json
 from argparse import ArgumentParser
 from typing import Any
 
-from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_json_request
 from control.management.command import AnvilCommand
-from dataplane.search.model.texts import Reason
+from dataplane.search.model.texts import MissingTextReason
 
 
 class Command(AnvilCommand):
@@ -18,18 +18,18 @@ class Command(AnvilCommand):
         parser.add_argument("target", metavar="s3://BUCKET")
         parser.add_argument(
             "--reason",
-            choices=[reason.value for reason in Reason],
+            choices=[reason.value for reason in MissingTextReason],
             help="list the files with this reason (default: all reasons but binary, picture and empty)",
         )
         parser.add_argument("--all", action="store_true", help="list all of these files, not only the first 100")
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, _prefix = bucket_and_prefix(given["target"])
-        caller, query = caller_of_environment(), {"searchIndex": "", "reason": given["reason"] or ""}
-        found = page = ask(caller, "GET", bucket, {**query, "counts": ""})
+        caller, query = require_endpoint(), {"searchIndex": "", "reason": given["reason"] or ""}
+        found = page = send_json_request(caller, "GET", bucket, {**query, "counts": ""})
         while (after := page.pop("next_after", None)) and given["all"]:
             page.pop("incomplete", None)
-            page = ask(caller, "GET", bucket, {**query, "after": after})
+            page = send_json_request(caller, "GET", bucket, {**query, "after": after})
             found["failed"] |= page["failed"]
         self.stdout.write(json.dumps(found, indent=2, ensure_ascii=False))
         if after:

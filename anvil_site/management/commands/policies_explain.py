@@ -29,20 +29,20 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from anvil_site.explain.explanation import explain
-        from control.explanations import AccessQuestion
-        from control.iam.keys import TEMPORARY_KEY
-        from control.services.lookup import credential_of
+        from control.explanations import AccessQuery
+        from control.iam.keys import TEMPORARY_KEY_PREFIX
+        from control.services.lookup import get_credential
 
         client_id = options["client_id"]
-        if client_id.startswith(TEMPORARY_KEY):
+        if client_id.startswith(TEMPORARY_KEY_PREFIX):
             raise InvalidArgument(
                 "client id",
                 client_id,
                 "temporary credentials are not stored. For those of a user name the user's own client id; what a role "
                 "may do is in its policies (aws iam list-attached-role-policies, list-role-policies).",
             )
-        question = AccessQuestion(
-            credential_of(client_id).app,
+        question = AccessQuery(
+            get_credential(client_id).app,
             options["action"],
             options["resource"],
             source_ip=options["source_ip"],
@@ -51,6 +51,6 @@ class Command(ControlCommand):
         )
         node = load_options(os.environ)
         found = explain(question, accountless=node.accountless_tenant, region=node.region)
-        voices = [f"{voice.effect}: {voice.source}, {voice.statement}" for voice in found.voices]
-        shown = {"allowed": found.decision.allowed, "reason": found.decision.reason.value, "who_speaks_of_it": voices}
+        rules = [f"{rule.effect}: {rule.source}, {rule.statement}" for rule in found.voices]
+        shown = {"allowed": found.decision.allowed, "reason": found.decision.reason.value, "who_speaks_of_it": rules}
         self.show({**shown, "note": found.note} if found.note else shown)

@@ -10,16 +10,16 @@ from typing import TYPE_CHECKING, Any
 
 from django.core.management.base import CommandError
 
-from control.management.output import FAILED, LIST_LIMIT_CEILING, USAGE, ControlCommand
+from control.management.output import EXIT_FAILURE, EXIT_USAGE, MAX_LIST_LIMIT, ControlCommand
 
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
     from anvil_site.snapshots.local_files import StorePath
-    from anvil_site.snapshots.recovery.restoration import Outcome
+    from anvil_site.snapshots.recovery.restoration import RecoveryResult
 
 WAITING = 3
 INCOMPLETE = 4
-_JSON_ROWS = LIST_LIMIT_CEILING
+_JSON_ROWS = MAX_LIST_LIMIT
 """The maximum number of lost objects in JSON output, which is built in memory. Other formats list them all."""
 
 
@@ -30,7 +30,7 @@ class Command(ControlCommand):
         "interrupted, run it again. Exit 0: everything came back; 1: nothing was recovered; 3: it has yet to run on "
         "other nodes; 4: the databases are recovered, but some data is lost."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--list", action="store_true", help="only list the snapshots in this node's stores")
@@ -48,11 +48,11 @@ class Command(ControlCommand):
         import psycopg
 
         from anvil_site.backup.targets.base import BackupFailed
-        from anvil_site.configuration.option_definition import BadOptions
+        from anvil_site.configuration.option_definition import InvalidOptions
         from anvil_site.configuration.option_sources import load_options
-        from anvil_site.databases.external_checks import UnfitDatabase
+        from anvil_site.databases.external_checks import UnsuitableDatabase
         from anvil_site.databases.postgres import EmbeddedPostgresError
-        from anvil_site.node.database_access import NothingThere
+        from anvil_site.node.database_access import StorageNotInitialized
         from anvil_site.snapshots.local_files import find_stores
         from anvil_site.storage_layout import StorageError
 
@@ -65,42 +65,44 @@ class Command(ControlCommand):
                 self._list_snapshots(stores)
             else:
                 self._recover(options, stores, given)
-        except BadOptions as error:
-            raise CommandError(str(error), returncode=USAGE) from error
-        except (BackupFailed, EmbeddedPostgresError, NothingThere, StorageError, UnfitDatabase) as error:
-            raise CommandError(str(error), returncode=FAILED) from error
+        except InvalidOptions as error:
+            raise CommandError(str(error), returncode=EXIT_USAGE) from error
+        except (BackupFailed, EmbeddedPostgresError, StorageNotInitialized, StorageError, UnsuitableDatabase) as error:
+            raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         except psycopg.Error as error:
             reason = " ".join(str(error).split())
             advice = "Correct that and run the command again."
-            raise CommandError(f"The database refused a step: {reason}. {advice}", returncode=FAILED) from error
+            raise CommandError(f"The database refused a step: {reason}. {advice}", returncode=EXIT_FAILURE) from error
         except BrokenPipeError:
             raise
         except OSError as error:
             advice = "Run the command as the account that runs the node, and leave failed drives out of STORAGE_PATH."
-            raise CommandError(f"A store cannot be read: {error}. {advice}", returncode=FAILED) from error
+            raise CommandError(f"A store cannot be read: {error}. {advice}", returncode=EXIT_FAILURE) from error
 
     def _list_snapshots(self, stores: Sequence[StorePath]) -> None:
-        from anvil_site.snapshots.descriptor import Descriptor
+        from anvil_site.snapshots.descriptor import SnapshotDescriptor
         from anvil_site.snapshots.layout import snapshot_name
         from anvil_site.snapshots.reader import LocalShardFiles
-        from anvil_site.snapshots.recovery.selection import descriptors
+        from anvil_site.snapshots.recovery.selection import read_descriptors
 
         files = LocalShardFiles(stores)
-        found, rows = descriptors(files), []
+        found, rows = read_descriptors(files), []
         for prefix in sorted({prefix for prefix, _ in files.pieces()}, reverse=True):
             descriptor = found.get(prefix)
             row = {"snapshot": snapshot_name(prefix), "region": None, "database": None, "files": f"{prefix}*"}
-            if isinstance(descriptor, Descriptor):
+            if isinstance(descriptor, SnapshotDescriptor):
                 rows.append(row | {"state": "finished", "region": descriptor.region, "database": descriptor.lineage})
             else:
                 rows.append(row | {"state": "unfinished" if descriptor is None else "damaged"})
         self.list(rows, columns=("snapshot", "state", "region", "database", "files"))
 
     def _recover(self, options: Options, stores: Sequence[StorePath], given: dict[str, Any]) -> None:
-        from anvil_site.snapshots.recovery.procedure import Request, Waiting
-        from anvil_site.snapshots.recovery.session import recovery_on_this_node
+        from anvil_site.snapshots.recovery.procedure import PendingNodes, RecoveryRequest
+        from anvil_site.snapshots.recovery.session import open_recovery
 
-        request = Request(given["snapshot"], given["region_only"], given["without_missing_nodes"], self.origin(given))
+        request = RecoveryRequest(
+            given["snapshot"], given["region_only"], given["without_missing_nodes"], self.origin(given)
+        )
         unreadable: list[dict[str, Any]] = []
 
         def show_lost(page: Sequence[dict[str, Any]]) -> None:
@@ -109,9 +111,9 @@ class Command(ControlCommand):
             else:
                 self.list(page, columns=("state", "bucket", "key", "version", "upload"))
 
-        with recovery_on_this_node(options, stores, request, self.stderr.write) as recovery:
+        with open_recovery(options, stores, request, self.stderr.write) as recovery:
             outcome = recovery.run(show_lost)
-        if isinstance(outcome, Waiting):
+        if isinstance(outcome, PendingNodes):
             raise CommandError(
                 f"The recovery is not finished. Run `anvil recover` on these nodes too: {', '.join(outcome.nodes)}. "
                 "If they are lost, run it here again with --without-missing-nodes.",
@@ -124,7 +126,7 @@ class Command(ControlCommand):
             sys.exit(INCOMPLETE)
 
 
-def _summary(outcome: Outcome) -> dict[str, Any]:
+def _summary(outcome: RecoveryResult) -> dict[str, Any]:
     return {
         "snapshot": outcome.snapshot,
         "instant": outcome.instant,
@@ -139,7 +141,7 @@ def _summary(outcome: Outcome) -> dict[str, Any]:
     }
 
 
-def _conclusion(outcome: Outcome) -> list[str]:
+def _conclusion(outcome: RecoveryResult) -> list[str]:
     from dataplane.search.vectors.item_rows import VectorsUnavailable
 
     sentences = []

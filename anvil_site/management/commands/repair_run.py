@@ -13,14 +13,14 @@ from django.core.management.base import CommandError
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.management import verification
-from anvil_site.node.inspection import stores_away
+from anvil_site.node.inspection import unavailable_stores
 from anvil_site.node.processes.running_node import read_running_node
 from anvil_site.node.state.primary_store import find_layout
 from control.management.arguments import add_limit
-from control.management.output import FAILED, ControlCommand
+from control.management.output import EXIT_FAILURE, ControlCommand
 from control.services.repair import repair, repair_pause, repair_wait
 from dataplane.contracts.values import StoreRecord
-from dataplane.jobs.verify.verdicts import Depth
+from dataplane.jobs.verify.verdicts import VerifyDepth
 
 POLL_SECONDS = 0.5
 
@@ -30,7 +30,7 @@ class Command(ControlCommand):
         "Scrub the stores, scan for missing shards and orphan files, and repair what is found, now. With --wait: "
         "wait until that is done, then verify everything; exit 1 if something is still degraded."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument(
@@ -60,13 +60,13 @@ class Command(ControlCommand):
         options = load_options(os.environ)
         _require_node(options)
         stores = verification.stores_to_verify(options)
-        away = stores_away(stores)
-        for number, reason in away.items():
+        unavailable = unavailable_stores(stores)
+        for number, reason in unavailable.items():
             self.stderr.write(f"Store {number} is unreachable and not waited for: {reason}")
         origin = self.origin(given)
         if pause := repair_pause.current(options.region):
             if given["wait"]:
-                raise CommandError(f"{pause}. Resume repairs first: anvil repair resume", returncode=FAILED)
+                raise CommandError(f"{pause}. Resume repairs first: anvil repair resume", returncode=EXIT_FAILURE)
             self.stderr.write(f"{pause}; damage found now is repaired after `anvil repair resume`.")
         if not given["wait"]:
             busy = repair.run(
@@ -87,29 +87,29 @@ class Command(ControlCommand):
     def _wait(self, options: Options, stores: list[StoreRecord], given: dict[str, Any]) -> None:
         progress = verification.progress_line()
         deadline = time.monotonic() + given["timeout"] if given["timeout"] else None
-        waiting = repair_wait.WaitForRepair(
+        waiter = repair_wait.RepairTracker(
             options.region,
             origin=self.origin(given),
             numbers=given["store"],
             remove_orphans=given["remove_orphans"],
         )
-        while not waiting.look(skipped=stores_away(stores)):
+        while not waiter.look(skipped=unavailable_stores(stores)):
             if deadline is not None and time.monotonic() >= deadline:
                 progress("")
                 raise CommandError(
-                    f"Not done within {given['timeout']:g} s: {waiting.standing()}. It continues in the background; "
+                    f"Not done within {given['timeout']:g} s: {waiter.standing()}. It continues in the background; "
                     "anvil repair status shows the progress.",
-                    returncode=FAILED,
+                    returncode=EXIT_FAILURE,
                 )
-            progress(waiting.standing())
+            progress(waiter.standing())
             time.sleep(POLL_SECONDS)
         progress("")
 
     def _verify(self, options: Options, stores: list[StoreRecord], given: dict[str, Any]) -> None:
-        depth = Depth.QUICK if given["quick"] else Depth.FRAMES
+        depth = VerifyDepth.QUICK if given["quick"] else VerifyDepth.FRAMES
         report = verification.VerifyReport(self, given["format"], given["limit"])
-        wanted = verification.Wanted(verification.all_buckets(options.region), "", depth)
-        verification.verify_and_exit(options, stores, wanted, report)
+        scope = verification.VerifyScope(verification.all_buckets(options.region), "", depth)
+        verification.verify_and_exit(options, stores, scope, report)
 
 
 def _require_node(options: Options) -> None:
@@ -121,5 +121,5 @@ def _require_node(options: Options) -> None:
         return  # The node runs under another account.
     except (OSError, ValueError) as error:
         raise CommandError(
-            f"No node runs on {layout.root}; repairs run in the node: start it ({error}).", returncode=FAILED
+            f"No node runs on {layout.root}; repairs run in the node: start it ({error}).", returncode=EXIT_FAILURE
         ) from error

@@ -11,13 +11,13 @@ from typing import Any, Final, TypeAlias
 
 from django.core.management.base import CommandError
 
-from anvil_site.s3_requests import ask, bucket_and_prefix, caller_of_environment
+from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_json_request
 from control.management.command import AnvilCommand
 from control.management.output import printable
 
 Page: TypeAlias = Mapping[str, Any]
 
-_PAGE: Final = 1_000
+_PAGE_SIZE: Final = 1_000
 _MORE: Final = "These are the first {count} hits, and there {are} more. Raise --limit, or use --all."
 _INCOMPLETE: Final = (
     "The result is incomplete, because the search reached a limit. "
@@ -100,12 +100,14 @@ class Command(AnvilCommand):
             "near": _near(given["near"], given["vector"]),
             "after": given["after"],
         }
-        caller = caller_of_environment()
+        caller = require_endpoint()
         if given["text"]:
             query["names_only" if given["names_only"] else "names_while_building"] = True
 
         def fetch(**members: Any) -> Page:
-            page: Page = ask(caller, "POST", bucket, {"prefix": prefix, "search": ""}, {**query, **members})
+            page: Page = send_json_request(
+                caller, "POST", bucket, {"prefix": prefix, "search": ""}, {**query, **members}
+            )
             return page
 
         if given["count"]:
@@ -124,7 +126,7 @@ class Command(AnvilCommand):
         """
         printed, token = 0, ""
         while True:
-            page = fetch(limit=int(min(max(limit - printed, 0) + 1, _PAGE)), token=token)
+            page = fetch(limit=int(min(max(limit - printed, 0) + 1, _PAGE_SIZE)), token=token)
             for hit in page["hits"]:
                 if printed >= limit:
                     return self._report(page, _MORE.format(count=printed, are="are"))

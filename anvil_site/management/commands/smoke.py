@@ -11,7 +11,7 @@ from typing import Any, Final
 from django.core.management.base import CommandError
 
 from anvil_site.management.local_node import local_url
-from control.management.output import FAILED, USAGE, ControlCommand
+from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
 
 _COLUMNS: Final = ("number", "check", "state", "seconds", "reason")
 _INTERRUPTED: Final = 130
@@ -32,13 +32,13 @@ class Command(ControlCommand):
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.management.verification import progress_line
         from anvil_site.smoke.checks import CHECKS
-        from anvil_site.smoke.context import Trial
-        from anvil_site.smoke.runner import State, run_checks
+        from anvil_site.smoke.context import SmokeContext
+        from anvil_site.smoke.runner import SmokeStatus, run_checks
 
         url = (options["url"] or local_url()).rstrip("/")
         if not url.startswith(("http://", "https://")):
-            raise CommandError(f"{url!r} is not http://HOST:PORT or https://HOST", returncode=USAGE)
-        trial = Trial(url, load_options(os.environ).region)
+            raise CommandError(f"{url!r} is not http://HOST:PORT or https://HOST", returncode=EXIT_USAGE)
+        trial = SmokeContext(url, load_options(os.environ).region)
         signal.signal(signal.SIGTERM, signal.default_int_handler)
         progress, outcomes, interrupted = progress_line(), [], False
         try:
@@ -55,24 +55,24 @@ class Command(ControlCommand):
         self.list([outcome.row for outcome in outcomes], columns=_COLUMNS)
         if interrupted:
             sys.exit(_INTERRUPTED)
-        if not removed or any(outcome.state is State.FAIL for outcome in outcomes):
-            sys.exit(FAILED)
+        if not removed or any(outcome.state is SmokeStatus.FAIL for outcome in outcomes):
+            sys.exit(EXIT_FAILURE)
 
     def _remove(self, trial: Any) -> bool:
         """Delete the resources that the checks created, ignoring further signals. Return whether that succeeded."""
-        from anvil_site.smoke.context import Trial, remove_all
-        from anvil_site.smoke.runner import Check, State, run_checks
+        from anvil_site.smoke.context import SmokeContext, remove_all
+        from anvil_site.smoke.runner import SmokeCheck, SmokeStatus, run_checks
 
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, signal.SIG_IGN)
 
-        def remove(which: Trial) -> str:
+        def remove(which: SmokeContext) -> str:
             return ", ".join(remove_all(which.url, which.region, which.name))
 
-        [outcome] = run_checks([Check("remove", remove)], trial)
-        if outcome.state is State.FAIL:
+        [outcome] = run_checks([SmokeCheck("remove", remove)], trial)
+        if outcome.state is SmokeStatus.FAIL:
             self.stderr.write(
                 f"anvil: The tenant {trial.name} could not be removed: {outcome.reason}. The next run after an hour "
                 "tries again."
             )
-        return outcome.state is not State.FAIL
+        return outcome.state is not SmokeStatus.FAIL

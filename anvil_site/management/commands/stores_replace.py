@@ -12,7 +12,7 @@ from django.core.management.base import CommandError
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.state.primary_store import find_layout
 from anvil_site.storage_layout import StorageError
-from control.management.output import FAILED, USAGE, ControlCommand
+from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
 
 
 class Command(ControlCommand):
@@ -20,13 +20,13 @@ class Command(ControlCommand):
         "Replace the failed drive of a store by the empty directory at its storage path: its shards are rebuilt "
         "there. Needed only if the path is not a mount point; an empty drive mounted there is used automatically."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--path", type=Path, required=True, help="one of the paths in STORAGE_PATH")
 
     def run(self, **options: Any) -> None:
-        from anvil_site.node.drives.drive_replacement import CannotReplace, replace_drive
+        from anvil_site.node.drives.drive_replacement import DriveReplacementFailed, replace_drive
         from anvil_site.node.drives.stores import store_id_at
         from control.management.rows import store_row
         from control.models import Store
@@ -39,11 +39,11 @@ class Command(ControlCommand):
             if store_id is None:
                 raise CommandError(
                     f"No store of this node was ever at {path}: add it to STORAGE_PATH and restart the node.",
-                    returncode=USAGE,
+                    returncode=EXIT_USAGE,
                 )
             replace_drive(path, store_id)
-        except (CannotReplace, StorageError) as error:
-            raise CommandError(str(error), returncode=FAILED) from error
+        except (DriveReplacementFailed, StorageError) as error:
+            raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         stores.record_replacement(store_id, origin=self.origin(options), path=str(path))
         for store in Store.objects.select_related("region", "node").filter(store_id=store_id):
             self.show(store_row(store))

@@ -12,9 +12,9 @@ from anvil_site.configuration import option_kinds
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.management import verification
 from control.management.arguments import add_limit
-from control.management.output import FAILED, ControlCommand
-from control.services.lookup import bucket_named
-from dataplane.jobs.verify.verdicts import Depth
+from control.management.output import EXIT_FAILURE, ControlCommand
+from control.services.lookup import get_bucket
+from dataplane.jobs.verify.verdicts import VerifyDepth
 from dataplane.jobs.verify.verify import VerifiedBucket
 
 
@@ -34,15 +34,15 @@ class Command(ControlCommand):
             "--quick",
             dest="depth",
             action="store_const",
-            const=Depth.QUICK,
-            default=Depth.FRAMES,
+            const=VerifyDepth.QUICK,
+            default=VerifyDepth.FRAMES,
             help="check only existence, length and header of the shards; default: check every frame",
         )
         depth.add_argument(
             "--read",
             dest="depth",
             action="store_const",
-            const=Depth.READ,
+            const=VerifyDepth.READ,
             help="also decode and decrypt every object and compare it with its hash, ETag and checksums",
         )
         parser.add_argument("--rate", type=_rate, help="rate limit in bytes per second (50MiB); default: none")
@@ -50,27 +50,27 @@ class Command(ControlCommand):
 
     def run(self, **given: Any) -> None:
         options = load_options(os.environ)
-        wanted = _wanted(given["where"], options.region, given["depth"], given["rate"])
+        scope = _resolve_scope(given["where"], options.region, given["depth"], given["rate"])
         report = verification.VerifyReport(self, given["format"], given["limit"])
-        verification.verify_and_exit(options, verification.stores_to_verify(options), wanted, report)
+        verification.verify_and_exit(options, verification.stores_to_verify(options), scope, report)
 
 
-def _wanted(where: str | None, region: str, depth: Depth, rate: int | None) -> verification.Wanted:
+def _resolve_scope(where: str | None, region: str, depth: VerifyDepth, rate: int | None) -> verification.VerifyScope:
     """Resolve an optional BUCKET[/PREFIX] argument to the scope to verify.
 
     Raise `NoSuchBucket` for an unknown bucket, or `CommandError` if it is in another region.
     """
     if where is None:
-        return verification.Wanted(verification.all_buckets(region), "", depth, rate)
+        return verification.VerifyScope(verification.all_buckets(region), "", depth, rate)
     name, _, prefix = where.partition("/")
-    bucket = bucket_named(name)
+    bucket = get_bucket(name)
     if bucket.region.name != region:
         raise CommandError(
             f"The bucket {name!r} is in the region {bucket.region.name!r}: verify it on a node there; this is "
             f"{region!r}.",
-            returncode=FAILED,
+            returncode=EXIT_FAILURE,
         )
-    return verification.Wanted(iter([[VerifiedBucket(bucket.pk, bucket.name)]]), prefix, depth, rate)
+    return verification.VerifyScope(iter([[VerifiedBucket(bucket.pk, bucket.name)]]), prefix, depth, rate)
 
 
 def _rate(text: str) -> int:

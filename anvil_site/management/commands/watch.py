@@ -9,8 +9,8 @@ from urllib.parse import unquote_plus
 
 from django.core.management.base import CommandError
 
-from anvil_cli.s3.watch import Told, WatchRefused, follow
-from anvil_site.s3_requests import bucket_and_prefix, caller_of_environment
+from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
+from anvil_site.s3_requests import bucket_and_prefix, require_endpoint
 from control.management.command import AnvilCommand
 from control.management.output import printable
 
@@ -42,24 +42,26 @@ class Command(AnvilCommand):
             query.append(("initial", "true"))
         show = _as_json if given["json"] else _as_text
         try:
-            for told in follow(caller_of_environment(), bucket, query, given["after"]):
-                if line := show(told):
+            for event in follow_events(require_endpoint(), bucket, query, given["after"]):
+                if line := show(event):
                     self.stdout.write(line)
                     self.stdout.flush()
         except WatchRefused as refusal:
             raise CommandError(str(refusal), returncode=1) from refusal
 
 
-def _as_json(told: Told) -> str:
+def _as_json(event: WatchEvent) -> str:
     """Format an event as JSON. Bookmarks are included, so that a consumer can resume after a long idle period."""
-    return json.dumps({"type": told.kind, "token": told.token, **told.data}, separators=(",", ":"), ensure_ascii=False)
+    return json.dumps(
+        {"type": event.kind, "token": event.token, **event.data}, separators=(",", ":"), ensure_ascii=False
+    )
 
 
-def _as_text(told: Told) -> str:
-    if told.kind == "object":
-        return f"{told.data['lastModified']}  {'object':<32} {printable(told.data['key'])}"
-    if told.kind == "change":
-        data = told.data
+def _as_text(event: WatchEvent) -> str:
+    if event.kind == "object":
+        return f"{event.data['lastModified']}  {'object':<32} {printable(event.data['key'])}"
+    if event.kind == "change":
+        data = event.data
         key = printable(unquote_plus(data["s3"]["object"]["key"]))
         return f"{data['eventTime']}  {data['eventName'][3:]:<32} {key}"
     return ""

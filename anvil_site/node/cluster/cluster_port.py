@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 import ifaddr
 
-from anvil_site.configuration.option_kinds import Address
-from anvil_site.node.processes.sockets import CannotBind, Listening, bind
+from anvil_site.configuration.option_kinds import ListenAddress
+from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind
 from gossip.addresses import ClusterAddress, address_of
 
 _VARIABLE = "CLUSTER_LISTEN_ADDR"
@@ -23,36 +23,36 @@ _TRIES = 20
 
 @dataclass(frozen=True, slots=True)
 class ClusterPort:
-    shards: Listening
+    shards: BoundSocket
     gossip: socket.socket
     told: tuple[ClusterAddress, ...]
     """The addresses advertised to peers, in order of preference."""
 
 
 def open_cluster_port(listen: ClusterAddress, public: Sequence[ClusterAddress]) -> ClusterPort:
-    """Bind the gossip and shard sockets. Raise `CannotBind` on failure."""
+    """Bind the gossip and shard sockets. Raise `BindFailed` on failure."""
     for tries_left in reversed(range(_TRIES)):
-        shards = bind(Address(listen.host, listen.port), _VARIABLE)
+        shards = bind(ListenAddress(listen.host, listen.port), _VARIABLE)
         port = shards.address.port
         try:
             gossip = _bind_udp(shards.socket, listen, port)
-        except CannotBind as error:
+        except BindFailed as error:
             shards.socket.close()
             in_use = isinstance(error.__cause__, OSError) and error.__cause__.errno == errno.EADDRINUSE
             if not (in_use and listen.port == 0 and tries_left):
                 raise
         else:
-            return ClusterPort(shards, gossip, tuple(public) or _reached_at(listen, port))
+            return ClusterPort(shards, gossip, tuple(public) or _advertised_addresses(listen, port))
     raise AssertionError("the last try returns or raises")
 
 
-def _bind_udp(beside: socket.socket, listen: ClusterAddress, port: int) -> socket.socket:
-    gossip = socket.socket(beside.family, socket.SOCK_DGRAM)
+def _bind_udp(tcp_socket: socket.socket, listen: ClusterAddress, port: int) -> socket.socket:
+    gossip = socket.socket(tcp_socket.family, socket.SOCK_DGRAM)
     try:
-        gossip.bind(beside.getsockname())
+        gossip.bind(tcp_socket.getsockname())
     except OSError as error:
         gossip.close()
-        raise CannotBind(
+        raise BindFailed(
             f"Cannot bind {_VARIABLE} {ClusterAddress(listen.kind, listen.host, port)}: {error.strerror}. Set "
             f"another port in {_VARIABLE}; it must be free for UDP and TCP."
         ) from error
@@ -60,7 +60,7 @@ def _bind_udp(beside: socket.socket, listen: ClusterAddress, port: int) -> socke
     return gossip
 
 
-def _reached_at(listen: ClusterAddress, port: int) -> tuple[ClusterAddress, ...]:
+def _advertised_addresses(listen: ClusterAddress, port: int) -> tuple[ClusterAddress, ...]:
     if not listen.is_wildcard:
         return (ClusterAddress(listen.kind, listen.host, port),)
     return (address_of(_own_address(socket.AF_INET6 if listen.kind == "ip6" else socket.AF_INET), port),)
@@ -69,10 +69,10 @@ def _reached_at(listen: ClusterAddress, port: int) -> tuple[ClusterAddress, ...]
 def _own_address(family: socket.AddressFamily) -> str:
     """Return the source address of the default route, or that of the first interface if there is no route."""
     # These addresses are reserved for documentation (RFC 5737, RFC 3849).
-    far_away = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}[family]
+    remote_address = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}[family]
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
         try:
-            probe.connect((far_away, 9))  # Connecting a UDP socket sends nothing.
+            probe.connect((remote_address, 9))  # Connecting a UDP socket sends nothing.
             return str(probe.getsockname()[0])
         except OSError:
             pass

@@ -22,37 +22,37 @@ from django.db import Error
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
 from anvil_site.durable_files import write_private
-from anvil_site.node.cluster.invalidation_broadcast import ChangeNews, unpacked
-from anvil_site.node.cluster.membership import Membership, must_wait
+from anvil_site.node.cluster.invalidation_broadcast import InvalidationBroadcast, unpack_notices
+from anvil_site.node.cluster.membership import Membership, join_wait_reason
 from anvil_site.node.cluster.membership_feed import MembershipFeed, feed_path
-from anvil_site.node.cluster.registered_nodes import LOOK_EVERY_SECONDS, RegisteredNodes
+from anvil_site.node.cluster.registered_nodes import POLL_INTERVAL_SECONDS, RegisteredNodes
 from anvil_site.node.drives.stores import load_identity
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import known_spaces
 from dataplane.transport.local import LocalTransport
 from gossip.addresses import ClusterAddress, parse_cluster_address
-from gossip.agent import Agent, Terms
+from gossip.agent import GossipAgent, JoinSettings
 from gossip.cluster_secret import derive
 from gossip.core.codec import MAX_PAYLOAD_BYTES
-from gossip.core.metadata import Metadata
-from gossip.discovery.kubernetes import EndpointSlices
-from gossip.discovery.mdns import LocalNetwork
+from gossip.core.metadata import MemberMetadata
+from gossip.discovery.kubernetes import KubernetesDiscovery
+from gossip.discovery.mdns import MdnsDiscovery
 from gossip.identity import NodeKey
-from gossip.join_loop import Source
-from gossip.view import View
+from gossip.join_loop import DiscoverySource
+from gossip.view import MembershipView
 
 logger = logging.getLogger(__name__)
 
-TELL_EVERY_SECONDS = 30.0
-REMEMBER_EVERY_SECONDS = 5.0
+PUBLISH_INTERVAL_SECONDS = 30.0
+SAVE_INTERVAL_SECONDS = 5.0
 """The interval at which member addresses are saved, if they have changed."""
-COUNT_EVERY_SECONDS = 5.0
-WATCH_AGAIN_SECONDS = 30.0
-MAX_REMEMBERED = 64
+METRICS_INTERVAL_SECONDS = 5.0
+DISCOVERY_RETRY_SECONDS = 30.0
+MAX_SAVED_MEMBERS = 64
 """The maximum number of member addresses saved across restarts. One reachable member is enough to rejoin."""
 _COUNTERS = {"bytes": metrics.GOSSIP_BYTES, "refused": metrics.GOSSIP_REFUSED, "changes": metrics.GOSSIP_CHANGES}
 _STEPS = 100
@@ -74,125 +74,131 @@ async def open_cluster(
     The agent leaves the cluster as soon as `stop` is set, so that peers do not wait for this node while it drains.
     """
     layout = find_layout(options.storage_paths)
-    feed, remembered = MembershipFeed(), RememberedMembers(layout)
+    feed, saved = MembershipFeed(), SavedMembers(layout)
 
-    def show(view: View) -> None:
-        for tell in (membership.show, feed.show, remembered.show):
-            tell(view)
+    def show(view: MembershipView) -> None:
+        for publish in (membership.show, feed.show, saved.show):
+            publish(view)
 
-    registered = await _registered(node, show)
+    registered = await _load_registered_nodes(node, show)
     secrets = [derive(secret) for secret in (options.cluster_secret, options.cluster_secret_previous) if secret]
-    watched = _watched(options, node, [secret.name for secret in secrets])
-    sources: list[Source] = [lambda: _named(options), remembered, registered, *watched]
-    terms = Terms(NodeKey(load_identity(layout).private_key), secrets, sources, bool(must_wait(options)))
-    said = Metadata(node.cluster_addresses, options.region, options.cell or "", __version__)
+    watched = _discovery_sources(options, node, [secret.name for secret in secrets])
+    sources: list[DiscoverySource] = [lambda: _seed_addresses(options), saved, registered, *watched]
+    config = JoinSettings(NodeKey(load_identity(layout).private_key), secrets, sources, bool(join_wait_reason(options)))
+    metadata = MemberMetadata(node.cluster_addresses, options.region, options.cell or "", __version__)
     udp = socket.socket(fileno=gossip_fd)
-    agent = Agent(
-        terms,
-        await _with_space(said, transport),
+    agent = GossipAgent(
+        config,
+        await _with_space(metadata, transport),
         udp,
         registered.show,
-        lambda payload: feed.tell_changed(unpacked(payload)),
+        lambda payload: feed.publish_invalidations(unpack_notices(payload)),
     )
 
-    def tell_all(payload: bytes) -> None:
-        feed.tell_changed(unpacked(payload))
+    def broadcast(payload: bytes) -> None:
+        feed.publish_invalidations(unpack_notices(payload))
         agent.broadcast(payload)
 
-    news = ChangeNews(node.socket_dir, tell_all, MAX_PAYLOAD_BYTES)
+    invalidations = InvalidationBroadcast(node.socket_dir, broadcast, MAX_PAYLOAD_BYTES)
 
-    async def tell() -> None:
-        agent.set_metadata(await _with_space(said, transport))
+    async def publish() -> None:
+        agent.set_metadata(await _with_space(metadata, transport))
 
-    async with news.heard(), feed.serving(feed_path(node.socket_dir)), asyncio.TaskGroup() as tasks:
+    async with invalidations.heard(), feed.serving(feed_path(node.socket_dir)), asyncio.TaskGroup() as tasks:
         tasks.create_task(agent.run(stop), name="gossip")
-        watching = [tasks.create_task(_watch(each, agent.look_now), name=type(each).__name__) for each in watched]
+        watching = [
+            tasks.create_task(_run_discovery(each, agent.look_now), name=type(each).__name__) for each in watched
+        ]
         try:
             yield (
-                PeriodicJob("tell-members", tell, TELL_EVERY_SECONDS),
-                PeriodicJob("find-members", partial(registered.look, agent.look_now), LOOK_EVERY_SECONDS),
-                PeriodicJob("remember-members", remembered.write, REMEMBER_EVERY_SECONDS),
-                PeriodicJob("count-gossip", GossipCounts(agent).run, COUNT_EVERY_SECONDS),
+                PeriodicJob("tell-members", publish, PUBLISH_INTERVAL_SECONDS),
+                PeriodicJob("find-members", partial(registered.look, agent.look_now), POLL_INTERVAL_SECONDS),
+                PeriodicJob("remember-members", saved.write, SAVE_INTERVAL_SECONDS),
+                PeriodicJob("count-gossip", GossipMetrics(agent).run, METRICS_INTERVAL_SECONDS),
             )
         finally:
             for task in watching:
                 task.cancel()
 
 
-async def _registered(node: RunningNode, tell: Callable[[View], None]) -> RegisteredNodes:
+async def _load_registered_nodes(node: RunningNode, publish: Callable[[MembershipView], None]) -> RegisteredNodes:
     """Return the source of registered nodes after its first lookup, because workers start serving with the peers that
     the first join attempt reaches.
     """
-    registered = RegisteredNodes(node.region, node.node_id, tell)
+    registered = RegisteredNodes(node.region, node.node_id, publish)
     with contextlib.suppress(Error):
         await registered.look(lambda: None)
     return registered
 
 
-def _watched(options: Options, node: RunningNode, clusters: Sequence[str]) -> Sequence[LocalNetwork | EndpointSlices]:
+def _discovery_sources(
+    options: Options, node: RunningNode, clusters: Sequence[str]
+) -> Sequence[MdnsDiscovery | KubernetesDiscovery]:
     """Return the enabled mDNS and Kubernetes discovery sources. `clusters` lists the public names of the secrets."""
-    watched: list[LocalNetwork | EndpointSlices] = []
+    watched: list[MdnsDiscovery | KubernetesDiscovery] = []
     # An embedded database cannot be shared, so such a node is not advertised by mDNS.
     if options.enable_mdns and not node.embedded_database:
-        told = [parse_cluster_address(text) for text in node.cluster_addresses]
-        watched.append(LocalNetwork(node.node_id, clusters, told, options.cluster_listen))
+        advertised = [parse_cluster_address(text) for text in node.cluster_addresses]
+        watched.append(MdnsDiscovery(node.node_id, clusters, advertised, options.cluster_listen))
     if options.cluster_kubernetes_selector is not None:
-        watched.append(EndpointSlices(options.cluster_kubernetes_selector, options.cluster_listen.port, os.environ))
+        watched.append(
+            KubernetesDiscovery(options.cluster_kubernetes_selector, options.cluster_listen.port, os.environ)
+        )
     return watched
 
 
-async def _watch(source: LocalNetwork | EndpointSlices, on_found: Callable[[], None]) -> None:
+async def _run_discovery(source: MdnsDiscovery | KubernetesDiscovery, on_found: Callable[[], None]) -> None:
     """Run a discovery source and restart it on any error, so that bad external input cannot stop other work."""
     while True:
         try:
             return await source.run(on_found)
         except Exception:
             logger.exception("Node discovery failed", extra={"source": type(source).__name__})
-            await asyncio.sleep(WATCH_AGAIN_SECONDS)
+            await asyncio.sleep(DISCOVERY_RETRY_SECONDS)
 
 
-def _named(options: Options) -> Sequence[ClusterAddress]:
+def _seed_addresses(options: Options) -> Sequence[ClusterAddress]:
     """Return the seed addresses from BOOTSTRAP_ADDRS and CLUSTER_DNS_NAME."""
     if options.cluster_dns_name is None:
         return options.bootstrap_addrs
     return (*options.bootstrap_addrs, ClusterAddress("dns", options.cluster_dns_name, options.cluster_listen.port))
 
 
-async def _with_space(said: Metadata, transport: LocalTransport) -> Metadata:
+async def _with_space(metadata: MemberMetadata, transport: LocalTransport) -> MemberMetadata:
     spaces = known_spaces(await transport.spaces())
     # Stores on the same drive share its space.
     drives = {space.device or -number: space for number, space in spaces.items()}
     capacity = sum(space.total_bytes for space in drives.values())
     step = max(1, capacity // _STEPS)
     free = sum(space.free_bytes for space in drives.values()) // step * step
-    return replace(said, stores=len(spaces), capacity_bytes=capacity, free_bytes=free)
+    return replace(metadata, stores=len(spaces), capacity_bytes=capacity, free_bytes=free)
 
 
-class RememberedMembers:
+class SavedMembers:
     """A discovery source that saves the members' addresses across restarts of this node."""
 
-    def __init__(self, layout: Layout) -> None:
+    def __init__(self, layout: StorageLayout) -> None:
         self._path = layout.known_members
-        self._written = self._texts = self._read()
+        self._written = self._addresses = self._read()
 
     def __call__(self) -> Sequence[ClusterAddress]:
-        return [parse_cluster_address(text) for text in self._texts]
+        return [parse_cluster_address(text) for text in self._addresses]
 
-    def show(self, view: View) -> None:
+    def show(self, view: MembershipView) -> None:
         present = [member.addresses[0] for member in view.members[1:] if member.is_present and member.addresses]
         if present:
-            self._texts = sorted(present)[:MAX_REMEMBERED]
+            self._addresses = sorted(present)[:MAX_SAVED_MEMBERS]
 
     async def write(self) -> None:
-        if self._texts != self._written:
-            content = json.dumps(self._texts, indent=1).encode() + b"\n"
+        if self._addresses != self._written:
+            content = json.dumps(self._addresses, indent=1).encode() + b"\n"
             await asyncio.to_thread(write_private, self._path, content)
-            self._written = self._texts
+            self._written = self._addresses
 
     def _read(self) -> list[str]:
         try:
             texts = json.loads(self._path.read_bytes())
-            return [text for text in texts if parse_cluster_address(text)][:MAX_REMEMBERED]
+            return [text for text in texts if parse_cluster_address(text)][:MAX_SAVED_MEMBERS]
         except FileNotFoundError:
             return []
         except (OSError, ValueError, TypeError) as error:
@@ -200,10 +206,10 @@ class RememberedMembers:
             return []
 
 
-class GossipCounts:
+class GossipMetrics:
     """Exports the gossip agent's counters to the node's metrics."""
 
-    def __init__(self, agent: Agent) -> None:
+    def __init__(self, agent: GossipAgent) -> None:
         self._agent = agent
         self._before: Counter[tuple[str, str]] = Counter()
 

@@ -14,10 +14,10 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from anvil_site.node.processes.running_node import read_running_node
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 
 MAX_NOTICE_BYTES = 256
-MAX_WAITING = 256
+MAX_PENDING = 256
 """The maximum number of queued notices.
 
 Sending them takes about two seconds, by which time the database has delivered the changes anyway.
@@ -25,34 +25,35 @@ Sending them takes about two seconds, by which time the database has delivered t
 PAUSE_SECONDS = 0.1
 """The minimum interval between a node's broadcasts, so that invalidations cannot crowd out membership updates."""
 
-Tell = Callable[[str], None]
+InvalidationSender = Callable[[str], None]
 
 
 def _path(socket_dir: str) -> Path:
     return Path(socket_dir) / "changes"
 
 
-def teller(layout: Layout) -> Tell:
+def invalidation_sender(layout: StorageLayout) -> InvalidationSender:
     """Return a function that sends a notice to the local steward, if it is running.
 
     Any thread or process may call it.
     """
 
-    def tell(notice: str) -> None:
+    def send(notice: str) -> None:
         with contextlib.suppress(OSError, ValueError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as steward:
             steward.setblocking(False)
             steward.sendto(notice.encode(), str(_path(read_running_node(layout).socket_dir)))
 
-    return tell
+    return send
 
 
-class ChangeNews:
+class InvalidationBroadcast:
     """The steward's relay, which batches invalidations from local processes for its workers and all other nodes."""
 
     def __init__(self, socket_dir: str, broadcast: Callable[[bytes], None], limit_bytes: int) -> None:
         """Create the relay.
 
-        `broadcast` receives payloads for `unpacked` of at most `limit_bytes`, which must exceed `MAX_NOTICE_BYTES`.
+        `broadcast` receives payloads for `unpack_notices` of at most `limit_bytes`, which must exceed
+        `MAX_NOTICE_BYTES`.
         """
         self._path = _path(socket_dir)
         self._broadcast = broadcast
@@ -67,7 +68,7 @@ class ChangeNews:
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
             listening.setblocking(False)
             listening.bind(str(self._path))
-            loop.add_reader(listening, self._hear, listening)
+            loop.add_reader(listening, self._receive, listening)
             try:
                 yield
             finally:
@@ -75,11 +76,11 @@ class ChangeNews:
                 if self._pause is not None:
                     self._pause.cancel()
 
-    def _hear(self, listening: socket.socket) -> None:
+    def _receive(self, listening: socket.socket) -> None:
         with contextlib.suppress(BlockingIOError):
-            for _ in range(MAX_WAITING):
+            for _ in range(MAX_PENDING):
                 notice = listening.recv(MAX_NOTICE_BYTES + 1)
-                if len(notice) <= MAX_NOTICE_BYTES and b"\n" not in notice and len(self._waiting) < MAX_WAITING:
+                if len(notice) <= MAX_NOTICE_BYTES and b"\n" not in notice and len(self._waiting) < MAX_PENDING:
                     self._waiting[notice] = None
         if self._pause is None:
             self._send()
@@ -87,19 +88,19 @@ class ChangeNews:
     def _send(self) -> None:
         self._pause = None
         if self._waiting:
-            self._broadcast(self._taken())
+            self._broadcast(self._take_batch())
             self._pause = asyncio.get_running_loop().call_later(PAUSE_SECONDS, self._send)
 
-    def _taken(self) -> bytes:
-        taken = b""
+    def _take_batch(self) -> bytes:
+        batch = b""
         for notice in list(self._waiting):
-            if len(taken) + len(notice) >= self._limit_bytes:
+            if len(batch) + len(notice) >= self._limit_bytes:
                 break
-            taken += notice + b"\n"
+            batch += notice + b"\n"
             del self._waiting[notice]
-        return taken
+        return batch
 
 
-def unpacked(payload: bytes) -> Sequence[str]:
+def unpack_notices(payload: bytes) -> Sequence[str]:
     """Split a broadcast payload into notices. A newer version may send notices in an unknown format."""
     return payload.decode(errors="replace").splitlines()

@@ -13,31 +13,31 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.state.primary_store import find_layout
 from dataplane.contracts.values import Peer
 from gossip.addresses import known_addresses
-from gossip.view import SeenMember, View
+from gossip.view import MembershipView, MemberView
 
 OnPeers = Callable[[Mapping[str, Peer]], None]
 
 
-def must_wait(options: Options) -> str:
+def join_wait_reason(options: Options) -> str:
     """Return the reason why the node must reach a peer before it is ready, or "" if it may start alone.
 
     It may start alone if it has no seeds, is the first node, or has been a member before. This lets a fully stopped
     cluster restart in any order.
     """
-    is_told = options.bootstrap_addrs or options.cluster_dns_name or options.cluster_kubernetes_selector
-    if options.cluster_secret is None or not is_told or options.init_cluster:
+    has_seeds = options.bootstrap_addrs or options.cluster_dns_name or options.cluster_kubernetes_selector
+    if options.cluster_secret is None or not has_seeds or options.init_cluster:
         return ""
     if find_layout(options.storage_paths).known_members.exists():
         return ""
     return "the node has not reached its cluster yet"
 
 
-def unheard(options: Options) -> str:
+def initial_wait_reason(options: Options) -> str:
     """Return the reason why a worker is not ready before its first membership view, or "" if it needs none.
 
     Without the view it could not find remote shards.
     """
-    return must_wait(options) or (
+    return join_wait_reason(options) or (
         "" if options.cluster_secret is None else "the steward has not reported the cluster members yet"
     )
 
@@ -54,7 +54,7 @@ class Membership:
         self.apart = 0
         """The number of nodes in the region that are alive but unreachable."""
         self._listeners: list[OnPeers] = []
-        self._heard = False
+        self._has_view = False
 
     def subscribe(self, on_peers: OnPeers) -> None:
         """Register a callback for the other nodes of the region, by id.
@@ -62,13 +62,13 @@ class Membership:
         It is called for the first view, even if there are no peers, and after every change.
         """
         self._listeners.append(on_peers)
-        if self._heard:
+        if self._has_view:
             on_peers(self.peers)
 
     def alive(self) -> int:
         return self.states.get("alive", 0)
 
-    def show(self, view: View) -> None:
+    def show(self, view: MembershipView) -> None:
         self.waiting = view.waiting
         self.states = Counter(member.state for member in view.members)
         self.apart = len(view.apart)
@@ -78,13 +78,13 @@ class Membership:
             for member in view.members[1:]
             if member.region == region and member.is_present
         }
-        if peers != self.peers or not self._heard:
-            self.peers, self._heard = peers, True
-            for tell in self._listeners:
-                tell(peers)
+        if peers != self.peers or not self._has_view:
+            self.peers, self._has_view = peers, True
+            for listener in self._listeners:
+                listener(peers)
 
 
-def _peer(member: SeenMember) -> Peer:
+def _peer(member: MemberView) -> Peer:
     """Convert a member to a peer, whose TCP port for shards has the same number as its UDP gossip port."""
     addresses = tuple((address.host, address.port) for address in known_addresses(member.addresses))
     return Peer(member.node_id, addresses, suspect=member.state == "suspect")

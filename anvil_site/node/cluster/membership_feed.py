@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from gossip.view import View, load_view
+from gossip.view import MembershipView, load_view
 
 logger = logging.getLogger(__name__)
 
@@ -39,14 +39,14 @@ class MembershipFeed:
         self._line = b""
         self._listeners: set[asyncio.StreamWriter] = set()
 
-    def show(self, view: View) -> None:
+    def show(self, view: MembershipView) -> None:
         self._line = view.dump()
-        self._tell(self._line)
+        self._publish(self._line)
 
-    def tell_changed(self, notices: Sequence[str]) -> None:
-        self._tell(_CHANGED + json.dumps(notices).encode() + b"}\n")
+    def publish_invalidations(self, notices: Sequence[str]) -> None:
+        self._publish(_CHANGED + json.dumps(notices).encode() + b"}\n")
 
-    def _tell(self, line: bytes) -> None:
+    def _publish(self, line: bytes) -> None:
         for listener in list(self._listeners):
             if listener.transport.get_write_buffer_size() > MAX_LINE_BYTES:
                 listener.transport.abort()  # The subscriber has stopped reading. It reconnects if it is alive.
@@ -75,8 +75,8 @@ class MembershipFeed:
             writer.close()
 
 
-async def follow(path: Path, show: Callable[[View], None], changed: Callable[[str], None]) -> None:
-    """Pass each view to `show` and each invalidation to `changed`, until cancelled.
+async def follow_feed(path: Path, on_view: Callable[[MembershipView], None], changed: Callable[[str], None]) -> None:
+    """Pass each view to `on_view` and each invalidation to `changed`, until cancelled.
 
     While the steward is unavailable, the last view remains in effect.
     """
@@ -89,7 +89,7 @@ async def follow(path: Path, show: Callable[[View], None], changed: Callable[[st
                         for notice in json.loads(line)["changed"]:
                             changed(notice)
                     else:
-                        show(load_view(line))
+                        on_view(load_view(line))
             except ValueError as error:
                 logger.warning("Malformed cluster view from the steward", extra={"reason": str(error)})
             finally:
@@ -97,7 +97,7 @@ async def follow(path: Path, show: Callable[[View], None], changed: Callable[[st
         await asyncio.sleep(RETRY_SECONDS)
 
 
-def look(path: Path, timeout_seconds: float) -> View:
+def fetch_view(path: Path, timeout_seconds: float) -> MembershipView:
     """Fetch the current view for a command.
 
     Raise OSError if none arrives, or ValueError if its format is incompatible.

@@ -6,7 +6,7 @@ import os
 import socket
 from collections.abc import Callable, Mapping
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import MuxProtocol, mux_protocol
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
@@ -15,13 +15,13 @@ from dataplane.jobs.cleanup.expire_spool import EXPIRE_AFTER_SECONDS
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.link import PeerSession
-from dataplane.transport.peers.replay_cache import SeenNonces
+from dataplane.transport.peers.replay_cache import ReplayCache
 from dataplane.transport.peers.server import PeerServer
 from dataplane.transport.region import RegionTransport
 
-KnowPeers = Callable[[Mapping[str, Peer]], None]
+PeersCallback = Callable[[Mapping[str, Peer]], None]
 
-_DEAD_AFTER = {socket.TCP_KEEPIDLE: 30, socket.TCP_KEEPINTVL: 10, socket.TCP_KEEPCNT: 3}
+_KEEPALIVE_OPTIONS = {socket.TCP_KEEPIDLE: 30, socket.TCP_KEEPINTVL: 10, socket.TCP_KEEPCNT: 3}
 """TCP keepalive settings that detect a dead host after a minute, so that its unfinished writes are discarded."""
 
 
@@ -38,10 +38,10 @@ def peer_application(options: Options, node: RunningNode, own: LocalTransport, n
     """Create the server for peers' shard requests. `nonces_fd` refers to the nonce table that the workers share."""
     keys = _keys(options)
     assert keys is not None  # The peer socket exists only with a cluster secret.
-    return PeerServer(own, keys, node.node_id, SeenNonces(nonces_fd), step_seconds=EXPIRE_AFTER_SECONDS)
+    return PeerServer(own, keys, node.node_id, ReplayCache(nonces_fd), step_seconds=EXPIRE_AFTER_SECONDS)
 
 
-def peer_protocol(limits: Limits, listening_fd: int, server: PeerServer) -> type[MuxProtocol]:
+def peer_protocol(limits: ListenerLimits, listening_fd: int, server: PeerServer) -> type[MuxProtocol]:
     """Return the protocol class for the peer port, and enable TCP keepalive on its socket to detect dead hosts.
 
     It has the API's connection limit but its own body timeout, because a shard write stays open while its client
@@ -49,9 +49,9 @@ def peer_protocol(limits: Limits, listening_fd: int, server: PeerServer) -> type
     """
     with socket.socket(fileno=os.dup(listening_fd)) as listening:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for name, value in _DEAD_AFTER.items():
+        for name, value in _KEEPALIVE_OPTIONS.items():
             listening.setsockopt(socket.IPPROTO_TCP, name, value)
-    bounds = Limits(max_connections=limits.max_connections, body_stall_seconds=EXPIRE_AFTER_SECONDS)
+    bounds = ListenerLimits(max_connections=limits.max_connections, body_stall_seconds=EXPIRE_AFTER_SECONDS)
     return mux_protocol(bounds, upgrade=server.upgrade)
 
 

@@ -13,13 +13,13 @@ from django.db import Error
 
 from anvil_site.databases.in_thread import in_thread
 from control.services.topology import regions
-from dataplane.tasks.changes import Changes
+from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import run_periodically
-from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)
 
-EVERY_SECONDS = 5.0
+INTERVAL_SECONDS = 5.0
 
 
 class RegionEndpoints:
@@ -39,7 +39,7 @@ class RegionEndpoints:
     async def look(self) -> None:
         """Refresh the endpoints, retaining the cached ones if the database is unavailable."""
         try:
-            found = await in_thread(lambda: regions.endpoints(beside=self._region))
+            found = await in_thread(lambda: regions.endpoints(exclude=self._region))
         except Error as error:
             logger.warning("Cannot read the endpoints of other regions", extra={"reason": " ".join(str(error).split())})
             return
@@ -47,7 +47,7 @@ class RegionEndpoints:
             del self._urls[gone]
         self._urls.update(found)
 
-    async def run(self, changes: Changes) -> None:
+    async def run(self, changes: CommitWatcher) -> None:
         """Refresh the endpoints periodically until cancelled. `changes` must track the global database."""
-        job = PeriodicJob("see-regions", self.look, EVERY_SECONDS, UNCHANGED_REST_SECONDS)
+        job = PeriodicJob("see-regions", self.look, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
         await run_periodically(job, asyncio.Event(), changes)

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from anvil_site.node.drives.drive_replacement import adopt_empty_drive, remember_mounts
-from anvil_site.storage_layout import Layout
+from anvil_site.node.drives.drive_replacement import adopt_empty_drive, record_mounts
+from anvil_site.storage_layout import StorageLayout
 from dataplane.contracts.values import StoreRecord
 from dataplane.shards.durable_directory import sync_directory
 from dataplane.shards.identity import NotAStore, read_identity
@@ -22,7 +22,7 @@ from dataplane.tasks.registry import PeriodicJob
 
 logger = logging.getLogger(__name__)
 
-EVERY_SECONDS = 4.0
+INTERVAL_SECONDS = 4.0
 
 _WITHOUT_SHARDS = frozenset({FaultReason.MISSING, FaultReason.EMPTY, FaultReason.FOREIGN, FaultReason.DAMAGED})
 """The faults after which the drive at the path may be a new, empty one."""
@@ -44,11 +44,11 @@ class DriveEvents(Protocol):
         """
 
 
-class DriveWatch:
+class DriveMonitor:
     def __init__(
         self,
         stores: Sequence[StoreRecord],
-        layout: Layout,
+        layout: StorageLayout,
         events: DriveEvents,
         *,
         hanging_seconds: float = HANGING_SECONDS,
@@ -64,11 +64,11 @@ class DriveWatch:
         self._possibly_empty: set[int] = set()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("watch-drives", self.run, EVERY_SECONDS)
+        return PeriodicJob("watch-drives", self.run, INTERVAL_SECONDS)
 
     async def run(self) -> None:
         faults = await self._prober.faults()
-        self._note(faults)
+        self._record_faults(faults)
         if faults != self._reported:
             self._reported = None  # A failed call may have been partly applied.
             await self._events.faults_changed(faults)
@@ -83,19 +83,19 @@ class DriveWatch:
             self._returned -= returned
             self._possibly_empty -= returned
         working = [Path(store.path) for number, store in self._stores.items() if number not in faults]
-        await asyncio.to_thread(remember_mounts, working, self._layout)
+        await asyncio.to_thread(record_mounts, working, self._layout)
 
-    def _note(self, faults: Mapping[int, StoreFault]) -> None:
+    def _record_faults(self, faults: Mapping[int, StoreFault]) -> None:
         for number, store in self._stores.items():
-            fault, about = faults.get(number), {"store": number, "path": store.path}
+            fault, log_fields = faults.get(number), {"store": number, "path": store.path}
             if fault is not None:
                 self._returned.add(number)
                 if fault.reason in _WITHOUT_SHARDS:
                     self._possibly_empty.add(number)
                 if fault != self._faults.get(number):
-                    logger.error("Store lost", extra={**about, "reason": fault.detail})
+                    logger.error("Store lost", extra={**log_fields, "reason": fault.detail})
             elif number in self._faults:
-                logger.info("Store is back", extra=about)
+                logger.info("Store is back", extra=log_fields)
         self._faults = faults
 
     def _probe(self, store: StoreRecord) -> StoreFault | None:

@@ -14,17 +14,17 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_site.durable_files import write_private
-from anvil_site.storage_layout import Layout
-from dataplane.shards.identity import NotAStore, NotBlank, make_store_anew, read_identity
+from anvil_site.storage_layout import StorageLayout
+from dataplane.shards.identity import DirectoryNotEmptyError, NotAStore, read_identity, recreate_store
 
 logger = logging.getLogger(__name__)
 
 
-class CannotReplace(Exception):
+class DriveReplacementFailed(Exception):
     """The drive cannot replace the store. The message gives the reason and the remedy."""
 
 
-def remember_mounts(paths: Sequence[Path], layout: Layout) -> None:
+def record_mounts(paths: Sequence[Path], layout: StorageLayout) -> None:
     """Record which of the given working stores are mount points. Entries for other paths are left unchanged."""
     known = _read_mounts(layout)
     mounts = {str(path) for path in paths if _is_mount(path)}
@@ -34,7 +34,7 @@ def remember_mounts(paths: Sequence[Path], layout: Layout) -> None:
         write_private(layout.known_mounts, json.dumps(now, indent=1).encode() + b"\n")
 
 
-def adopt_empty_drive(path: Path, store_id: str, layout: Layout) -> bool:
+def adopt_empty_drive(path: Path, store_id: str, layout: StorageLayout) -> bool:
     """Initialize the empty file system at `path` as the store that was previously mounted there.
 
     Return False and change nothing if `path` is not empty or not a known mount point. May raise OSError.
@@ -48,8 +48,8 @@ def adopt_empty_drive(path: Path, store_id: str, layout: Layout) -> bool:
     if str(path) not in _read_mounts(layout) or not _is_mount(path):
         return False
     try:
-        make_store_anew(path, store_id)
-    except (NotBlank, NotAStore):
+        recreate_store(path, store_id)
+    except (DirectoryNotEmptyError, NotAStore):
         return False
     logger.warning("Empty drive replaces a store", extra={"path": str(path), "store_id": store_id})
     return True
@@ -58,18 +58,18 @@ def adopt_empty_drive(path: Path, store_id: str, layout: Layout) -> bool:
 def replace_drive(path: Path, store_id: str) -> None:
     """Initialize the empty directory `path` as the store `store_id`, unless it already is that store.
 
-    Raise `CannotReplace` on failure.
+    Raise `DriveReplacementFailed` on failure.
     """
     if not path.is_dir():
-        raise CannotReplace(f"{path} is not a directory: mount the new drive there, or make the directory.")
+        raise DriveReplacementFailed(f"{path} is not a directory: mount the new drive there, or make the directory.")
     try:
-        make_store_anew(path, store_id)
-    except NotBlank as error:
-        raise CannotReplace(f"{error}; only an empty drive can replace a store.") from error
+        recreate_store(path, store_id)
+    except DirectoryNotEmptyError as error:
+        raise DriveReplacementFailed(f"{error}; only an empty drive can replace a store.") from error
     except NotAStore as error:
-        raise CannotReplace(str(error)) from error
+        raise DriveReplacementFailed(str(error)) from error
     except OSError as error:
-        raise CannotReplace(f"{path} cannot be initialized as a store: {error.strerror or error}") from error
+        raise DriveReplacementFailed(f"{path} cannot be initialized as a store: {error.strerror or error}") from error
 
 
 def _is_mount(path: Path) -> bool:
@@ -79,7 +79,7 @@ def _is_mount(path: Path) -> bool:
         return False
 
 
-def _read_mounts(layout: Layout) -> Sequence[str]:
+def _read_mounts(layout: StorageLayout) -> Sequence[str]:
     """Return the recorded mount points. A damaged file counts as empty, which leaves replacement to an operator."""
     try:
         document = json.loads(layout.known_mounts.read_bytes())

@@ -6,75 +6,80 @@ import socket
 from collections.abc import Mapping, Sequence
 
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.drives.store_states import StoreSightings, StoreWatch
+from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.repair import repair
 from control.services.topology import store_faults, stores
 from dataplane.contracts.values import StoreRecord, StoreState
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRows, request_pass
-from dataplane.jobs.scans.store_scans import StoreScans
+from dataplane.jobs.scans.store_scans import StoreScanScheduler
 from dataplane.shards.store_health import StoreFault
-from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
-EVERY_SECONDS = 2.0
+INTERVAL_SECONDS = 2.0
 
 _Labels = tuple[str, str, str, str]
 
 
-class DriveReports:
+class DriveReporter:
     """Reports lost, replaced and recovered drives.
 
     The metrics for this node's stores do not depend on the database, which may be on the lost drive.
     """
 
     def __init__(
-        self, node: RunningNode, watch: StoreWatch, sightings: StoreSightings, scans: StoreScans, passes: PassRows
+        self,
+        node: RunningNode,
+        watch: StoreStateCache,
+        heartbeat: StoreHeartbeat,
+        scans: StoreScanScheduler,
+        passes: PassRows,
     ) -> None:
         self._passes = passes
         self._node = node
         self._watch = watch
-        self._sightings = sightings
+        self._heartbeat = heartbeat
         self._scans = scans
         self._hostname = socket.gethostname() or node.node_id
         self._faults: Mapping[int, StoreFault] = {}
         self._recorded: set[_Labels] = set()
-        self._shown: set[_Labels] = set()
+        self._exported: set[_Labels] = set()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("show-lost-stores", self.read_recorded_faults, EVERY_SECONDS, UNCHANGED_REST_SECONDS)
+        return PeriodicJob("show-lost-stores", self.read_recorded_faults, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
 
     async def read_recorded_faults(self) -> None:
         """Add to the metrics the faults of stores that this node does not probe."""
         probed = {store.number for store in self._node.stores if self._is_own(store)}
         self._recorded = {
             (str(lost.number), lost.node, lost.path, lost.reason)
-            for lost in await in_thread(store_faults.recorded, self._node.region)
+            for lost in await in_thread(store_faults.list_faults, self._node.region)
             if lost.number not in probed
         }
-        self._show()
+        self._update_metrics()
 
     async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
         self._faults = faults
         for store in self._node.stores:
             metrics.STORE_UP.labels(str(store.number)).set(store.number not in faults)
-        self._show()
+        self._update_metrics()
         await in_thread(store_faults.record, self._node.node_id, self._node.stores, faults)
 
     async def adopted(self, store: StoreRecord) -> None:
-        origin = Origin(f"node:{self._node.node_id}")
+        origin = AuditOrigin(f"node:{self._node.node_id}")
         await in_thread(lambda: stores.record_replacement(store.id, origin=origin, path=store.path))
 
     async def returned(self, possibly_empty: Sequence[int]) -> None:
         for number in possibly_empty:
             self._scans.request_now(number)
-        await self._sightings.run()
+        await self._heartbeat.run()
         if possibly_empty:
             # Objects that were written without these stores have less parity, and the next drive may fail any time.
             await request_pass(self._passes, REBALANCE, self._node.node_id)
-        await in_thread(repair.hasten)
+        await in_thread(repair.retry_now)
 
     def _is_own(self, store: StoreRecord) -> bool:
         """Return whether the store still counts as this node's: it was neither removed nor moved to another node."""
@@ -83,13 +88,13 @@ class DriveReports:
             condition.state is not StoreState.REMOVED and condition.record.node_id == self._node.node_id
         )
 
-    def _show(self) -> None:
+    def _update_metrics(self) -> None:
         lost = self._recorded | {
-            (str(store.number), self._hostname, store_faults.as_text(store.path), fault.reason.value)
+            (str(store.number), self._hostname, store_faults.escape_text(store.path), fault.reason.value)
             for store in self._node.stores
             if (fault := self._faults.get(store.number)) is not None and self._is_own(store)
         }
         # A series cannot be removed from the files that the processes share, so it falls to zero.
-        for labels in lost ^ self._shown:
+        for labels in lost ^ self._exported:
             metrics.STORE_LOST.labels(*labels).set(labels in lost)
-        self._shown = lost
+        self._exported = lost

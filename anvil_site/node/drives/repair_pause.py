@@ -8,24 +8,24 @@ from django.db import Error
 
 from anvil_site.databases.in_thread import in_thread
 from control.services.repair import redundancy, repair_pause, repair_rate, repair_totals
-from control.services.repair.repair_totals import Tally
-from dataplane.jobs.redundancy.rebalance import Rebalance
-from dataplane.jobs.redundancy.repair_blob import RepairBlob
-from dataplane.tasks.registry import REST_SECONDS, UNCHANGED_REST_SECONDS, PeriodicJob
+from control.services.repair.repair_totals import RepairTotals
+from dataplane.jobs.redundancy.rebalance import RebalanceJob
+from dataplane.jobs.redundancy.repair_blob import RepairHandler
+from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
-LOOK_EVERY_SECONDS = 2.0
+POLL_INTERVAL_SECONDS = 2.0
 
 
-class HealingSwitch:
+class RepairPause:
     """Pauses and resumes repair and rebalancing according to the state in the database.
 
     The last known state applies while the database is unavailable. No shards move until the state has been read once.
     """
 
-    def __init__(self, region: str, blobs: RepairBlob, rebalance: Rebalance, *, may_rebalance: bool) -> None:
+    def __init__(self, region: str, blobs: RepairHandler, rebalance: RebalanceJob, *, may_rebalance: bool) -> None:
         """Create the switch.
 
         Rebalancing runs only if `may_rebalance`, the node's option, is set and there is no pause.
@@ -42,7 +42,7 @@ class HealingSwitch:
         self._set(paused=self._paused)
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("obey-pause", self.run, LOOK_EVERY_SECONDS, UNCHANGED_REST_SECONDS)
+        return PeriodicJob("obey-pause", self.run, POLL_INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
 
     async def run(self) -> None:
         """Read the pause state and apply it. May raise django.db.Error."""
@@ -65,33 +65,35 @@ class HealingSwitch:
         metrics.HEALING_PAUSED.set(bool(paused))
 
 
-class HealingReport:
+class RepairProgressReporter:
     """Adds this steward's repair counts to the shared totals, and refreshes the repair rate and redundancy status."""
 
     def __init__(self, region: str) -> None:
         self._region = region
-        self._told = _counted()
+        self._reported = _current_counts()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("report-healing", self.run, repair_rate.EVERY_SECONDS, REST_SECONDS)
+        return PeriodicJob("report-healing", self.run, repair_rate.INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS)
 
     async def run(self) -> None:
-        counted = _counted()
-        done = Tally(
-            repaired=counted.repaired - self._told.repaired,
-            moved=counted.moved - self._told.moved,
-            written_bytes=counted.written_bytes - self._told.written_bytes,
+        counted = _current_counts()
+        done = RepairTotals(
+            repaired=counted.repaired - self._reported.repaired,
+            moved=counted.moved - self._reported.moved,
+            written_bytes=counted.written_bytes - self._reported.written_bytes,
         )
         await in_thread(lambda: repair_totals.add(done))
-        self._told = counted
-        await in_thread(repair_rate.look)
-        await in_thread(lambda: redundancy.watch(self._region))
+        self._reported = counted
+        await in_thread(repair_rate.sample)
+        await in_thread(lambda: redundancy.refresh_metrics(self._region))
 
 
-def _counted() -> Tally:
+def _current_counts() -> RepairTotals:
     """Return the repair and rebalancing counts since this process started."""
-    return Tally(
-        repaired=metrics.counted(metrics.REPAIR_SHARDS_REPAIRED),
-        moved=metrics.counted(metrics.REPAIR_SHARDS_MOVED) + metrics.counted(metrics.REBALANCE_MOVED_SHARDS),
-        written_bytes=metrics.counted(metrics.REPAIR_WRITTEN_BYTES) + metrics.counted(metrics.REBALANCE_WRITTEN_BYTES),
+    return RepairTotals(
+        repaired=metrics.counter_total(metrics.REPAIR_SHARDS_REPAIRED),
+        moved=metrics.counter_total(metrics.REPAIR_SHARDS_MOVED)
+        + metrics.counter_total(metrics.REBALANCE_MOVED_SHARDS),
+        written_bytes=metrics.counter_total(metrics.REPAIR_WRITTEN_BYTES)
+        + metrics.counter_total(metrics.REBALANCE_WRITTEN_BYTES),
     )

@@ -11,7 +11,7 @@ import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
-from anvil_site.drive_calls import on_drives
+from anvil_site.drive_calls import call_on_drives
 from dataplane.errors import StorageFull
 from dataplane.shards.files import RESERVE_BYTES
 from dataplane.transport.base import ShardFailure, StoreSpace
@@ -19,16 +19,16 @@ from dataplane.transport.local import LocalTransport
 
 Spaces = Mapping[int, StoreSpace | ShardFailure]
 
-SHARE = 20
-"""The divisor of the drive's size that gives the reserve, which is clamped to `LEAST_BYTES` and `MOST_BYTES`."""
-LEAST_BYTES = 256 << 20
-MOST_BYTES = 8 << 30
+RESERVE_DIVISOR = 20
+"""The divisor of the drive's size that gives the reserve, which is clamped to `MIN_BYTES` and `MAX_BYTES`."""
+MIN_BYTES = 256 << 20
+MAX_BYTES = 8 << 30
 
 
-def kept_bytes(root: Path) -> int:
+def reserved_bytes(root: Path) -> int:
     """Return the size of the reserve on the drive of the primary store `root`. May raise OSError."""
     found = os.statvfs(root)
-    return _kept_of(found.f_blocks * found.f_frsize)
+    return _reserve_for(found.f_blocks * found.f_frsize)
 
 
 def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
@@ -37,18 +37,18 @@ def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
     def reserve(path: Path) -> tuple[int, int]:
         space = os.statvfs(path)
         total_bytes = space.f_blocks * space.f_frsize
-        share = max(min(total_bytes // SHARE, MOST_BYTES), RESERVE_BYTES)
-        return path.stat().st_dev, _kept_of(total_bytes) if path == root else share
+        share = max(min(total_bytes // RESERVE_DIVISOR, MAX_BYTES), RESERVE_BYTES)
+        return path.stat().st_dev, _reserve_for(total_bytes) if path == root else share
 
-    return dict(found for found in on_drives([*others, root], reserve).values() if not isinstance(found, OSError))
+    return dict(found for found in call_on_drives([*others, root], reserve).values() if not isinstance(found, OSError))
 
 
-def largest_log(root: Path) -> str:
+def max_wal_size(root: Path) -> str:
     """Return the `max_wal_size` setting for the embedded server, a quarter of the reserve. May raise OSError."""
-    return f"{kept_bytes(root) // 4 >> 20}MB"
+    return f"{reserved_bytes(root) // 4 >> 20}MB"
 
 
-def room_for_rows(transport: LocalTransport, store: int | None) -> Callable[[], Awaitable[None]]:
+def database_space_check(transport: LocalTransport, store: int | None) -> Callable[[], Awaitable[None]]:
     """Return a check that raises `StorageFull` if less than half of the reserve is free on the drive of `store`.
 
     If `store` is None, the check always passes.
@@ -56,7 +56,7 @@ def room_for_rows(transport: LocalTransport, store: int | None) -> Callable[[], 
 
     def is_full(found: Spaces) -> bool:
         space = found.get(store) if store is not None else None
-        return isinstance(space, StoreSpace) and space.kept_bytes < _kept_of(space.total_bytes) // 2
+        return isinstance(space, StoreSpace) and space.kept_bytes < _reserve_for(space.total_bytes) // 2
 
     async def require() -> None:
         # Query the drive only if the cached value shows it as full, and never reject on the cached value alone.
@@ -66,5 +66,5 @@ def room_for_rows(transport: LocalTransport, store: int | None) -> Callable[[], 
     return require
 
 
-def _kept_of(total_bytes: int) -> int:
-    return min(max(total_bytes // SHARE, LEAST_BYTES), MOST_BYTES)
+def _reserve_for(total_bytes: int) -> int:
+    return min(max(total_bytes // RESERVE_DIVISOR, MIN_BYTES), MAX_BYTES)

@@ -9,7 +9,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.drive_calls import on_drives
+from anvil_site.drive_calls import call_on_drives
 from anvil_site.durable_files import make_private_directory
 from anvil_site.storage_layout import StorageError
 
@@ -44,7 +44,7 @@ class StorageLock:
 
     def lock_stores(self, paths: Sequence[Path]) -> None:
         """Also lock the directories that have been created or mounted since. Raises `StorageError`."""
-        opened = on_drives(paths, lambda path: _open(path, os.O_RDONLY | os.O_DIRECTORY))
+        opened = call_on_drives(paths, lambda path: _open(path, os.O_RDONLY | os.O_DIRECTORY))
         waiting = {path: found for path, found in opened.items() if not isinstance(found, OSError)}
         try:
             for path in list(waiting):
@@ -91,7 +91,7 @@ class StorageLock:
 
     def _running_supervisor(self) -> str:
         """Return the pid of another node that runs on the paths. Any other holder of a lock is about to end."""
-        pids = (pid for pid in on_drives(self._paths, _pid_in_locked_file).values() if isinstance(pid, str))
+        pids = (pid for pid in call_on_drives(self._paths, _pid_in_locked_file).values() if isinstance(pid, str))
         return next((pid for pid in pids if pid != str(os.getpid()) and _is_alive(pid)), "")
 
 
@@ -105,7 +105,7 @@ def is_claimed(paths: Sequence[Path]) -> bool:
         finally:
             os.close(descriptor)
 
-    return any(found is True for found in on_drives(paths, is_locked).values())
+    return any(found is True for found in call_on_drives(paths, is_locked).values())
 
 
 def _open(path: Path, flags: int) -> tuple[int, tuple[int, int]]:

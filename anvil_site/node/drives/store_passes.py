@@ -15,25 +15,25 @@ from control.services.topology import store_ages
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.scans.store_passes import PassSettings, StorePasses
 from dataplane.metadata.redundancy.repair_rows import RepairRows
-from dataplane.metadata.redundancy.sweep_rows import HealingRows
+from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.tasks.lease_rows import LeaseRows
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 
 
 @asynccontextmanager
 async def open_store_passes(
-    options: Options, node: RunningNode, engine: Engine, leases: LeaseRows, keeper: LeaseKeeper
+    options: Options, node: RunningNode, engine: Engine, leases: LeaseRows, keeper: LeaseManager
 ) -> AsyncIterator[StorePasses]:
     """Yield the scrubs and sweeps of this node's stores. Pending damage reports are saved on exit."""
     pool = engine.metadata.pool
     known_since = await asyncio.to_thread(_known_since, options.region)
     # A sweep sees each shard once, so reports need no deduplication.
-    reports = RepairQueue(RepairRows(pool), remember_seconds=0)
+    reports = RepairQueue(RepairRows(pool), dedup_seconds=0)
     passes = StorePasses(
         node.stores,
         known_since,
         engine.transport,
-        rows=HealingRows(pool),
+        rows=RepairScanRows(pool),
         reports=reports,
         leases=leases,
         keeper=keeper,
@@ -54,6 +54,6 @@ async def open_store_passes(
 def _known_since(region: str) -> dict[int, float]:
     close_old_connections()
     try:
-        return store_ages.known_since(region)
+        return store_ages.registration_times(region)
     finally:
         close_old_connections()

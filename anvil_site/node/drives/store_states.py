@@ -18,40 +18,42 @@ from anvil_site.databases.in_thread import in_thread
 from control.services.topology import stores
 from dataplane.contracts.values import StoreCondition
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.tasks.changes import Changes
-from dataplane.tasks.periodic import rest
-from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
+from dataplane.tasks.changes import CommitWatcher
+from dataplane.tasks.periodic import wait_for_change
+from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.tasks.waiting import pause
 from dataplane.transport.base import known_spaces
 from dataplane.transport.local import LocalTransport
 
 logger = logging.getLogger(__name__)
 
-LOOK_EVERY_SECONDS = 5.0
-SEEN_EVERY_SECONDS = 60.0
+POLL_INTERVAL_SECONDS = 5.0
+HEARTBEAT_INTERVAL_SECONDS = 60.0
 
 
-class Obedient(Protocol):
-    def obey(self, conditions: Mapping[int, StoreCondition]) -> None: ...
+class StoreStateListener(Protocol):
+    def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None: ...
 
 
-class StoreWatch:
+class StoreStateCache:
     """A per-process cache of the region's store states, which it applies to the shard transport."""
 
-    def __init__(self, region: str, transport: Obedient, *, grace_seconds: float, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(
+        self, region: str, transport: StoreStateListener, *, grace_seconds: float, clock: Clock = SYSTEM_CLOCK
+    ) -> None:
         self._region = region
         self._transport = transport
         self._grace_seconds = grace_seconds
         self._clock = clock
         # A store becomes unavailable through elapsed time alone, without a database change.
-        self._rest_seconds = min(REST_SECONDS, grace_seconds / 10)
+        self._rest_seconds = min(IDLE_INTERVAL_SECONDS, grace_seconds / 10)
         self._since = clock.monotonic()
         self._conditions: Mapping[int, StoreCondition] = {}
-        self._news = asyncio.Event()
+        self._wakeup = asyncio.Event()
 
-    def look_soon(self) -> None:
+    def refresh_soon(self) -> None:
         """Make `run` refresh immediately, because a node that has just joined may have unknown stores."""
-        self._news.set()
+        self._wakeup.set()
 
     def conditions(self) -> Mapping[int, StoreCondition]:
         """Return the last known state of each store in the region, by number.
@@ -69,7 +71,7 @@ class StoreWatch:
         If the database is unavailable, raise django.db.Error and retain the cached states.
         """
         self._conditions = await in_thread(lambda: stores.conditions(self._region, grace_seconds=self._grace_seconds))
-        self._transport.obey(self.conditions())
+        self._transport.apply_store_states(self.conditions())
 
     async def look(self) -> None:
         """Reload the store states, logging a database error.
@@ -81,38 +83,38 @@ class StoreWatch:
         except Error as error:
             logger.warning("Cannot read the stores' states", extra={"reason": str(error)})
 
-    async def run(self, changes: Changes) -> None:
+    async def run(self, changes: CommitWatcher) -> None:
         """Refresh until cancelled, for processes without periodic jobs. `changes` must track the global database."""
         while True:
-            self._news.clear()
+            self._wakeup.clear()
             seen = changes.count
             await self.look()
-            await pause(self._news, LOOK_EVERY_SECONDS)
-            if self._rest_seconds > LOOK_EVERY_SECONDS:
-                await rest(self._news, changes, seen, self._rest_seconds - LOOK_EVERY_SECONDS)
+            await pause(self._wakeup, POLL_INTERVAL_SECONDS)
+            if self._rest_seconds > POLL_INTERVAL_SECONDS:
+                await wait_for_change(self._wakeup, changes, seen, self._rest_seconds - POLL_INTERVAL_SECONDS)
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("watch-stores", self.refresh, LOOK_EVERY_SECONDS, self._rest_seconds)
+        return PeriodicJob("watch-stores", self.refresh, POLL_INTERVAL_SECONDS, self._rest_seconds)
 
 
-class StoreSightings:
+class StoreHeartbeat:
     """Periodically reports this node's working stores to the control plane."""
 
     def __init__(self, region: str, transport: LocalTransport, *, grace_seconds: float) -> None:
         self._region = region
         self._transport = transport
-        self._every_seconds = max(1.0, min(SEEN_EVERY_SECONDS, grace_seconds / 4))
-        self._machine = _machine()
+        self._interval_seconds = max(1.0, min(HEARTBEAT_INTERVAL_SECONDS, grace_seconds / 4))
+        self._machine = _boot_id()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("see-stores", self.run, self._every_seconds)
+        return PeriodicJob("see-stores", self.run, self._interval_seconds)
 
     async def run(self) -> None:
         spaces = known_spaces(await self._transport.spaces())
-        await in_thread(lambda: stores.seen(spaces, region=self._region, machine=self._machine))
+        await in_thread(lambda: stores.record_heartbeat(spaces, region=self._region, machine=self._machine))
 
 
-def _machine() -> str:
+def _boot_id() -> str:
     """Return the kernel's boot id, or "" if it is unavailable.
 
     It defines the scope of device numbers, which all containers on the kernel share.

@@ -16,12 +16,12 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, on_drive
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drive
 from anvil_site.durable_files import create_private, make_private_directory, write_private
-from anvil_site.node.drives.drive_replacement import adopt_empty_drive, remember_mounts
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.node.drives.drive_replacement import adopt_empty_drive, record_mounts
+from anvil_site.storage_layout import StorageError, StorageLayout
 from dataplane.shards.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
-from gossip.identity import NodeKey, id_text
+from gossip.identity import NodeKey, format_node_id
 
 logger = logging.getLogger(__name__)
 
@@ -47,7 +47,7 @@ class LocalStore:
     """The reason why the store is currently unusable, or "" if it works."""
 
 
-def load_identity(layout: Layout) -> NodeIdentity:
+def load_identity(layout: StorageLayout) -> NodeIdentity:
     """Load `node/identity.pem`, creating it with mode 0600 if necessary. Raise `StorageError` if it is unreadable."""
     make_private_directory(layout.node)
     fresh = Ed25519PrivateKey.generate().private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
@@ -57,19 +57,19 @@ def load_identity(layout: Layout) -> NodeIdentity:
         raise StorageError(f"The node's identity {layout.identity} cannot be read: {error}") from error
     if not isinstance(key, Ed25519PrivateKey):
         raise StorageError(f"The node's identity {layout.identity} is not an Ed25519 key.")
-    return NodeIdentity(id_text(NodeKey(key).id), key)
+    return NodeIdentity(format_node_id(NodeKey(key).id), key)
 
 
-def stored_node_id(layout: Layout) -> str | None:
+def stored_node_id(layout: StorageLayout) -> str | None:
     """Return the id of the node whose identity is in `layout`, or None if there is no readable one."""
     try:
         key = load_pem_private_key(layout.identity.read_bytes(), password=None)
     except (OSError, ValueError):
         return None
-    return id_text(NodeKey(key).id) if isinstance(key, Ed25519PrivateKey) else None
+    return format_node_id(NodeKey(key).id) if isinstance(key, Ed25519PrivateKey) else None
 
 
-def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
+def prepare_stores(paths: Sequence[Path], layout: StorageLayout) -> list[LocalStore]:
     """Initialize each path as a store, and return the stores.
 
     A known store that has lost its identity is returned with a fault instead. Its drive is probably unmounted, and
@@ -79,8 +79,8 @@ def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
     known = _read_known(layout)
 
     def prepare(path: Path) -> str:
-        if remembered := known.get(str(path)):
-            adopt_empty_drive(path, remembered, layout)
+        if known_id := known.get(str(path)):
+            adopt_empty_drive(path, known_id, layout)
             read_identity(path)
         else:
             if known and not (path / IDENTITY_FILE).exists():
@@ -91,7 +91,7 @@ def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
     stores = []
     for path in paths:
         try:
-            stores.append(LocalStore(path, on_drive(path, prepare, START_TIMEOUT_SECONDS)))
+            stores.append(LocalStore(path, call_on_drive(path, prepare, START_TIMEOUT_SECONDS)))
         except (NotAStore, OSError) as error:
             if str(path) not in known:
                 raise StorageError(f"The storage path {path} cannot be initialized as a store: {error}") from error
@@ -106,16 +106,16 @@ def prepare_stores(paths: Sequence[Path], layout: Layout) -> list[LocalStore]:
     lines = {str(store.path): store.store_id for store in stores}
     if lines != known:
         write_private(layout.known_stores, json.dumps({**known, **lines}, indent=1).encode() + b"\n")
-    remember_mounts([store.path for store in stores if not store.fault], layout)
+    record_mounts([store.path for store in stores if not store.fault], layout)
     return stores
 
 
-def store_id_at(path: Path, layout: Layout) -> str | None:
+def store_id_at(path: Path, layout: StorageLayout) -> str | None:
     """Return the id of the store that is or was at `path`, or None if this node never had one there."""
     return _read_known(layout).get(str(path))
 
 
-def _read_known(layout: Layout) -> dict[str, str]:
+def _read_known(layout: StorageLayout) -> dict[str, str]:
     try:
         document = json.loads(layout.known_stores.read_bytes())
     except FileNotFoundError:

@@ -10,7 +10,7 @@ from typing import Any
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
-from control.object_access.port import StoreAccess, StoreReply, StoreRequest, StoreSilent
+from control.object_access.port import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
 
 TIMEOUT_SECONDS = 60.0
 """The timeout for a request, during which a user is waiting and a console thread is occupied."""
@@ -24,21 +24,21 @@ def store_access(gateway: Gateway, node: RunningNode, options: Options) -> Store
     """Return the console's handle for sending requests to `gateway`. Call this in the gateway's event loop."""
     loop = asyncio.get_running_loop()
 
-    def send(request: StoreRequest) -> StoreReply:
+    def send(request: StoreRequest) -> StoreResponse:
         """Send a request and wait for its response. This must not be called from the event loop's thread."""
-        answered = asyncio.run_coroutine_threadsafe(_exchange(gateway, request), loop)
+        future = asyncio.run_coroutine_threadsafe(_exchange(gateway, request), loop)
         try:
-            return answered.result(TIMEOUT_SECONDS)
+            return future.result(TIMEOUT_SECONDS)
         except FutureTimeoutError:
-            answered.cancel()
-            raise StoreSilent(f"The store did not answer within {TIMEOUT_SECONDS:.0f} seconds.") from None
+            future.cancel()
+            raise StoreTimeout(f"The store did not answer within {TIMEOUT_SECONDS:.0f} seconds.") from None
 
     port = int(node.api_address.rpartition(":")[2])
     credentials = find_layout(options.storage_paths).credentials.absolute()
     return StoreAccess(node.region, options.public_api or "", port, send, credentials)
 
 
-async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreReply:
+async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreResponse:
     path, _, query = request.target.encode().partition(b"?")
     scope = {
         "type": "http",
@@ -52,7 +52,7 @@ async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreReply:
         "client": (request.client_host, 0) if request.client_host else None,
     }
     bodies = [request.body]
-    status, headers, taken, complete = 0, {}, bytearray(), False
+    status, headers, body, complete = 0, {}, bytearray(), False
 
     async def receive() -> dict[str, Any]:
         if bodies:
@@ -66,12 +66,12 @@ async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreReply:
             status = message["status"]
             headers = {name.decode().lower(): value.decode("utf-8", "replace") for name, value in message["headers"]}
             return
-        taken.extend(message.get("body", b""))
-        if len(taken) > MAX_REPLY_BYTES:
+        body.extend(message.get("body", b""))
+        if len(body) > MAX_REPLY_BYTES:
             raise ConnectionAbortedError(f"the reply has more than {MAX_REPLY_BYTES} bytes")
         complete = not message.get("more_body", False)
 
     await gateway(scope, receive, send)
     if not complete:
-        raise StoreSilent("The store broke off its reply.")
-    return StoreReply(status, headers, bytes(taken))
+        raise StoreTimeout("The store broke off its reply.")
+    return StoreResponse(status, headers, bytes(body))

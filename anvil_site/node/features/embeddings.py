@@ -8,20 +8,20 @@ from contextlib import contextmanager
 from anvil_site.configuration.options import Options
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.document_vectors import DocumentVectors
-from dataplane.search.embeddings import Embedder, Embeddings, EmbeddingServer
-from dataplane.search.indexer.embed_documents import EmbedDocuments
-from dataplane.search.local_embeddings import LocalEmbeddings
-from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob, TaskKind
+from dataplane.search.embeddings import Embedder, EmbeddingServer, RemoteEmbedder
+from dataplane.search.indexer.embed_documents import EmbeddingJob
+from dataplane.search.local_embeddings import LocalEmbedder
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition
 
-REMAINS_EVERY_SECONDS = 30.0
+CLEANUP_INTERVAL_SECONDS = 30.0
 
 
-def embeddings_of(options: Options) -> Embedder | None:
+def create_embedder(options: Options) -> Embedder | None:
     if options.embeddings_folder is not None:
-        return LocalEmbeddings(options.embeddings_folder, options.embeddings_model, options.embeddings_text_characters)
+        return LocalEmbedder(options.embeddings_folder, options.embeddings_model, options.embeddings_text_characters)
     if options.embeddings_url is None:
         return None
-    return Embeddings(
+    return RemoteEmbedder(
         EmbeddingServer(
             options.embeddings_url,
             options.embeddings_model,
@@ -33,16 +33,18 @@ def embeddings_of(options: Options) -> Embedder | None:
 
 
 @contextmanager
-def embedding(options: Options, pool: MetadataPool) -> Iterator[tuple[list[PeriodicJob], list[TaskKind]]]:
+def open_embedding_jobs(
+    options: Options, pool: MetadataPool
+) -> Iterator[tuple[list[PeriodicJob], list[TaskDefinition]]]:
     """Yield the jobs and task kinds that embed documents and remove the vectors of deleted text indexes."""
-    remains = DocumentVectors(pool, options.embeddings_model).remove_remains
-    jobs = [PeriodicJob("embeddings-of-deleted-indexes", remains, REMAINS_EVERY_SECONDS, UNCHANGED_REST_SECONDS)]
-    embeddings = embeddings_of(options)
+    cleanup = DocumentVectors(pool, options.embeddings_model).remove_obsolete
+    jobs = [PeriodicJob("embeddings-of-deleted-indexes", cleanup, CLEANUP_INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)]
+    embeddings = create_embedder(options)
     if embeddings is None:
         yield jobs, []
         return
     try:
-        embed = EmbedDocuments(pool, embeddings)
+        embed = EmbeddingJob(pool, embeddings)
         yield [*jobs, embed.periodic_job()], [embed.task_kind()]
     finally:
         embeddings.close()

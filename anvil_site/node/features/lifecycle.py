@@ -11,20 +11,20 @@ from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from control.directory.lookups import bucket_records_with, first_with_document
 from dataplane.contracts.values import BucketRecord, DocumentKind
-from dataplane.jobs.cleanup.lifecycle import Lifecycle, Reach
-from dataplane.jobs.scans.passes import PassKeeper
+from dataplane.jobs.cleanup.lifecycle import LifecycleDependencies, LifecycleJob
+from dataplane.jobs.scans.passes import PassRunner
 from dataplane.lifecycle.rules import Calendar
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.tasks.lease_rows import LeaseRows
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.metadata.versions.expiry import ExpiryRows
-from dataplane.replication.rules import Replication, read_replication
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.replication.rules import ReplicationConfig, read_replication
+from dataplane.tasks.leased import LeaseManager
 
 
-class RegionRules:
-    """Reads the rules of the region's buckets. Implements `dataplane.jobs.cleanup.lifecycle.BucketRules`."""
+class RegionLifecycleRules:
+    """Reads the rules of the region's buckets. Implements `dataplane.jobs.cleanup.lifecycle.LifecycleRuleSource`."""
 
     def __init__(self, region: str) -> None:
         self._region = region
@@ -34,7 +34,7 @@ class RegionRules:
     ) -> tuple[BucketRecord, str] | None:
         return await asyncio.to_thread(self._first_from, bucket_id, changed_since)
 
-    async def replication(self, bucket_id: int) -> Replication | None:
+    async def replication(self, bucket_id: int) -> ReplicationConfig | None:
         found = await in_thread(bucket_records_with, DocumentKind.REPLICATION, [bucket_id])
         return read_replication(found[0][1]) if found else None
 
@@ -48,12 +48,12 @@ class RegionRules:
             close_old_connections()
 
 
-def lifecycle_job(options: Options, pool: MetadataPool, leases: LeaseRows, keeper: LeaseKeeper) -> Lifecycle:
-    reach = Reach(
-        RegionRules(options.region),
+def lifecycle_job(options: Options, pool: MetadataPool, leases: LeaseRows, keeper: LeaseManager) -> LifecycleJob:
+    dependencies = LifecycleDependencies(
+        RegionLifecycleRules(options.region),
         ExpiryRows(pool),
         Inventory(pool),
-        UploadUpkeep(pool),
+        UploadCleanup(pool),
         Calendar(options.lifecycle_day_seconds),
     )
-    return Lifecycle(reach, PassKeeper(leases, keeper))
+    return LifecycleJob(dependencies, PassRunner(leases, keeper))

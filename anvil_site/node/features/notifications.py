@@ -12,25 +12,25 @@ from datetime import datetime
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.directory.subscriptions import bucket_ids_with, open_webhook, remote_ids, subscribed_buckets, webhook_ids
 from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.notifications.delivery import NotifyWebhook, Webhook
-from dataplane.notifications.job import Notifications, SubscribedBucket, message_task
+from dataplane.notifications.delivery import WebhookEndpoint, WebhookSender
+from dataplane.notifications.job import NotificationJob, SubscribedBucket, message_task
 from dataplane.notifications.rows import NotificationRows
 from dataplane.replication.backfill import bucket_task
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import PeriodicJob, TaskKind
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import PeriodicJob, TaskDefinition
 
 SETTLE_SECONDS = 10.0
 """The maximum time to wait for a steward to process the pending events."""
-LOOK_EVERY_SECONDS = 0.1
+POLL_INTERVAL_SECONDS = 0.1
 
 
 class RegionSubscriptions:
-    """Reads the region's notification configurations. Implements `dataplane.notifications.job.Subscriptions`."""
+    """Reads the region's notification configurations. Implements `dataplane.notifications.job.SubscriptionSource`."""
 
     def __init__(self, region: str) -> None:
         self._region = region
@@ -42,15 +42,18 @@ class RegionSubscriptions:
         return await in_thread(subscribed_buckets, bucket_ids)
 
 
-class OpenedWebhooks:
-    """Loads webhooks with their secrets decrypted. Implements `dataplane.notifications.delivery.Webhooks`."""
+class WebhookLoader:
+    """Loads webhooks with their secrets decrypted.
 
-    async def webhook(self, webhook_id: int) -> Webhook | None:
-        return await in_thread(open_webhook, webhook_id, installed().key_ring)
+    Implements `dataplane.notifications.open_notification_jobs.Webhooks`.
+    """
+
+    async def webhook(self, webhook_id: int) -> WebhookEndpoint | None:
+        return await in_thread(open_webhook, webhook_id, get_deployment().key_ring)
 
 
-class WebhookDesk:
-    """Looks up webhooks and remotes, and queues tasks for them. Implements `dataplane.ports.WebhookDesk`."""
+class WebhookRegistry:
+    """Looks up webhooks and remotes, and queues tasks for them. Implements `dataplane.ports.WebhookRegistry`."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._database = pool
@@ -74,18 +77,20 @@ class WebhookDesk:
             async with asyncio.timeout(SETTLE_SECONDS):
                 xid = await self._journal.next_transaction()
                 while not await self._journal.has_passed(xid):  # noqa: ASYNC110  no bell rings for it
-                    await asyncio.sleep(LOOK_EVERY_SECONDS)
+                    await asyncio.sleep(POLL_INTERVAL_SECONDS)
 
     async def send(self, webhook_ids: Collection[int], name: str, message: Mapping[str, object]) -> None:
         await self._tasks.enqueue([message_task(webhook_id, name, message) for webhook_id in webhook_ids])
 
 
 @contextmanager
-def delivery(options: Options, pool: MetadataPool, keeper: LeaseKeeper) -> Iterator[tuple[PeriodicJob, TaskKind]]:
+def open_notification_jobs(
+    options: Options, pool: MetadataPool, keeper: LeaseManager
+) -> Iterator[tuple[PeriodicJob, TaskDefinition]]:
     """Yield the job that creates the region's notification messages, and the task kind that sends them."""
-    notify = NotifyWebhook(OpenedWebhooks())
+    notify = WebhookSender(WebhookLoader())
     try:
-        job = Notifications(NotificationRows(pool), RegionSubscriptions(options.region))
+        job = NotificationJob(NotificationRows(pool), RegionSubscriptions(options.region))
         yield job.periodic_job(keeper), notify.task_kind()
     finally:
         notify.close()

@@ -6,18 +6,20 @@ from contextlib import AsyncExitStack
 
 from anvil_site.node.engine import Engine
 from control.relations.adapter import DjangoPermissions
-from dataplane.objects.delegation import Delegates
+from dataplane.objects.delegation import DelegateFactory
 from dataplane.personaldb.postgres.group_rows import GroupRows
-from dataplane.personaldb.projection_job import ProjectPersonalDbs
-from dataplane.personaldb.projections import Projections
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.personaldb.projection_job import ProjectionJob
+from dataplane.personaldb.projections import ProjectionBuilder
+from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 
 
-def projections_job(engine: Engine, delegates: Delegates, keeper: LeaseKeeper, stack: AsyncExitStack) -> PeriodicJob:
+def projections_job(
+    engine: Engine, delegates: DelegateFactory, keeper: LeaseManager, stack: AsyncExitStack
+) -> PeriodicJob:
     rows = GroupRows(engine.metadata.pool)
-    projections = Projections(rows)
+    projections = ProjectionBuilder(rows)
     stack.push_async_callback(projections.close)
     permissions = DjangoPermissions()
     stack.callback(permissions.close)
-    return ProjectPersonalDbs(rows, projections, delegates, permissions).periodic_job(keeper)
+    return ProjectionJob(rows, projections, delegates, permissions).periodic_job(keeper)

@@ -10,52 +10,52 @@ from anvil.s3 import protocol
 from anvil_site.node.features.remote_uploads import put_object
 from dataplane.contracts.values import LockMode, Retention
 from dataplane.metadata.tasks.kinds import ReplicationStatus
-from dataplane.metadata.versions.version_ids import created_of
-from dataplane.replication.attempt import Attempt
-from dataplane.replication.remote_requests import VERSION_ID, BucketRequests, RefusedError
-from dataplane.replication.remote_target import UNVERSIONED, ListedVersion, RemoteVersion, Written
-from dataplane.replication.replica_state import Attributes
+from dataplane.metadata.versions.version_ids import id_timestamp
+from dataplane.replication.attempt import ReplicationAttempt
+from dataplane.replication.remote_requests import VERSION_ID, RemoteBucketClient, ReplicaRejectedError
+from dataplane.replication.remote_target import UNVERSIONED, ListedVersion, RemoteVersion, ReplicaWriteResult
+from dataplane.replication.replica_state import ReplicaAttributes
 from dataplane.replication.rules import REPLICA_OF
-from s3gateway.operations.extensions.links import LINK
+from s3gateway.operations.extensions.links import LINK_METADATA
 
-_LISTED_AT_ONCE: Final = 200
+_PAGE_SIZE: Final = 200
 """The page size of version listings, which fits the response size limit even with the longest keys."""
 _NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
 
 
-class S3Bucket:
+class RemoteS3Bucket:
     """A replication destination in a remote S3 store. Implements `dataplane.replication.remote_target.RemoteBucket`."""
 
-    def __init__(self, requests: BucketRequests) -> None:
+    def __init__(self, requests: RemoteBucketClient) -> None:
         self._requests = requests
 
     async def find(self, key: str, version_id: str) -> RemoteVersion | None:
         try:
             headers = (await self._requests.send("HeadObject", "HEAD", key, {"versionId": version_id})).headers
-        except RefusedError as refusal:
+        except ReplicaRejectedError as refusal:
             if refusal.status == 403:
                 return RemoteVersion(version_id, None)
             if refusal.status == 405:  # S3 returns 405 for a delete marker.
-                return RemoteVersion(version_id, Attributes())
+                return RemoteVersion(version_id, ReplicaAttributes())
             if refusal.status in (400, 404):  # A store returns 400 for an id in another store's format.
                 return None
             raise
         if headers.get(VERSION_ID, UNVERSIONED) != version_id:  # A store without versioning ignores the id.
             return None
-        is_anvils = created_of(version_id) is not None
-        is_original = is_anvils and headers.get("x-amz-replication-status") != ReplicationStatus.REPLICA
+        is_anvil_id = id_timestamp(version_id) is not None
+        is_original = is_anvil_id and headers.get("x-amz-replication-status") != ReplicationStatus.REPLICA
         # A link shows the ETag of its target, and with SSE-KMS the ETag is not the MD5.
         is_sealed = headers.get("x-amz-server-side-encryption", "AES256") != "AES256"
-        has_own_etag = is_anvils and not is_sealed and f"x-amz-meta-{LINK}" not in headers
+        has_own_etag = is_anvil_id and not is_sealed and f"x-amz-meta-{LINK_METADATA}" not in headers
         etag = headers.get("etag", "").strip('"') if has_own_etag else ""
-        return RemoteVersion(version_id, _seen(headers), is_original, etag)
+        return RemoteVersion(version_id, _parse_attributes(headers), is_original, etag)
 
     async def versions(self, key: str) -> AsyncIterator[ListedVersion]:
-        query = protocol.versions_query(key, limit=_LISTED_AT_ONCE)
+        query = protocol.versions_query(key, limit=_PAGE_SIZE)
         while True:
             try:
                 response = await self._requests.send("ListObjectVersions", "GET", "", query)
-            except RefusedError as refusal:
+            except ReplicaRejectedError as refusal:
                 if refusal.status == 501:  # A store without versioning overwrites the replica.
                     return
                 raise
@@ -63,7 +63,7 @@ class S3Bucket:
             of_key = [entry for entry in page.versions if entry.key == key]
             for entry in of_key:
                 if entry.modified is protocol.UNKNOWN_TIME:
-                    raise self._requests.not_s3("ListObjectVersions")
+                    raise self._requests.invalid_response_error("ListObjectVersions")
                 yield ListedVersion(entry.id or UNVERSIONED, entry.modified, entry.is_marker, entry.etag, entry.size)
             is_last = not page.is_truncated or len(of_key) < len(page.versions)
             if is_last or page.next_version == query.get("version-id-marker"):
@@ -73,33 +73,35 @@ class S3Bucket:
     async def is_deleted(self, key: str) -> bool:
         try:
             await self._requests.send("HeadObject", "HEAD", key)
-        except RefusedError as refusal:
+        except ReplicaRejectedError as refusal:
             if refusal.status == 404:
                 return True
             raise
         return False
 
-    async def put(self, attempt: Attempt, storage_class: str) -> Written:
+    async def put(self, attempt: ReplicationAttempt, storage_class: str) -> ReplicaWriteResult:
         try:
             if attempt.source is not None:
                 return await put_object(self._requests, attempt, attempt.source, storage_class)
             headers = {REPLICA_OF: attempt.replica_id}
-            answer = await self._requests.send("DeleteObject", "DELETE", attempt.key, headers=headers)
-        except RefusedError as refusal:
+            response = await self._requests.send("DeleteObject", "DELETE", attempt.key, headers=headers)
+        except ReplicaRejectedError as refusal:
             if refusal.code == "PreconditionFailed":  # Another Anvil has the version from an earlier attempt.
-                return Written(None)
+                return ReplicaWriteResult(None)
             raise
-        return Written(answer.headers.get(VERSION_ID) or UNVERSIONED)
+        return ReplicaWriteResult(response.headers.get(VERSION_ID) or UNVERSIONED)
 
     async def put_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> None:
-        query = _about("tagging", version_id)
+        query = _subresource_query("tagging", version_id)
         await self._requests.put_document("PutObjectTagging", key, query, protocol.tagging_body(tags.items()))
 
     async def put_legal_hold(self, key: str, version_id: str, *, on: bool) -> None:
         document = protocol.legal_hold_body(on=on)
         try:
-            await self._requests.put_document("PutObjectLegalHold", key, _about("legal-hold", version_id), document)
-        except RefusedError as refusal:
+            await self._requests.put_document(
+                "PutObjectLegalHold", key, _subresource_query("legal-hold", version_id), document
+            )
+        except ReplicaRejectedError as refusal:
             # Without object lock, there is no hold to remove.
             if on or refusal.code not in ("InvalidRequest", "NotImplemented"):
                 raise
@@ -107,13 +109,17 @@ class S3Bucket:
     async def put_retention(self, key: str, version_id: str, retention: Retention, *, bypass_governance: bool) -> None:
         document = protocol.retention_body(retention.mode, retention.until.isoformat())
         headers = {"x-amz-bypass-governance-retention": "true"} if bypass_governance else {}
-        await self._requests.put_document("PutObjectRetention", key, _about("retention", version_id), document, headers)
+        await self._requests.put_document(
+            "PutObjectRetention", key, _subresource_query("retention", version_id), document, headers
+        )
 
     async def put_acl(self, key: str, version_id: str, canned: str) -> bool:
         headers = {"x-amz-acl": canned or "private"}
         try:
-            await self._requests.send("PutObjectAcl", "PUT", key, _about("acl", version_id), headers=headers)
-        except RefusedError as refusal:
+            await self._requests.send(
+                "PutObjectAcl", "PUT", key, _subresource_query("acl", version_id), headers=headers
+            )
+        except ReplicaRejectedError as refusal:
             if canned and (refusal.status == 403 or refusal.code in _NO_ACLS):
                 return False
             if refusal.code not in _NO_ACLS:  # Without ACLs, there is no public grant to remove.
@@ -121,15 +127,15 @@ class S3Bucket:
         return True
 
 
-def _about(subresource: str, version_id: str) -> dict[str, str]:
+def _subresource_query(subresource: str, version_id: str) -> dict[str, str]:
     return {subresource: "", "versionId": version_id}
 
 
-def _seen(headers: Mapping[str, str]) -> Attributes:
+def _parse_attributes(headers: Mapping[str, str]) -> ReplicaAttributes:
     try:
         until = datetime.fromisoformat(headers["x-amz-object-lock-retain-until-date"]).astimezone(UTC)
         retention = Retention(LockMode(headers["x-amz-object-lock-mode"]), until)
     except (KeyError, ValueError):
         retention = None
     tags = "" if headers.get("x-amz-tagging-count", "0") == "0" else "unknown"
-    return Attributes(headers.get("x-amz-object-lock-legal-hold") == "ON", retention, tags=tags)
+    return ReplicaAttributes(headers.get("x-amz-object-lock-legal-hold") == "ON", retention, tags=tags)

@@ -14,11 +14,11 @@ from urllib.parse import quote, urlencode
 
 from anvil.s3.protocol import complete_upload_body, read_write_result
 from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ObjectVersion
-from dataplane.objects.checksums import can_be, of_parts
-from dataplane.replication.attempt import Attempt, NotReplicatedError
-from dataplane.replication.remote import Answer
-from dataplane.replication.remote_requests import VERSION_ID, BucketRequests, RefusedError
-from dataplane.replication.remote_target import UNVERSIONED, Written
+from dataplane.objects.checksums import multipart_checksum, supports_type
+from dataplane.replication.attempt import ReplicationAttempt, ReplicationError
+from dataplane.replication.remote import RemoteResponse
+from dataplane.replication.remote_requests import VERSION_ID, RemoteBucketClient, ReplicaRejectedError
+from dataplane.replication.remote_target import UNVERSIONED, ReplicaWriteResult
 from dataplane.replication.rules import REPLICA_CHECKSUM, REPLICA_OF
 from s3gateway.delegation.inert_metadata import inert_metadata
 
@@ -36,115 +36,121 @@ _HEADERS: Final = {
 }
 
 
-async def put_object(requests: BucketRequests, attempt: Attempt, source: ObjectVersion, storage_class: str) -> Written:
+async def put_object(
+    requests: RemoteBucketClient, attempt: ReplicationAttempt, source: ObjectVersion, storage_class: str
+) -> ReplicaWriteResult:
     key, replica_id = attempt.key, attempt.replica_id
     if source.size >= LARGE_BYTES and (await _head(requests, key, replica_id)).get(VERSION_ID) == replica_id:
-        return Written(None)
+        return ReplicaWriteResult(None)
     metadata, omitted = await inert_metadata(attempt.bucket, source, attempt.is_replicated, remote=True)
     headers = _headers(source, storage_class, metadata)
     if not source.parts:
-        headers |= {REPLICA_OF: replica_id, **_proof(source.etag, _sent(source.checksum))}
+        headers |= {REPLICA_OF: replica_id, **_integrity_headers(source.etag, _checksum_to_send(source.checksum))}
         body = attempt.delegate.read(source, 0, source.size)
-        answer = await requests.send("PutObject", "PUT", key, headers=headers, body=body, size=source.size)
-        return Written(answer.headers.get(VERSION_ID) or UNVERSIONED, tuple(omitted))
-    answer, has_checksum = await _put_parts(requests, attempt, source, headers)
+        response = await requests.send("PutObject", "PUT", key, headers=headers, body=body, size=source.size)
+        return ReplicaWriteResult(response.headers.get(VERSION_ID) or UNVERSIONED, tuple(omitted))
+    response, has_checksum = await _put_parts(requests, attempt, source, headers)
     if not has_checksum:
         omitted.append("The replica lacks the original's additional checksum, which the remote does not keep.")
-    return Written(await _completed_version(requests, attempt, answer), tuple(omitted))
+    return ReplicaWriteResult(await _completed_version(requests, attempt, response), tuple(omitted))
 
 
 async def _put_parts(
-    requests: BucketRequests, attempt: Attempt, source: ObjectVersion, headers: Mapping[str, str]
-) -> tuple[Answer, bool]:
+    requests: RemoteBucketClient, attempt: ReplicationAttempt, source: ObjectVersion, headers: Mapping[str, str]
+) -> tuple[RemoteResponse, bool]:
     """Return the response to the completion, and whether the replica has the original's checksum."""
-    key, checksum = attempt.key, _sent(source.checksum)
+    key, checksum = attempt.key, _checksum_to_send(source.checksum)
     upload, by_parts = await _create_upload(requests, source, headers)
-    closing = {REPLICA_OF: attempt.replica_id}
+    complete_headers = {REPLICA_OF: attempt.replica_id}
     if checksum is not None and by_parts:
-        closing["x-amz-checksum-type"] = checksum.type.value
-    elif checksum is not None and not _follows_from_parts(source):
-        closing[REPLICA_CHECKSUM] = f"{checksum.algorithm.value}:{checksum.value}"
+        complete_headers["x-amz-checksum-type"] = checksum.type.value
+    elif checksum is not None and not _is_derivable_from_parts(source):
+        complete_headers[REPLICA_CHECKSUM] = f"{checksum.algorithm.value}:{checksum.value}"
     try:
         start, parts = 0, []
         for part in source.parts:
             sent = part.checksum if by_parts else None
-            answer = await requests.send(
+            response = await requests.send(
                 "UploadPart",
                 "PUT",
                 key,
                 {"partNumber": str(part.number), **upload},
-                headers=_proof(part.etag, sent),
+                headers=_integrity_headers(part.etag, sent),
                 body=attempt.delegate.read(source, start, start + part.size),
                 size=part.size,
             )
             checksums = {} if sent is None else {sent.algorithm.value: sent.value}
-            parts.append((part.number, answer.headers.get("etag", ""), checksums))
+            parts.append((part.number, response.headers.get("etag", ""), checksums))
             start += part.size
         document = complete_upload_body(parts)
-        done = await requests.send("CompleteMultipartUpload", "POST", key, upload, headers=closing, body=document)
+        done = await requests.send(
+            "CompleteMultipartUpload", "POST", key, upload, headers=complete_headers, body=document
+        )
     except BaseException:
-        with suppress(NotReplicatedError):  # The first failure is the one to report.
+        with suppress(ReplicationError):  # The first failure is the one to report.
             await asyncio.shield(requests.send("AbortMultipartUpload", "DELETE", key, upload))
         raise
     result = requests.parse("CompleteMultipartUpload", done, read_write_result)
     if not result.etag:
-        raise requests.not_s3("CompleteMultipartUpload")
+        raise requests.invalid_response_error("CompleteMultipartUpload")
     return done, checksum is None or by_parts or result.checksums.get(checksum.algorithm.value) == checksum.value
 
 
 async def _create_upload(
-    requests: BucketRequests, source: ObjectVersion, headers: Mapping[str, str]
+    requests: RemoteBucketClient, source: ObjectVersion, headers: Mapping[str, str]
 ) -> tuple[dict[str, str], bool]:
     """Return the query that names the upload, and whether its parts are sent with their checksums."""
-    checksum, answer = _sent(source.checksum), None
-    if checksum is not None and _follows_from_parts(source):
-        asked = {
+    checksum, response = _checksum_to_send(source.checksum), None
+    if checksum is not None and _is_derivable_from_parts(source):
+        checksum_headers = {
             "x-amz-checksum-algorithm": checksum.algorithm.value.upper(),
             "x-amz-checksum-type": checksum.type.value,
         }
         try:
-            answer = await requests.send(
-                "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers={**headers, **asked}
+            response = await requests.send(
+                "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers={**headers, **checksum_headers}
             )
-        except RefusedError as refusal:
+        except ReplicaRejectedError as refusal:
             if refusal.status not in (400, 501):  # These may mean that the remote does not know the algorithm.
                 raise
-    by_parts = answer is not None
-    answer = answer or await requests.send(
+    by_parts = response is not None
+    response = response or await requests.send(
         "CreateMultipartUpload", "POST", source.key, {"uploads": ""}, headers=headers
     )
-    if not (upload_id := requests.parse("CreateMultipartUpload", answer, read_write_result).upload_id):
-        raise requests.not_s3("CreateMultipartUpload")
+    if not (upload_id := requests.parse("CreateMultipartUpload", response, read_write_result).upload_id):
+        raise requests.invalid_response_error("CreateMultipartUpload")
     return {"uploadId": upload_id}, by_parts
 
 
-def _follows_from_parts(source: ObjectVersion) -> bool:
+def _is_derivable_from_parts(source: ObjectVersion) -> bool:
     """Return whether an upload can produce the object's checksum. A copy with a new algorithm keeps its old parts."""
     checksum = source.checksum
-    if checksum is None or not can_be(checksum.algorithm, checksum.type):
+    if checksum is None or not supports_type(checksum.algorithm, checksum.type):
         return False
-    return of_parts(checksum.algorithm, checksum.type, source.parts) is not None
+    return multipart_checksum(checksum.algorithm, checksum.type, source.parts) is not None
 
 
-async def _completed_version(requests: BucketRequests, attempt: Attempt, answer: Answer) -> str:
+async def _completed_version(
+    requests: RemoteBucketClient, attempt: ReplicationAttempt, response: RemoteResponse
+) -> str:
     """Return the new version's id, looking it up if the store sent its headers before a slow completion finished."""
-    if version_id := answer.headers.get(VERSION_ID):
+    if version_id := response.headers.get(VERSION_ID):
         return version_id
     for named in (attempt.replica_id, None):
         found = await _head(requests, attempt.key, named)
-        if found.get("etag") == read_write_result(answer.body).etag:
+        if found.get("etag") == read_write_result(response.body).etag:
             return found.get(VERSION_ID) or UNVERSIONED
     return UNVERSIONED
 
 
-async def _head(requests: BucketRequests, key: str, version_id: str | None) -> Mapping[str, str]:
+async def _head(requests: RemoteBucketClient, key: str, version_id: str | None) -> Mapping[str, str]:
     try:
         return (await requests.send("HeadObject", "HEAD", key, {"versionId": version_id} if version_id else {})).headers
-    except RefusedError:
+    except ReplicaRejectedError:
         return {}
 
 
-def _proof(etag: str, checksum: Checksum | None) -> dict[str, str]:
+def _integrity_headers(etag: str, checksum: Checksum | None) -> dict[str, str]:
     """Return the headers with which the remote verifies the bytes."""
     headers = {} if checksum is None else {f"x-amz-checksum-{checksum.algorithm.value}": checksum.value}
     if _MD5.fullmatch(etag):
@@ -152,7 +158,7 @@ def _proof(etag: str, checksum: Checksum | None) -> dict[str, str]:
     return headers
 
 
-def _sent(checksum: Checksum | None) -> Checksum | None:
+def _checksum_to_send(checksum: Checksum | None) -> Checksum | None:
     """Return the checksum to send. CRC64NVME is omitted, as stores either compute it by default or lack support."""
     return None if checksum is None or checksum.algorithm is ChecksumAlgorithm.CRC64NVME else checksum
 

@@ -7,19 +7,19 @@ from collections.abc import Collection, Sequence
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.engine import Engine
-from anvil_site.node.features.remote_copies import RemoteCopies
+from anvil_site.node.features.remote_copies import RemoteDestinations
 from control.directory.lookups import bucket_records_with, load_bucket
 from control.directory.subscriptions import bucket_ids_with
 from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.objects.delegation import Delegates
-from dataplane.replication.backfill import ReplicateBucket
+from dataplane.objects.delegation import DelegateFactory
+from dataplane.replication.backfill import ReplicationBackfill
 from dataplane.replication.job import NAME, Replicator
-from dataplane.replication.key_task import Ports
+from dataplane.replication.key_task import ReplicationDependencies
 from dataplane.replication.rows import ReplicationRows
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import PeriodicJob, TaskKind
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import PeriodicJob, TaskDefinition
 
 
 class RegionBuckets:
@@ -39,12 +39,12 @@ class RegionBuckets:
         return found if found is not None and found.region == self._region else None
 
 
-def replication(
-    options: Options, engine: Engine, delegates: Delegates, keeper: LeaseKeeper, remotes: RemoteCopies
-) -> tuple[PeriodicJob, list[TaskKind]]:
+def replication_jobs(
+    options: Options, engine: Engine, delegates: DelegateFactory, keeper: LeaseManager, remotes: RemoteDestinations
+) -> tuple[PeriodicJob, list[TaskDefinition]]:
     """Return the job that follows the journal, and the kinds of task that scan buckets and copy versions."""
     pool = engine.metadata.pool
     buckets, rows = RegionBuckets(options.region), ReplicationRows(pool)
-    replicator = Replicator(Ports(buckets, engine.objects, delegates, remotes), rows)
-    existing = ReplicateBucket(buckets, rows, TaskRows(pool, ""))
+    replicator = Replicator(ReplicationDependencies(buckets, engine.objects, delegates, remotes), rows)
+    existing = ReplicationBackfill(buckets, rows, TaskRows(pool, ""))
     return replicator.periodic_job(keeper, EventRows(pool, NAME)), [replicator.task_kind(), existing.task_kind()]

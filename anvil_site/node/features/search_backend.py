@@ -7,18 +7,18 @@ from contextlib import contextmanager
 
 from anvil_site.configuration.options import Options
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.search.backend import DatabaseWords, WordStore
-from dataplane.search.opensearch.client import OpenSearch
-from dataplane.search.opensearch.index import OpenSearchWords
+from dataplane.search.backend import PostgresSearchBackend, SearchBackend
+from dataplane.search.opensearch.client import OpenSearchClient
+from dataplane.search.opensearch.index import OpenSearchBackend
 
 
 @contextmanager
-def document_words(options: Options, pool: MetadataPool) -> Iterator[WordStore]:
+def open_search_backend(options: Options, pool: MetadataPool) -> Iterator[SearchBackend]:
     if options.opensearch_url is None:
-        yield DatabaseWords(pool)
+        yield PostgresSearchBackend(pool)
         return
-    cluster = OpenSearch(options.opensearch_url, f"anvil-{options.region}", options.opensearch_credentials)
+    cluster = OpenSearchClient(options.opensearch_url, f"anvil-{options.region}", options.opensearch_credentials)
     try:
-        yield OpenSearchWords(pool, cluster)
+        yield OpenSearchBackend(pool, cluster)
     finally:
         cluster.close()

@@ -11,31 +11,31 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.features.trace import TraceDesk
+from anvil_site.node.features.trace import TraceCollector
 from control.statistics import sources
-from control.statistics.sources import Space
+from control.statistics.sources import DriveUsage
 from dataplane.errors import DomainError
-from dataplane.metadata.statistics.statistics_rows import MINUTES, StatisticsRows, beginning
+from dataplane.metadata.statistics.statistics_rows import MINUTES, StatisticsRows, interval_start
 from dataplane.metadata.statistics.trace_rows import TraceRows
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
-from dataplane.telemetry.traffic import Tally, Traffic
+from dataplane.telemetry.traffic import RequestTotals, TrafficCounter
 
 logger = logging.getLogger(__name__)
 
-FIRST_SECONDS: Final = 5.0
+FIRST_WRITE_DELAY_SECONDS: Final = 5.0
 """The delay before statistics are written for the first request after an idle period."""
-WRITE_EVERY_SECONDS: Final = 60.0
-UNWRITTEN_LIMIT: Final = 50_000
+WRITE_INTERVAL_SECONDS: Final = 60.0
+MAX_BUFFERED_ROWS: Final = 50_000
 """The maximum number of rows buffered while the database is unavailable (about 20 MB)."""
 
-MEASURE_EVERY_SECONDS: Final = 300.0
+MEASURE_INTERVAL_SECONDS: Final = 300.0
 MEASURE_IDLE_SECONDS: Final = 3600.0
 OVERLAP_SECONDS: Final = 60.0
 """The overlap between measurements. A change in bucket usage can become visible this long after its timestamp."""
-CHANGED_SHARE: Final = 0.001
+MIN_CHANGE_FRACTION: Final = 0.001
 """The fraction of a drive's capacity by which its usage must change before a new row is written.
 
 This filters out small writes by other programs.
@@ -49,23 +49,23 @@ class TrafficWriter:
         self._rows = rows
         self._node_id = node_id
         self._clock = clock
-        self._counted = asyncio.Event()
-        self.traffic = Traffic(self._counted.set)
-        self._unwritten: dict[tuple[datetime, str], Tally] = {}
+        self._has_traffic = asyncio.Event()
+        self.traffic = TrafficCounter(self._has_traffic.set)
+        self._unwritten: dict[tuple[datetime, str], RequestTotals] = {}
 
     async def run(self) -> None:
         """Write statistics and serve request traces until cancelled, then flush the remaining statistics."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(TraceDesk(TraceRows(self._rows.pool), self._node_id, self.traffic).run())
+            group.create_task(TraceCollector(TraceRows(self._rows.pool), self._node_id, self.traffic).run())
             group.create_task(self._write_all())
 
     async def _write_all(self) -> None:
         try:
             while True:
-                await self._counted.wait()
-                await asyncio.sleep(FIRST_SECONDS)
+                await self._has_traffic.wait()
+                await asyncio.sleep(FIRST_WRITE_DELAY_SECONDS)
                 await self.write()
-                await asyncio.sleep(WRITE_EVERY_SECONDS - FIRST_SECONDS)
+                await asyncio.sleep(WRITE_INTERVAL_SECONDS - FIRST_WRITE_DELAY_SECONDS)
         finally:
             await self.write()
 
@@ -74,17 +74,17 @@ class TrafficWriter:
 
         If it is unavailable, buffer them with their original timestamps.
         """
-        self._counted.clear()
+        self._has_traffic.clear()
         now = self._clock.now()
         for subject, sums in self.traffic.take(self._node_id).items():
-            self._unwritten.setdefault((beginning(now, MINUTES), subject), Tally()).add(sums)
+            self._unwritten.setdefault((interval_start(now, MINUTES), subject), RequestTotals()).add(sums)
         if not self._unwritten:
             return
         try:
             await self._rows.add(self._unwritten)
         except DomainError as error:
-            if len(self._unwritten) <= UNWRITTEN_LIMIT:
-                self._counted.set()
+            if len(self._unwritten) <= MAX_BUFFERED_ROWS:
+                self._has_traffic.set()
                 return
             logger.warning("Statistics of requests lost", extra={"rows": len(self._unwritten), "reason": str(error)})
         self._unwritten = {}
@@ -98,18 +98,18 @@ class StatisticsJob:
         self._region = region
         self._clock = clock
         self._measured_at = datetime(2000, 1, 1, tzinfo=UTC)
-        self._spaces: dict[str, Space] = {}
+        self._spaces: dict[str, DriveUsage] = {}
         """The drive measurements that this process last wrote."""
 
-    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
+    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
         return keeper.periodic(
-            "statistics", self.run, MEASURE_EVERY_SECONDS, is_due=self.is_due, rest_seconds=MEASURE_IDLE_SECONDS
+            "statistics", self.run, MEASURE_INTERVAL_SECONDS, is_due=self.is_due, rest_seconds=MEASURE_IDLE_SECONDS
         )
 
     async def is_due(self) -> bool:
         return (
             await self._rows.has_changed(self._measured_at)
-            or await self._rows.has_old(self._clock.now())
+            or await self._rows.needs_downsampling(self._clock.now())
             or bool(await self._changed_spaces())
         )
 
@@ -121,14 +121,14 @@ class StatisticsJob:
         if spaces := await self._changed_spaces():
             await self._rows.measure_drives(spaces)
             self._spaces |= {space.subject: space for space in spaces}
-        await self._rows.thin(lease, now)
+        await self._rows.downsample(lease, now)
 
-    async def _changed_spaces(self) -> list[Space]:
-        spaces = await in_thread(lambda: sources.drive_spaces(self._region))
+    async def _changed_spaces(self) -> list[DriveUsage]:
+        spaces = await in_thread(lambda: sources.drive_usage(self._region))
         return [space for space in spaces if self._has_changed(space)]
 
-    def _has_changed(self, space: Space) -> bool:
+    def _has_changed(self, space: DriveUsage) -> bool:
         known = self._spaces.get(space.subject)
         if known is None or known.capacity_bytes != space.capacity_bytes:
             return True
-        return abs(known.used_bytes - space.used_bytes) > CHANGED_SHARE * space.capacity_bytes
+        return abs(known.used_bytes - space.used_bytes) > MIN_CHANGE_FRACTION * space.capacity_bytes

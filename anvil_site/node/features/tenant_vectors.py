@@ -7,29 +7,29 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from control.directory.orm_threads import OrmThreads
-from control.services.accounts.tenants import deleted_among
+from control.directory.orm_threads import OrmThreadPool
+from control.services.accounts.tenants import find_deleted
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.search.vectors.bucket_rows import BucketRows
-from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
+from dataplane.search.vectors.bucket_rows import VectorBucketRows
+from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)
 
-EVERY_SECONDS: Final = 30.0
+INTERVAL_SECONDS: Final = 30.0
 
 
 @contextmanager
 def tenant_vectors_job(pool: MetadataPool) -> Iterator[PeriodicJob]:
-    threads = OrmThreads("tenant-vectors", 1, repeatable=True)
-    buckets = BucketRows(pool)
+    threads = OrmThreadPool("tenant-vectors", 1, repeatable=True)
+    buckets = VectorBucketRows(pool)
 
     async def run() -> None:
         tenants = await buckets.tenants()
-        for tenant_id in await threads.submit(deleted_among, tenants) if tenants else ():
-            await buckets.delete_of_tenant(tenant_id)
+        for tenant_id in await threads.submit(find_deleted, tenants) if tenants else ():
+            await buckets.delete_for_tenant(tenant_id)
             logger.info("Deleted the vectors of a deleted tenant", extra={"tenant": tenant_id})
 
     try:
-        yield PeriodicJob("tenant-vectors", run, EVERY_SECONDS, REST_SECONDS)
+        yield PeriodicJob("tenant-vectors", run, INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS)
     finally:
         threads.close()

@@ -44,16 +44,16 @@ class Acceptor:
         self._listening = listening
         self._protocol = protocol
         self._backlog = backlog
-        self._held = held
+        self._connection_count = held
         self._load = load
-        self._arriving: set[asyncio.Task[None]] = set()
+        self._connecting: set[asyncio.Task[None]] = set()
         self._pause: asyncio.TimerHandle | None = None
         self._closed = False
 
     def start(self) -> None:
         self._listening.setblocking(False)
         self._listening.listen(self._backlog)
-        self._loop.add_reader(self._listening, self._take_in_turn)
+        self._loop.add_reader(self._listening, self._accept_fairly)
 
     def publish(self) -> None:
         """Publish this worker's connection count.
@@ -81,18 +81,18 @@ class Acceptor:
         Their clients are already connected, and would be reset when the socket is closed.
         """
         for _ in range(self._backlog):
-            while self._arriving:
-                await asyncio.wait(self._arriving)
+            while self._connecting:
+                await asyncio.wait(self._connecting)
             if self._listening.fileno() < 0 or not self._take():
                 return
 
     def _count(self) -> int:
-        return self._held() + len(self._arriving)
+        return self._connection_count() + len(self._connecting)
 
-    def _take_in_turn(self) -> None:
+    def _accept_fairly(self) -> None:
         if self._load is not None:
-            least = self._load.least_of_others()
-            if least is not None and self._count() > least:
+            lowest = self._load.min_of_others()
+            if lowest is not None and self._count() > lowest:
                 self._pause_for(YIELD_SECONDS)
                 return
         self._take()
@@ -112,8 +112,8 @@ class Acceptor:
         connection.setblocking(False)
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         arriving = self._loop.create_task(self._connect(connection))
-        self._arriving.add(arriving)
-        arriving.add_done_callback(self._arriving.discard)
+        self._connecting.add(arriving)
+        arriving.add_done_callback(self._connecting.discard)
         self.publish()
         return True
 
@@ -131,5 +131,5 @@ class Acceptor:
 
     def _resume(self) -> None:
         self._pause = None
-        self._loop.add_reader(self._listening, self._take_in_turn)
+        self._loop.add_reader(self._listening, self._accept_fairly)
         self._take()

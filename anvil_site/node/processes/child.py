@@ -9,18 +9,18 @@ import subprocess
 import time
 from collections.abc import Mapping, Sequence
 
-from anvil_site.child_process import before_exec
+from anvil_site.child_process import make_preexec_fn
 from anvil_site.observability.process_statistics import zombie_status
 from dataplane.runtime.backoff import Backoff
 
 _RESTART_BACKOFF = Backoff(first_seconds=0.1, factor=2.0, max_seconds=10.0)
 _HEALTHY_AFTER_SECONDS = 60.0
 """The uptime after which a child's restart backoff is reset."""
-_THREADS_END_SECONDS = 1.0
+_THREAD_EXIT_SECONDS = 1.0
 """How long the other threads of a child may take to follow its main thread."""
 
 
-class Child:
+class ChildProcess:
     """A supervised child process.
 
     After `start()`, call `read_ready()` when `ready_fd` is readable, and poll `exited()`.
@@ -60,7 +60,7 @@ class Child:
                 env=dict(environ),
                 pass_fds=(*self._inherited, write_end),
                 start_new_session=True,  # Ctrl-C must reach only the supervisor, which drains the child.
-                preexec_fn=before_exec(signal.SIGKILL),  # noqa: PLW1509
+                preexec_fn=make_preexec_fn(signal.SIGKILL),  # noqa: PLW1509
             )
         except BaseException:
             os.close(read_end)
@@ -86,8 +86,8 @@ class Child:
             return None
         self._process = None
         self.ready = False
-        lived_seconds = time.monotonic() - self._started_at
-        if lived_seconds >= _HEALTHY_AFTER_SECONDS:
+        uptime_seconds = time.monotonic() - self._started_at
+        if uptime_seconds >= _HEALTHY_AFTER_SECONDS:
             self._backoff_seconds = 0.0
         self.restart_at = time.monotonic() + self._backoff_seconds
         self._backoff_seconds = _RESTART_BACKOFF.next_seconds(self._backoff_seconds)
@@ -122,6 +122,6 @@ def _exit_status(process: subprocess.Popen[bytes]) -> int | None:
     if (status := zombie_status(process.pid)) is None:
         return None
     try:
-        return process.wait(_THREADS_END_SECONDS)
+        return process.wait(_THREAD_EXIT_SECONDS)
     except subprocess.TimeoutExpired:
         return status

@@ -13,7 +13,7 @@ import sys
 from contextlib import nullcontext
 
 from anvil_site.databases.database_urls import POOL_VARIABLE
-from anvil_site.node.processes.process_setup import parse_arguments, prepare_process, step_back
+from anvil_site.node.processes.process_setup import lower_priority, parse_arguments, prepare_process
 from anvil_site.node.state.primary_store import find_layout
 
 DJANGO_POOL_SIZE = 10
@@ -25,7 +25,7 @@ def main() -> None:
     arguments = parse_arguments(sys.argv[1:], roles=ROLES)
     prepare_process(f"anvil-{arguments.name}")
     if arguments.role == "steward":
-        step_back()
+        lower_priority()
 
     import django  # noqa: PLC0415 - only now, as the docstring says
     import uvloop  # noqa: PLC0415
@@ -33,7 +33,7 @@ def main() -> None:
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
     from anvil_site.observability import logs  # noqa: PLC0415
-    from anvil_site.observability.tracing import exported_traces  # noqa: PLC0415
+    from anvil_site.observability.tracing import export_traces  # noqa: PLC0415
     from dataplane.runtime import failpoints  # noqa: PLC0415
 
     options = load_options(os.environ)
@@ -51,7 +51,7 @@ def main() -> None:
     failpoints.arm_from(os.environ)
     node = read_running_node(layout)
     role = importlib.import_module(f"anvil_site.roles.{arguments.role}")
-    traces = exported_traces(os.environ, node.node_id, node.region) if arguments.role == "worker" else nullcontext()
+    traces = export_traces(os.environ, node.node_id, node.region) if arguments.role == "worker" else nullcontext()
     with traces, asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         runner.run(role.serve(options, node, arguments))
 

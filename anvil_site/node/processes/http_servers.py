@@ -24,11 +24,11 @@ from anvil_site.node.processes.sockets import BACKLOG
 
 REQUEST_BUFFER_BYTES = 1 << 20
 """The body read-ahead of uvicorn's own protocol. Its default of 64 KiB costs extra event loop iterations."""
-MOST_CONNECTIONS = 256
+MAX_CONNECTIONS = 256
 """The connection limit of the console, which uses uvicorn's own protocol and would otherwise have none."""
 PUBLISH_SECONDS = 0.1
 """The maximum delay before other workers see a change in this worker's connection count."""
-THIS_MACHINE = ("127.0.0.1", "::1")
+LOOPBACK_ADDRESSES = ("127.0.0.1", "::1")
 
 
 class _Connections(set[Any]):
@@ -50,9 +50,9 @@ class _Connections(set[Any]):
     def _changed(self) -> None:
         if not self._pending:
             self._pending = True
-            asyncio.get_running_loop().call_later(PUBLISH_SECONDS, self._tell)
+            asyncio.get_running_loop().call_later(PUBLISH_SECONDS, self._notify)
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         self._pending = False
         self._on_change()
 
@@ -78,30 +78,30 @@ class _State(ServerState):
         """Ignore the value that uvicorn's constructor assigns."""
 
 
-class _Dropped(asyncio.Protocol):
+class _AbortProtocol(asyncio.Protocol):
     """A protocol that immediately aborts a connection over the limit."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         transport.abort()  # type: ignore[attr-defined]
 
 
-class _QuietServer(uvicorn.Server):
+class _InheritedSocketServer(uvicorn.Server):
     """A uvicorn server that accepts connections on an inherited socket through `Acceptor` instead of asyncio."""
 
     servers: list[Acceptor]  # type: ignore[assignment]
 
-    def __init__(self, config: uvicorn.Config, load: LoadTable | None, most_connections: int | None) -> None:
+    def __init__(self, config: uvicorn.Config, load: LoadTable | None, max_connections: int | None) -> None:
         super().__init__(config)
         self.server_state = _State(config, self._publish)
-        self._most_connections = most_connections
+        self._max_connections = max_connections
         self.accepting = asyncio.Event()
-        self._leaving = asyncio.Event()
+        self._stopping = asyncio.Event()
         self._load = load
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await self.lifespan.startup()
         self.servers = [
-            Acceptor(one, self._protocol, backlog=self.config.backlog, held=self._held, load=self._load)
+            Acceptor(one, self._protocol, backlog=self.config.backlog, held=self._connection_count, load=self._load)
             for one in sockets or ()
         ]
         for acceptor in self.servers:
@@ -122,23 +122,23 @@ class _QuietServer(uvicorn.Server):
 
     async def main_loop(self) -> None:
         """Wait for shutdown without polling, which uvicorn does ten times a second."""
-        await self._leaving.wait()
+        await self._stopping.wait()
 
     def leave(self) -> None:
         """Make `serve` return once the in-flight requests have finished."""
         self.should_exit = True
-        self._leaving.set()
+        self._stopping.set()
 
     def _publish(self) -> None:
         for acceptor in self.servers:
             acceptor.publish()
 
-    def _held(self) -> int:
+    def _connection_count(self) -> int:
         return len(self.server_state.connections)
 
     def _protocol(self) -> asyncio.Protocol:
-        if self._most_connections is not None and self._held() >= self._most_connections:
-            return _Dropped()
+        if self._max_connections is not None and self._connection_count() >= self._max_connections:
+            return _AbortProtocol()
         protocol_class: Any = self.config.http_protocol_class
         protocol: asyncio.Protocol = protocol_class(
             config=self.config, server_state=self.server_state, app_state=self.lifespan.state
@@ -165,7 +165,7 @@ class HttpServers:
         httptools_impl.HIGH_WATER_LIMIT = REQUEST_BUFFER_BYTES  # type: ignore[attr-defined]
         self._drain_seconds = drain_seconds
         self._notice_seconds = notice_seconds
-        self._servers: list[tuple[_QuietServer, socket.socket]] = []
+        self._servers: list[tuple[_InheritedSocketServer, socket.socket]] = []
 
     def add(
         self,
@@ -194,12 +194,12 @@ class HttpServers:
             server_header=False,
             date_header=protocol is None,
             proxy_headers=proxies is not None,
-            forwarded_allow_ips=[*THIS_MACHINE, *map(str, proxies or ())],
+            forwarded_allow_ips=[*LOOPBACK_ADDRESSES, *map(str, proxies or ())],
             backlog=BACKLOG,
-            timeout_graceful_shutdown=_whole(self._drain_seconds),
+            timeout_graceful_shutdown=_whole_seconds(self._drain_seconds),
         )
-        most_connections = MOST_CONNECTIONS if protocol is None else None
-        self._servers.append((_QuietServer(config, load, most_connections), socket.socket(fileno=descriptor)))
+        max_connections = MAX_CONNECTIONS if protocol is None else None
+        self._servers.append((_InheritedSocketServer(config, load, max_connections), socket.socket(fileno=descriptor)))
 
     async def serve(self) -> None:
         async with asyncio.TaskGroup() as group:
@@ -215,7 +215,7 @@ class HttpServers:
         self._drain_seconds = seconds
         self._notice_seconds = notice_seconds
         for server, _ in self._servers:
-            server.config.timeout_graceful_shutdown = _whole(seconds)
+            server.config.timeout_graceful_shutdown = _whole_seconds(seconds)
 
     async def drain(self) -> None:
         await asyncio.sleep(self._notice_seconds)
@@ -223,5 +223,5 @@ class HttpServers:
             server.leave()
 
 
-def _whole(seconds: float) -> int:
+def _whole_seconds(seconds: float) -> int:
     return max(1, round(seconds))

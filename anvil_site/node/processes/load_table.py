@@ -33,7 +33,7 @@ class LoadTable:
     def publish(self, connections: int) -> None:
         _SLOT.pack_into(self._memory, self._own_offset, connections)
 
-    def least_of_others(self) -> int | None:
+    def min_of_others(self) -> int | None:
         """Return the lowest connection count among the other workers, or None if there are none."""
         memory = self._memory
         return min((_SLOT.unpack_from(memory, offset)[0] for offset in self._other_offsets), default=None)

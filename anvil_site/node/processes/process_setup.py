@@ -24,7 +24,7 @@ _BACKGROUND_NICE = 5
 
 Under CPU contention it gets a third of the weight of requests, which is enough for leases and gossip.
 """
-_MOST_OPEN_FILES = 1 << 17
+_MAX_OPEN_FILES = 1 << 17
 """The cap on the open file limit, because some libraries size their tables by that limit."""
 
 
@@ -52,11 +52,11 @@ def prepare_process(name: str) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     if sys.platform == "linux":
         libc.prctl(_PR_SET_NAME, name.encode()[:15], 0, 0, 0)
-    _keep_freed_memory(libc)
-    _allow_open_files()
+    _tune_allocator(libc)
+    _raise_file_limit()
 
 
-def step_back() -> None:
+def lower_priority() -> None:
     """Lower this process's CPU priority below that of requests. Call this before starting threads, which inherit it."""
     with contextlib.suppress(OSError):
         os.nice(_BACKGROUND_NICE)
@@ -65,17 +65,17 @@ def step_back() -> None:
         Path("/proc/self/autogroup").write_text(str(_BACKGROUND_NICE))
 
 
-def _allow_open_files() -> None:
+def _raise_file_limit() -> None:
     """Raise the soft limit on open files to the hard limit or the cap.
 
     Only programs that use select() need a low one.
     """
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    soft = _MOST_OPEN_FILES if most == resource.RLIM_INFINITY or most > _MOST_OPEN_FILES else most
-    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, most))
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    soft = _MAX_OPEN_FILES if hard == resource.RLIM_INFINITY or hard > _MAX_OPEN_FILES else hard
+    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def _keep_freed_memory(libc: ctypes.CDLL) -> None:
+def _tune_allocator(libc: ctypes.CDLL) -> None:
     """Tune glibc's allocator to reuse large buffers instead of fetching them from the kernel page by page.
 
     In measurements, this made coding 1 MiB twenty times cheaper. In exchange, memory use stays near its peak. A single
@@ -91,13 +91,13 @@ def _keep_freed_memory(libc: ctypes.CDLL) -> None:
     mallopt(_M_ARENA_MAX, 1)
 
 
-def settle_garbage() -> None:
+def tune_gc() -> None:
     """Exempt the objects created at startup from garbage collection, and make collections less frequent."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(20_000, 20, 50)
 
 
-def say_ready(descriptor: int) -> None:
+def notify_ready(descriptor: int) -> None:
     os.write(descriptor, b"ready\n")
     os.close(descriptor)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from anvil_site.durable_files import make_private_directory, write_private
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from dataplane.contracts.values import StoreRecord
 
 
@@ -36,13 +36,13 @@ class RunningNode:
     cluster_addresses: tuple[str, ...] = ()
     """The multiaddrs at which peers reach the node, in order of preference. A standalone node has none."""
 
-    def write(self, layout: Layout) -> None:
+    def write(self, layout: StorageLayout) -> None:
         make_private_directory(layout.run)
         document = dataclasses.asdict(self)
         write_private(layout.running_node, json.dumps(document, indent=1).encode() + b"\n")
 
 
-def read_running_node(layout: Layout) -> RunningNode:
+def read_running_node(layout: StorageLayout) -> RunningNode:
     """Read the description of the running node, which may be stale if the node was killed.
 
     Raise OSError if there is none, or ValueError if the file is damaged.

@@ -7,26 +7,26 @@ import errno
 import socket
 from dataclasses import dataclass
 
-from anvil_site.configuration.option_kinds import Address
+from anvil_site.configuration.option_kinds import ListenAddress
 
 BACKLOG = 2048
 """The maximum number of connections that the kernel queues while all workers are busy."""
 CONSOLE_PORT = 50052
 """The default console port of the first node on a machine."""
-_CONSOLES = 20
+_CONSOLE_PORT_COUNT = 20
 """The number of consecutive ports to try for the console, so that several nodes can share a machine."""
 
 
-class CannotBind(Exception):
+class BindFailed(Exception):
     """A socket cannot be bound. The message gives the option, the address and the reason."""
 
 
 @dataclass(frozen=True, slots=True)
-class Listening:
+class BoundSocket:
     """A bound socket and its actual address."""
 
     socket: socket.socket
-    address: Address
+    address: ListenAddress
 
     def url(self) -> str:
         """Return the URL at which a client on this machine reaches the socket."""
@@ -34,7 +34,7 @@ class Listening:
         return f"http://{host}:{self.address.port}" if host else f"http://{self.address}"
 
 
-def bind(address: Address, variable: str) -> Listening:
+def bind(address: ListenAddress, variable: str) -> BoundSocket:
     """Bind a socket without listening, so that clients are refused rather than queued until the workers serve."""
     try:
         family, kind, protocol, _, target = socket.getaddrinfo(
@@ -50,27 +50,27 @@ def bind(address: Address, variable: str) -> Listening:
             raise
     except OSError as error:
         reason = error.strerror or str(error)
-        raise CannotBind(f"Cannot bind {variable} {address}: {reason}. {_remedy(error, address, variable)}") from error
-    return Listening(bound, Address(address.host, bound.getsockname()[1]))
+        raise BindFailed(f"Cannot bind {variable} {address}: {reason}. {_remedy(error, address, variable)}") from error
+    return BoundSocket(bound, ListenAddress(address.host, bound.getsockname()[1]))
 
 
-def bind_console(address: Address, *, is_default: bool) -> Listening:
+def bind_console(address: ListenAddress, *, is_default: bool) -> BoundSocket:
     """Bind the console's socket. If the address is the default and is unavailable, try the following ports."""
     try:
         return bind(address, "ADMIN_LISTEN_ADDR")
-    except CannotBind:
+    except BindFailed:
         if is_default:
-            for port in range(address.port + 1, address.port + _CONSOLES):
-                with contextlib.suppress(CannotBind):
-                    return bind(Address(address.host, port), "ADMIN_LISTEN_ADDR")
+            for port in range(address.port + 1, address.port + _CONSOLE_PORT_COUNT):
+                with contextlib.suppress(BindFailed):
+                    return bind(ListenAddress(address.host, port), "ADMIN_LISTEN_ADDR")
         raise
 
 
-def _remedy(error: OSError, address: Address, variable: str) -> str:
+def _remedy(error: OSError, address: ListenAddress, variable: str) -> str:
     free = f"ame a free address of this machine in {variable}."
     if error.errno == errno.EADDRINUSE and address.port == CONSOLE_PORT:
         return (
             f"The first node of a machine has its console at 127.0.0.1:{CONSOLE_PORT}: give that node another one "
-            f"(ADMIN_LISTEN_ADDR=127.0.0.1:{CONSOLE_PORT + _CONSOLES}) and restart it, or n{free}"
+            f"(ADMIN_LISTEN_ADDR=127.0.0.1:{CONSOLE_PORT + _CONSOLE_PORT_COUNT}) and restart it, or n{free}"
         )
     return f"N{free}"

@@ -7,37 +7,37 @@ from collections.abc import Sequence
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
 from anvil_site.databases.mirrors.status import DatabaseStatus, read_database_status
-from anvil_site.node.cluster.membership import must_wait
+from anvil_site.node.cluster.membership import join_wait_reason
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.python_build import is_optimized
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from dataplane.shards.native_read import native_read
 
 
-def banner(node: RunningNode, layout: Layout, options: Options, unavailable: Sequence[str] = ()) -> str:
+def format_banner(node: RunningNode, layout: StorageLayout, options: Options, unavailable: Sequence[str] = ()) -> str:
     database = read_database_status(layout) if node.embedded_database else None
     lines = {
         "S3 and gRPC": f"{node.api_url}   (listening on {node.api_address})",
         "Console": node.admin_url,
         "Credentials": str(layout.credentials) if layout.credentials.exists() else "",
-        "Database": embedded_database(database) if node.embedded_database else "PostgreSQL",
+        "Database": describe_database(database) if node.embedded_database else "PostgreSQL",
         "Stores": f"{len(node.stores)} in region {node.region}",
-        "Redundancy": redundancy(
+        "Redundancy": describe_redundancy(
             node.redundancy, len(node.stores), None if database is None else database.current_mirrors, unavailable
         ),
         "Encryption": "AES-256-GCM at rest" if options.encrypt_at_rest else "off (ENCRYPT_AT_REST=false)",
-        "Large reads": slow_reads(options),
+        "Large reads": slow_reads_reason(options),
         "Python": "" if is_optimized() else "built without optimizations: small requests take a quarter more CPU time",
     }
     width = max(map(len, lines)) + 2
     text = "".join(f"  {name + ':':<{width}} {value}\n" for name, value in lines.items() if value)
     state = "is ready"
-    if must_wait(options):
+    if join_wait_reason(options):
         state = "is running and becomes ready when it has joined its cluster (see `anvil healthcheck`)"
     return f"\nAnvil {__version__} {state}, node {node.node_id}\n{text}\n"
 
 
-def embedded_database(status: DatabaseStatus | None) -> str:
+def describe_database(status: DatabaseStatus | None) -> str:
     """Return where the embedded database and its mirrors are."""
     if status is None:
         return "embedded PostgreSQL"
@@ -48,7 +48,7 @@ def embedded_database(status: DatabaseStatus | None) -> str:
     return ", ".join(filter(None, parts))
 
 
-def redundancy(profile: str, stores: int, mirrors: int | None = None, unavailable: Sequence[str] = ()) -> str:
+def describe_redundancy(profile: str, stores: int, mirrors: int | None = None, unavailable: Sequence[str] = ()) -> str:
     """Describe the failures that the K+M `profile` tolerates.
 
     `profile` is "" in a cluster, and `mirrors` is the number of current mirrors of an embedded database.
@@ -66,7 +66,7 @@ def redundancy(profile: str, stores: int, mirrors: int | None = None, unavailabl
     return f"{profile} over {stores} stores: tolerates the loss of any {m}"
 
 
-def slow_reads(options: Options) -> str:
+def slow_reads_reason(options: Options) -> str:
     """Return the reason why large reads cannot use native code, or "" if they can."""
     native = native_read() if options.native_reads else "NATIVE_READS=false"
     return f"without native code, slower: {native}" if isinstance(native, str) else ""

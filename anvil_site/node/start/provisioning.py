@@ -20,17 +20,17 @@ import psycopg
 from django.core.management import call_command
 
 from anvil_site import __version__
-from anvil_site.configuration.env_file import decoded
+from anvil_site.configuration.env_file import decode_text
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.databases.lock_waits import giving_way
+from anvil_site.databases.lock_waits import retry_on_lock_timeout
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
-from anvil_site.drive_calls import on_drives
+from anvil_site.drive_calls import call_on_drives
 from anvil_site.durable_files import write_private
 from anvil_site.node.drives.stores import LocalStore
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.storage_layout import StorageError, StorageLayout
 from control.models import AdminUser, Tenant
-from control.services.origin import Origin
-from control.services.provisioning import FirstSecrets, new_first_secrets, provision_defaults
+from control.services.origin import AuditOrigin
+from control.services.provisioning import InitialSecrets, new_initial_secrets, provision_defaults
 from control.services.topology import nodes, regions, store_faults
 from dataplane.contracts.values import StoreRecord
 from dataplane.crypto.keys import KeyRing
@@ -38,14 +38,14 @@ from dataplane.runtime.failpoints import hit
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 
 _MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node migrates at a time.
-_LOOK_AGAIN_SECONDS = 0.2
+_LOCK_RETRY_SECONDS = 0.2
 _PROGRESS_SECONDS = 2.0
 
 logger = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoints:
+class NodeEndpoints:
     """The node's URLs and region, as written to `credentials.env`."""
 
     api_url: str
@@ -66,7 +66,7 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
         # Poll, because waiting in a transaction could occupy a pooled connection that the migrating node needs.
         while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
             connection.rollback()
-            time.sleep(_LOOK_AGAIN_SECONDS)
+            time.sleep(_LOCK_RETRY_SECONDS)
         changed = [alias for alias in changed if _missing(urls[alias], alias)]  # Another node may have migrated first.
         for alias in changed:
             expected = expected_migrations(alias)
@@ -74,8 +74,14 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
             # If one app owns all tables, the other apps' migrations would only waste time.
             only = apps if len(apps) == 1 else ()
             progress = _MigrationProgress(alias, missing_migrations(expected, _applied(urls[alias])))
-            asked = {"database": alias, "verbosity": 1, "no_color": True, "interactive": False, "stdout": progress}
-            giving_way(alias, partial(call_command, "migrate", *only, **asked))
+            command_options = {
+                "database": alias,
+                "verbosity": 1,
+                "no_color": True,
+                "interactive": False,
+                "stdout": progress,
+            }
+            retry_on_lock_timeout(alias, partial(call_command, "migrate", *only, **command_options))
         connection.rollback()
     return changed
 
@@ -116,7 +122,7 @@ class _MigrationProgress(io.TextIOBase):
         return len(text)
 
 
-def provision(layout: Layout, *, endpoints: Endpoints, key_ring: KeyRing, origin: Origin) -> None:
+def provision(layout: StorageLayout, *, endpoints: NodeEndpoints, key_ring: KeyRing, origin: AuditOrigin) -> None:
     """Create the default tenant, app and console user of an embedded database, and write `credentials.env`.
 
     The file is synced before the rows are created, so a crash in between loses no secret. It is not recreated if an
@@ -125,7 +131,7 @@ def provision(layout: Layout, *, endpoints: Endpoints, key_ring: KeyRing, origin
     values = _read_credentials(layout)
     first = _first_secrets(values)
     if first is None and not (Tenant.objects.exists() or AdminUser.objects.exists()):
-        first = new_first_secrets()
+        first = new_initial_secrets()
         values |= {
             "AWS_ACCESS_KEY_ID": first.client_id,
             "AWS_SECRET_ACCESS_KEY": first.client_secret,
@@ -146,10 +152,10 @@ def provision(layout: Layout, *, endpoints: Endpoints, key_ring: KeyRing, origin
     provision_defaults(region=endpoints.region, key_ring=key_ring, origin=origin, first_secrets=first)
 
 
-def _read_credentials(layout: Layout) -> dict[str, str]:
+def _read_credentials(layout: StorageLayout) -> dict[str, str]:
     """Return all variables in `credentials.env`, including any an administrator added, or {} if it is missing."""
     try:
-        text = decoded(layout.credentials.read_bytes())
+        text = decode_text(layout.credentials.read_bytes())
     except FileNotFoundError:
         return {}
     except UnicodeDecodeError:
@@ -157,10 +163,10 @@ def _read_credentials(layout: Layout) -> dict[str, str]:
     return {name: value for name, equals, value in (line.partition("=") for line in text.splitlines()) if equals}
 
 
-def _first_secrets(values: Mapping[str, str]) -> FirstSecrets | None:
+def _first_secrets(values: Mapping[str, str]) -> InitialSecrets | None:
     """Return the initial secrets from the values of `credentials.env`, or None if any is missing."""
     try:
-        return FirstSecrets(
+        return InitialSecrets(
             client_id=values["AWS_ACCESS_KEY_ID"],
             client_secret=values["AWS_SECRET_ACCESS_KEY"],
             admin_username=values["ANVIL_ADMIN_USER"],
@@ -176,7 +182,7 @@ def register(
     *,
     region: str,
     api_url: str,
-    origin: Origin,
+    origin: AuditOrigin,
     cell: str = "",
     cluster_addresses: Sequence[str] = (),
 ) -> tuple[StoreRecord, ...]:
@@ -207,14 +213,14 @@ def record_faults(node_id: str, stores: Sequence[StoreRecord], region: str) -> l
     """Probe the stores, so that the status is right from the first request. Return the paths of the lost ones."""
     by_path = {Path(store.path): store for store in stores}
     hanging = StoreFault(FaultReason.HANGING, f"its drive did not answer within {HANGING_SECONDS:g} s")
-    found = on_drives(by_path, lambda path: probe_store(by_path[path]), HANGING_SECONDS)
+    found = call_on_drives(by_path, lambda path: probe_store(by_path[path]), HANGING_SECONDS)
     faults = {
         by_path[path].number: fault if isinstance(fault, StoreFault) else hanging
         for path, fault in found.items()
         if fault is not None
     }
     store_faults.record(node_id, stores, faults)
-    return [lost.path or f"store {lost.number}" for lost in store_faults.recorded(region) if lost.node_id == node_id]
+    return [lost.path or f"store {lost.number}" for lost in store_faults.list_faults(region) if lost.node_id == node_id]
 
 
 def _capacity_bytes(path: Path) -> int:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import secrets
 
 from anvil_site.durable_files import create_private, make_private_directory
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 
 
-def ensure_secrets(layout: Layout) -> dict[str, str]:
+def ensure_secrets(layout: StorageLayout) -> dict[str, str]:
     """Create any missing secrets, and return the environment variables that name their files."""
     make_private_directory(layout.secrets)
     create_private(layout.jwt_secret, secrets.token_urlsafe(48).encode() + b"\n")

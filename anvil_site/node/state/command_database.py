@@ -6,14 +6,14 @@ import atexit
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.databases.postgres import ServerFailed, create_databases, running_socket_dir
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe
+from anvil_site.databases.postgres import PostgresStartFailed, create_databases, running_socket_dir
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
 from anvil_site.node.drives.storage_lock import StorageInUse, StorageLock
 from anvil_site.node.state import startup_checks
 from anvil_site.node.state.mirrored_server import MirroredServer
 from anvil_site.node.state.primary_store import survey_for_command
-from anvil_site.node.state.survey import Survey
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.node.state.survey import StorageSurvey
+from anvil_site.storage_layout import StorageError, StorageLayout
 
 _START_THE_NODE = "Start the node with `anvil serve`: it recovers the database or says what is needed."
 
@@ -23,7 +23,7 @@ def is_unused(paths: Sequence[Path]) -> bool:
     return not any(facts.was_used or facts.has_database for facts in survey_for_command(paths).found.values())
 
 
-def run_database(paths: Sequence[Path]) -> tuple[Layout, Path]:
+def run_database(paths: Sequence[Path]) -> tuple[StorageLayout, Path]:
     """Start the database, or create the first one, until this process exits. Return its store and socket directory.
 
     Raises `StorageError` or `EmbeddedPostgresError`. Call it from the main thread.
@@ -32,7 +32,7 @@ def run_database(paths: Sequence[Path]) -> tuple[Layout, Path]:
     try:
         atexit.register(StorageLock(survey.paths).release)
     except StorageInUse:
-        layout = Layout(survey_for_command(paths).primary or paths[0])
+        layout = StorageLayout(survey_for_command(paths).primary or paths[0])
         if (socket_dir := running_socket_dir(layout.postgres)) is not None:
             return layout, socket_dir
         raise StorageError(
@@ -40,42 +40,44 @@ def run_database(paths: Sequence[Path]) -> tuple[Layout, Path]:
             "succeeds."
         ) from None
     survey = survey_for_command(paths, START_TIMEOUT_SECONDS)
-    layout = Layout(_usable_primary(survey))
+    layout = StorageLayout(_usable_primary(survey))
     return layout, start_database(layout, survey)
 
 
-def start_database(layout: Layout, survey: Survey) -> Path:
+def start_database(layout: StorageLayout, survey: StorageSurvey) -> Path:
     """Run the database in `layout` like `run_database`, for a caller that holds the lock and has checked the stores."""
     record = survey.record
     wants_mirrors = record is not None and bool(record.mirrors)
     database = MirroredServer(layout, {}, survey, record, wants_mirrors=wants_mirrors)
     try:
         database.start()
-    except ServerFailed as error:
+    except PostgresStartFailed as error:
         raise StorageError(f"{error} {_START_THE_NODE}" if wants_mirrors else str(error)) from error
     atexit.register(database.stop)
     if record is not None and wants_mirrors:
-        from anvil_site.node.state.replicas import Replicas  # noqa: PLC0415 - loads the cryptography libraries
+        from anvil_site.node.state.replicas import NodeStateReplicas  # noqa: PLC0415 - loads the cryptography libraries
 
-        replicas = Replicas(survey.record_at_present_paths(), survey.paths, is_command=True)
+        replicas = NodeStateReplicas(survey.record_at_present_paths(), survey.paths, is_command=True)
         try:
             replicas.record_mirrors(database.continuing)
         except OSError as error:
-            raise StorageError(f"The node's record in {layout.root} cannot be written: {describe(error)}.") from error
+            raise StorageError(
+                f"The node's record in {layout.root} cannot be written: {describe_os_error(error)}."
+            ) from error
         database.mirror(replicas, None)
     create_databases(database.server.url("postgres"))
     return database.server.socket_dir
 
 
-def _usable_primary(survey: Survey) -> Path:
+def _usable_primary(survey: StorageSurvey) -> Path:
     startup_checks.refuse_mixed_stores(survey)
     primary = survey.primary
     if survey.record is None:
         assert primary is not None
-        startup_checks.refuse_empty_start(survey, Layout(primary))
+        startup_checks.refuse_empty_start(survey, StorageLayout(primary))
         return primary
-    startup_checks.refuse_rivals(survey)
+    startup_checks.refuse_split_brain(survey)
     if primary is None or not survey.found[primary].has_database:
-        raise StorageError(f"{survey.lost_database()} {_START_THE_NODE}")
+        raise StorageError(f"{survey.describe_lost_database()} {_START_THE_NODE}")
     startup_checks.refuse_possibly_outdated(survey)
     return primary

@@ -9,18 +9,18 @@ from pathlib import Path
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.mirrors.directory import MirrorDamaged
-from anvil_site.databases.mirrors.placement import Placement
+from anvil_site.databases.mirrors.placement import MirrorPlacement
 from anvil_site.databases.mirrors.restore import restore_points
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS
 from anvil_site.node.state import startup_checks
 from anvil_site.node.state.node_files import read_all_files, repair_files
-from anvil_site.node.state.recovery import Recovery, RecoveryFailed, read_copies
-from anvil_site.node.state.replicas import Replicas
-from anvil_site.node.state.survey import Survey, take_survey
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, read_copies
+from anvil_site.node.state.replicas import NodeStateReplicas
+from anvil_site.node.state.survey import StorageSurvey, survey_storage
+from anvil_site.storage_layout import StorageError, StorageLayout
 
 
-def give_up_lost_database(options: Options, require_snapshot: Callable[[Options], object]) -> Layout:
+def abandon_lost_database(options: Options, require_snapshot: Callable[[Options], object]) -> StorageLayout:
     """Return the primary store, first moving the node's identity and secrets to another store if it is lost.
 
     A lost embedded database is removed from the node record so that a new one can be created. Its drive may merely be
@@ -30,18 +30,20 @@ def give_up_lost_database(options: Options, require_snapshot: Callable[[Options]
     The caller must hold the storage locks. Raise `StorageError` or OSError on failure, and `StorageError` if a mirror
     can still restore everything.
     """
-    survey = take_survey(options.storage_paths, START_TIMEOUT_SECONDS, probe=True)
+    survey = survey_storage(options.storage_paths, START_TIMEOUT_SECONDS, probe=True)
     startup_checks.refuse_mixed_stores(survey)
     primary = None if survey.primary in survey.faults else survey.primary
     has_database = any(path == primary and facts.has_database for path, facts in survey.found.items())
     is_lost = options.embedded_database and not has_database
     if options.embedded_database:
-        startup_checks.refuse_rivals(survey)
+        startup_checks.refuse_split_brain(survey)
     if is_lost:
         _refuse_if_mirrored(survey)
         require_snapshot(_with_server_key(options, survey))
     if survey.record is None:
-        return Layout(primary or next((path for path in survey.found if path not in survey.faults), survey.paths[0]))
+        return StorageLayout(
+            primary or next((path for path in survey.found if path not in survey.faults), survey.paths[0])
+        )
     record = survey.record_at_present_paths(new_epoch=is_lost)
     if is_lost:
         record = record.changed(mirrors={}, database="")
@@ -49,23 +51,25 @@ def give_up_lost_database(options: Options, require_snapshot: Callable[[Options]
         startup_checks.refuse_possibly_outdated(survey)
     if primary is None:
         try:
-            record = Recovery(survey, record, Placement(survey.paths, "off"), accept_loss=False).move_node_files()
-        except RecoveryFailed as error:
+            record = PrimaryRecovery(
+                survey, record, MirrorPlacement(survey.paths, "off"), accept_loss=False
+            ).move_node_files()
+        except PrimaryRecoveryFailed as error:
             if is_lost:
-                raise StorageError(f"{survey.lost_database()} {error}") from error
-            return Layout(next(path for path in survey.found if path not in survey.faults))
+                raise StorageError(f"{survey.describe_lost_database()} {error}") from error
+            return StorageLayout(next(path for path in survey.found if path not in survey.faults))
     elif is_lost:
-        Replicas(record, survey.paths).synchronize(START_TIMEOUT_SECONDS)
-    layout = Layout(Path(record.stores[record.primary]))
+        NodeStateReplicas(record, survey.paths).synchronize(START_TIMEOUT_SECONDS)
+    layout = StorageLayout(Path(record.stores[record.primary]))
     repair_files(layout, read_copies(survey) or {}, options)
     return layout
 
 
-def _with_server_key(options: Options, survey: Survey) -> Options:
+def _with_server_key(options: Options, survey: StorageSurvey) -> Options:
     """Return the options with the generated server key, unless they give one."""
     if options.secret_encryption_key is not None:
         return options
-    layout = Layout(survey.primary or survey.paths[0])
+    layout = StorageLayout(survey.primary or survey.paths[0])
     files = read_copies(survey) or (read_all_files(layout) if layout.root in survey.found else {})
     try:
         key = bytes.fromhex(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
@@ -77,12 +81,13 @@ def _with_server_key(options: Options, survey: Survey) -> Options:
     return dataclasses.replace(options, secret_encryption_key=key)
 
 
-def _refuse_if_mirrored(survey: Survey) -> None:
+def _refuse_if_mirrored(survey: StorageSurvey) -> None:
     for mirror in survey.current_mirrors:
         with contextlib.suppress(MirrorDamaged, OSError):
             for point in (point for point in restore_points(mirror) if point.is_complete):
                 point.base.verify()
                 raise StorageError(
-                    f"{survey.lost_database()} Its mirror on {mirror.store} has every acknowledged write, which a "
+                    f"{survey.describe_lost_database()} Its mirror on {mirror.store} has every "
+                    "acknowledged write, which a "
                     "snapshot has not. Start the node with `anvil serve`: it rebuilds the database from the mirror."
                 )

@@ -5,17 +5,17 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Mapping, Sequence
 
-from anvil_site.databases.ballast import keep_ballast
+from anvil_site.databases.ballast import ensure_ballast
 from anvil_site.databases.mirrors import wal
 from anvil_site.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
-from anvil_site.databases.mirrors.mirror_set import MirrorSet, Stores, Upkeep
-from anvil_site.databases.mirrors.primary import Primary, server_settings, write_configuration
+from anvil_site.databases.mirrors.mirror_set import MirrorMaintenance, MirrorSet, MirrorStores
+from anvil_site.databases.mirrors.primary import PrimaryServer, server_settings, write_configuration
 from anvil_site.databases.mirrors.restore import restore_points
-from anvil_site.databases.postgres import EmbeddedPostgres, ServerFailed
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe, on_drive, on_drives
+from anvil_site.databases.postgres import EmbeddedPostgres, PostgresStartFailed
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drive, call_on_drives, describe_os_error
 from anvil_site.node.state.record import NodeRecord
-from anvil_site.node.state.survey import Survey
-from anvil_site.storage_layout import Layout
+from anvil_site.node.state.survey import StorageSurvey
+from anvil_site.storage_layout import StorageLayout
 
 
 class MirroredServer:
@@ -26,9 +26,9 @@ class MirroredServer:
 
     def __init__(
         self,
-        layout: Layout,
+        layout: StorageLayout,
         settings: Mapping[str, str],
-        survey: Survey,
+        survey: StorageSurvey,
         record: NodeRecord | None,
         *,
         wants_mirrors: bool,
@@ -48,22 +48,22 @@ class MirroredServer:
         self.mirrors: MirrorSet | None = None
 
     def start(self) -> None:
-        """Start the server. Raises `ServerFailed` if its files are unusable, or `EmbeddedPostgresError`."""
+        """Start the server. Raises `PostgresStartFailed` if its files are unusable, or `EmbeddedPostgresError`."""
         self.server.start(before_launch=self._before_launch)
-        keep_ballast(self._layout.postgres)
+        ensure_ballast(self._layout.postgres)
 
     def restart(self) -> None:
         """Start a server that has exited. Raises like `start`, and never creates a new database."""
         try:
-            on_drive(self._layout.root, lambda _: (self._layout.postgres / "data" / "PG_VERSION").stat())
+            call_on_drive(self._layout.root, lambda _: (self._layout.postgres / "data" / "PG_VERSION").stat())
         except OSError as error:
-            raise ServerFailed(
-                f"The embedded database in {self._layout.postgres} is lost: {describe(error)}."
+            raise PostgresStartFailed(
+                f"The embedded database in {self._layout.postgres} is lost: {describe_os_error(error)}."
             ) from error
         self.start()
 
-    def mirror(self, stores: Stores, upkeep: Upkeep | None) -> None:
-        primary = Primary(self.server)
+    def mirror(self, stores: MirrorStores, upkeep: MirrorMaintenance | None) -> None:
+        primary = PrimaryServer(self.server)
         if len(self.continuing) < len(self._listed):
             primary.wait_for([mirror.id for mirror in self.continuing])
         self.mirrors = MirrorSet(self._layout, primary, self.continuing, stores, upkeep)
@@ -95,9 +95,11 @@ class MirroredServer:
     def _require_up_to_date(self, control: wal.ControlData | None, current: Sequence[MirrorDirectory]) -> None:
         """Refuse a database that lacks WAL which a mirror has: PostgreSQL itself would start without those commits."""
         if control is None or control.system_identifier != self.system_identifier:
-            raise ServerFailed(f"The control file in {self._layout.postgres} is damaged or that of another database.")
+            raise PostgresStartFailed(
+                f"The control file in {self._layout.postgres} is damaged or that of another database."
+            )
         by_store = {mirror.store: mirror for mirror in current}
-        found = on_drives(by_store, lambda store: by_store[store].received_end(), START_TIMEOUT_SECONDS)
+        found = call_on_drives(by_store, lambda store: by_store[store].received_end(), START_TIMEOUT_SECONDS)
         ends = {by_store[store]: end for store, end in found.items() if isinstance(end, int) and end}
         received = max(ends.values(), default=0)
         segments = wal.segments_in(self._layout.postgres / "data" / "pg_wal")
@@ -107,9 +109,11 @@ class MirroredServer:
             with contextlib.suppress(MirrorDamaged, OSError):
                 differs = wal.last_segment_differs(wal.segments_in(mirror.wal), segments, mirror_end)
                 if differs and any(point.is_complete for point in restore_points(mirror)):
-                    raise ServerFailed(f"The WAL in {self._layout.postgres} differs from that of its intact mirror.")
+                    raise PostgresStartFailed(
+                        f"The WAL in {self._layout.postgres} differs from that of its intact mirror."
+                    )
         if end < received:
-            raise ServerFailed(
+            raise PostgresStartFailed(
                 f"The database in {self._layout.postgres} is damaged or an older copy: its WAL ends at "
                 f"{wal.format_position(end)}, and that of a mirror at {wal.format_position(received)}."
             )

@@ -13,14 +13,14 @@ from anvil_site.drive_calls import (
     START_TIMEOUT_SECONDS,
     DriveCall,
     DriveTimeout,
-    describe,
-    on_drive,
-    on_drives,
+    call_on_drive,
+    call_on_drives,
+    describe_os_error,
     probe_writes,
 )
 from anvil_site.node.state.node_files import read_all_files, refresh_files
-from anvil_site.node.state.replicas import Replicas, RivalStore
-from anvil_site.storage_layout import Layout
+from anvil_site.node.state.replicas import NodeStateReplicas, SplitBrainError
+from anvil_site.storage_layout import StorageLayout
 
 logger = logging.getLogger(__name__)
 
@@ -38,16 +38,16 @@ Counting rounds instead of seconds avoids mistaking a suspended machine for a hu
 _PROBE_EVERY_ROUNDS = 3
 
 
-class StateWatch:
+class NodeStateMonitor:
     """A background monitor that synchronizes the node's state and detects failures of the primary store.
 
     `on_failure` is called from its thread with a sentence that explains why the node must reopen its stores.
     """
 
-    def __init__(self, replicas: Replicas, *, has_database: bool, on_failure: Callable[[str], None]) -> None:
+    def __init__(self, replicas: NodeStateReplicas, *, has_database: bool, on_failure: Callable[[str], None]) -> None:
         """Read the node's identity and secret files and distribute their shares to the stores. Raises OSError."""
         self._replicas = replicas
-        self._layout = Layout(replicas.primary)
+        self._layout = StorageLayout(replicas.primary)
         self._has_database = has_database
         self._on_failure = on_failure
         self._files = read_all_files(self._layout)
@@ -68,7 +68,7 @@ class StateWatch:
     def share_changed_files(self) -> None:
         """Distribute new shares if the node's files have changed. Raises OSError if the primary store fails."""
         with self._files_lock:
-            files = on_drive(self._layout.root, lambda _: refresh_files(self._layout, self._files))
+            files = call_on_drive(self._layout.root, lambda _: refresh_files(self._layout, self._files))
             if files != self._files:
                 self._files = files
                 self._replicas.share(files)
@@ -88,19 +88,19 @@ class StateWatch:
         self._failed_rounds = self._failed_rounds + 1 if fault and not self._hung_rounds else 0
         if self._stopping.is_set():
             return
-        rivals = [path for path, error in self._replicas.faults.items() if isinstance(error, RivalStore)]
-        if rivals and self._has_database:
-            self._on_failure(f"The store {rivals[0]} has run the database without the other stores.")
+        diverged = [path for path, error in self._replicas.faults.items() if isinstance(error, SplitBrainError)]
+        if diverged and self._has_database:
+            self._on_failure(f"The store {diverged[0]} has run the database without the other stores.")
         has_failed = self._failed_rounds >= _FAILED_ROUNDS or self._hung_rounds >= _HUNG_ROUNDS
         if fault is not None and has_failed and self._can_recover():
             if self._probe is not None:
                 self._probe.outcome(0)  # Abandon the probe, so that nothing waits for this drive again.
-            self._on_failure(f"The primary store {self._layout.root} has failed: {describe(fault)}.")
+            self._on_failure(f"The primary store {self._layout.root} has failed: {describe_os_error(fault)}.")
 
     def _primary_fault(self, *, probe: bool) -> OSError | None:
         try:
             self._replicas.synchronize()
-            on_drive(self._layout.root, self._require_files)
+            call_on_drive(self._layout.root, self._require_files)
             if self._probe is None and (probe or self._failed_rounds):
                 self._probe = DriveCall(self._layout.root, probe_writes)
             if self._probe is not None:
@@ -126,7 +126,7 @@ class StateWatch:
         """Return whether opening the stores again would help. Otherwise the node serves what it still can."""
         record = self._replicas.record
         # Do not fail over if all drives stall together, as under heavy load.
-        probes = on_drives(self._replicas.usable().keys() - {self._layout.root}, probe_writes)
+        probes = call_on_drives(self._replicas.usable().keys() - {self._layout.root}, probe_writes)
         working = [path for path, error in probes.items() if error is None]
         mirrors = (Path(record.stores[store_id]) for store_id in record.mirrors.values())
         return len(working) >= record.quorum and (not self._has_database or any(path in working for path in mirrors))

@@ -12,39 +12,39 @@ from pathlib import Path
 
 from anvil_site.configuration.options import Options
 from anvil_site.durable_files import make_private_directory, write_private
-from anvil_site.node.state.secret_shares import Files
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.node.state.secret_shares import NodeFiles
+from anvil_site.storage_layout import StorageError, StorageLayout
 from dataplane.shards.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)
 
 
-def read_all_files(layout: Layout) -> Files:
+def read_all_files(layout: StorageLayout) -> NodeFiles:
     """Return the files that exist. Raises OSError."""
-    return _read(layout, (layout.identity, layout.jwt_secret, layout.secret_encryption_key, *_changing(layout)))
+    return _read(layout, (layout.identity, layout.jwt_secret, layout.secret_encryption_key, *_mutable_paths(layout)))
 
 
-def refresh_files(layout: Layout, earlier: Files) -> Files:
+def refresh_files(layout: StorageLayout, earlier: NodeFiles) -> NodeFiles:
     """Return `earlier` with the present contents of the files that change while the node runs. Raises OSError.
 
     A file that has vanished is kept, because a failing drive must not empty the copies. The exception is
     `credentials.env`, which operators delete on purpose.
     """
-    files = {**earlier, **_read(layout, _changing(layout))}
+    files = {**earlier, **_read(layout, _mutable_paths(layout))}
     others = (layout.root / name for name in earlier if name != layout.credentials.name)
     if not layout.credentials.exists() and all(path.exists() for path in others):
         files.pop(layout.credentials.name, None)
     return files
 
 
-def install_files(layout: Layout, files: Files) -> None:
+def install_files(layout: StorageLayout, files: NodeFiles) -> None:
     """Write the files into a store that becomes the primary one. Raises OSError."""
     for name, content in files.items():
         make_private_directory((layout.root / name).parent)
         write_private(layout.root / name, content)
 
 
-def repair_files(layout: Layout, copies: Files, options: Options) -> None:
+def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> None:
     """Restore a lost identity, server key or list of drives from the copies. Raises `StorageError` or OSError.
 
     A key file that differs from its copy is refused, unless the old key is among the previous keys in `options`: the
@@ -77,7 +77,7 @@ def set_aside(store: Path, paths: Iterable[Path]) -> None:
     existing = [path for path in paths if path.exists()]
     if not existing:
         return
-    parent = Layout(store).set_aside
+    parent = StorageLayout(store).set_aside
     stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     make_private_directory(parent)
     folder = parent / f"{stamp}-{len(list(parent.glob(f'{stamp}-*'))) + 1}"
@@ -91,18 +91,18 @@ def set_aside(store: Path, paths: Iterable[Path]) -> None:
 
 def retire_primary(store: Path) -> None:
     """Set aside what a store holds from a time when it was primary. Raises OSError."""
-    layout = Layout(store)
+    layout = StorageLayout(store)
     for directory in (layout.run, layout.logs):
         shutil.rmtree(directory, ignore_errors=True)
     # `node` goes last: a store that still has it is retired again after a crash.
     set_aside(store, (layout.postgres, layout.secrets, layout.credentials, layout.node))
 
 
-def _changing(layout: Layout) -> tuple[Path, ...]:
+def _mutable_paths(layout: StorageLayout) -> tuple[Path, ...]:
     return layout.credentials, layout.known_stores, layout.known_mounts, layout.known_members
 
 
-def _read(layout: Layout, paths: Iterable[Path]) -> dict[str, bytes]:
+def _read(layout: StorageLayout, paths: Iterable[Path]) -> dict[str, bytes]:
     files = {}
     for path in paths:
         with contextlib.suppress(FileNotFoundError, ValueError):  # A damaged file counts as lost.
@@ -113,5 +113,5 @@ def _read(layout: Layout, paths: Iterable[Path]) -> dict[str, bytes]:
     return files
 
 
-def _name(layout: Layout, path: Path) -> str:
+def _name(layout: StorageLayout, path: Path) -> str:
     return str(path.relative_to(layout.root))

@@ -9,23 +9,23 @@ from pathlib import Path
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.ballast import free_ballast_if_needed
-from anvil_site.databases.mirrors.mirror_set import Upkeep
-from anvil_site.databases.mirrors.placement import Placement
-from anvil_site.databases.postgres import ServerFailed, create_databases, is_made
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe
-from anvil_site.node.drives.reserved_space import kept_bytes, largest_log
+from anvil_site.databases.mirrors.mirror_set import MirrorMaintenance
+from anvil_site.databases.mirrors.placement import MirrorPlacement
+from anvil_site.databases.postgres import PostgresStartFailed, create_databases, is_initialized
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
+from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.drives.stores import LocalStore, NodeIdentity, load_identity, prepare_stores
 from anvil_site.node.start.secret_files import ensure_secrets
 from anvil_site.node.state import startup_checks
 from anvil_site.node.state.mirrored_server import MirroredServer
-from anvil_site.node.state.monitor import StateWatch
+from anvil_site.node.state.monitor import NodeStateMonitor
 from anvil_site.node.state.node_files import repair_files
 from anvil_site.node.state.record import NodeRecord
-from anvil_site.node.state.recovery import Recovery, RecoveryFailed, read_copies
-from anvil_site.node.state.replicas import Replicas
-from anvil_site.node.state.survey import Survey, take_survey
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, read_copies
+from anvil_site.node.state.replicas import NodeStateReplicas
+from anvil_site.node.state.survey import StorageSurvey, survey_storage
+from anvil_site.storage_layout import StorageError, StorageLayout
 from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger(__name__)
@@ -37,7 +37,7 @@ _FIRST_MIRRORS_SECONDS = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class StorageFailure:
     """A failure that requires a running node to reopen its stores."""
 
     reason: str
@@ -47,14 +47,21 @@ class Failure:
 
 
 class NodeStorage:
-    """The node's open stores and embedded database. After a `Failure`, call `abandon()` and open a new instance."""
+    """The node's open stores and embedded database.
 
-    layout: Layout
+    After a `StorageFailure`, call `abandon()` and open a new instance.
+    """
+
+    layout: StorageLayout
     identity: NodeIdentity
     stores: list[LocalStore]
 
     def __init__(
-        self, options: Options, lock: StorageLock, settings: Mapping[str, str], on_failure: Callable[[Failure], None]
+        self,
+        options: Options,
+        lock: StorageLock,
+        settings: Mapping[str, str],
+        on_failure: Callable[[StorageFailure], None],
     ) -> None:
         """Configure the storage.
 
@@ -65,15 +72,15 @@ class NodeStorage:
         self._lock = lock
         self._settings = settings
         self._on_failure = on_failure
-        self._placement = Placement(options.storage_paths, options.embedded_database_mirrors)
-        self._replicas: Replicas | None = None
-        self._watch: StateWatch | None = None
+        self._placement = MirrorPlacement(options.storage_paths, options.embedded_database_mirrors)
+        self._replicas: NodeStateReplicas | None = None
+        self._watch: NodeStateMonitor | None = None
         self._may_rebuild = True
         """Whether to try replacing a damaged database from a mirror. It is False once that has failed."""
         self._is_first_start = False
 
     def open(
-        self, *, accept_loss: bool = False, failure: Failure | None = None, remembered: NodeRecord | None = None
+        self, *, accept_loss: bool = False, failure: StorageFailure | None = None, remembered: NodeRecord | None = None
     ) -> None:
         """Open the stores and start the embedded database, if any. Call this from the main thread.
 
@@ -81,7 +88,7 @@ class NodeStorage:
         `EmbeddedPostgresError`.
         """
         timeout_seconds = _REOPEN_TIMEOUT_SECONDS if failure else START_TIMEOUT_SECONDS
-        survey = take_survey(self._options.storage_paths, timeout_seconds, probe=True, remembered=remembered)
+        survey = survey_storage(self._options.storage_paths, timeout_seconds, probe=True, last_record=remembered)
         startup_checks.refuse_mixed_stores(survey)
         try:
             if self._options.embedded_database:
@@ -91,7 +98,7 @@ class NodeStorage:
             self._start_replicas(survey, record)
         except OSError as error:
             place = f" {error.filename}" if error.filename else ""
-            raise StorageError(f"The node cannot write its state{place}: {describe(error)}.") from error
+            raise StorageError(f"The node cannot write its state{place}: {describe_os_error(error)}.") from error
 
     def finish_start(self) -> None:
         """Copy the credentials that the start has written, and give a new database its mirrors before it is used."""
@@ -99,7 +106,9 @@ class NodeStorage:
         try:
             self._watch.share_changed_files()
         except OSError as error:
-            logger.warning("Cannot copy the node's secrets to its stores yet", extra={"reason": describe(error)})
+            logger.warning(
+                "Cannot copy the node's secrets to its stores yet", extra={"reason": describe_os_error(error)}
+            )
         if self._is_first_start and self.database is not None and self.database.mirrors is not None:
             self.database.mirrors.wait_until_complete(_FIRST_MIRRORS_SECONDS)
 
@@ -120,54 +129,58 @@ class NodeStorage:
             self.database.abandon()
         return record
 
-    def _open_database(self, survey: Survey, *, accept_loss: bool, failure: Failure | None) -> NodeRecord | None:
+    def _open_database(
+        self, survey: StorageSurvey, *, accept_loss: bool, failure: StorageFailure | None
+    ) -> NodeRecord | None:
         """Start the database, after a recovery if it needs one, and return the record that describes it."""
         if survey.record is None:
-            layout = Layout(survey.primary or survey.paths[0])
+            layout = StorageLayout(survey.primary or survey.paths[0])
             startup_checks.refuse_empty_start(survey, layout)
             self._is_first_start = not any(facts.was_used for facts in survey.found.values())
             self._start_database(layout, survey, None)
             return None
         if not accept_loss:
-            startup_checks.refuse_rivals(survey)
+            startup_checks.refuse_split_brain(survey)
         record, primary = survey.record_at_present_paths(new_epoch=accept_loss), survey.primary
         if primary is None or primary in survey.faults or not survey.found[primary].has_database:
-            reason = survey.lost_database()
+            reason = survey.describe_lost_database()
         elif failure is not None and failure.is_damage:
             reason = failure.reason
         else:
             if not accept_loss:
                 startup_checks.refuse_possibly_outdated(survey)
             try:
-                return self._start_database(Layout(primary), survey, record)
-            except ServerFailed as error:
+                return self._start_database(StorageLayout(primary), survey, record)
+            except PostgresStartFailed as error:
                 if not record.mirrors:
                     raise
                 reason = str(error)
         logger.error("The embedded database needs recovery", extra={"reason": reason})
         try:
-            recovery = Recovery(survey, record, self._placement, accept_loss)
+            recovery = PrimaryRecovery(survey, record, self._placement, accept_loss)
             record = recovery.rebuild_database({**self._settings, "wal_keep_size": "32MB"})
-        except RecoveryFailed as error:
-            if reason == survey.lost_database():
-                detail = error if record.database else startup_checks.OWN_DATABASE
-                raise StorageError(startup_checks.database_lost(f"{reason} {detail}")) from error
+        except PrimaryRecoveryFailed as error:
+            if reason == survey.describe_lost_database():
+                detail = error if record.database else startup_checks.EXTERNAL_DATABASE_HINT
+                raise StorageError(startup_checks.database_lost_message(f"{reason} {detail}")) from error
             if failure is None or not failure.is_damage:
                 raise StorageError(f"{reason} No mirror could replace it, and nothing was changed. {error}") from error
             logger.error("The damaged database stays in use", extra={"reason": str(error)})
             self._may_rebuild = False
-        return self._start_database(Layout(Path(record.stores[record.primary])), survey, record)
+        return self._start_database(StorageLayout(Path(record.stores[record.primary])), survey, record)
 
-    def _start_database(self, layout: Layout, survey: Survey, record: NodeRecord | None) -> NodeRecord | None:
+    def _start_database(
+        self, layout: StorageLayout, survey: StorageSurvey, record: NodeRecord | None
+    ) -> NodeRecord | None:
         """Start the database, and return the node record without the mirrors that cannot continue."""
         free_ballast_if_needed(layout.postgres)
         self._claim(layout, survey)
         if record is not None and record.database and self._options.secret_encryption_key is None:
             startup_checks.refuse_missing_key(layout)
-        settings = {"max_wal_size": largest_log(layout.root), **self._settings}
+        settings = {"max_wal_size": max_wal_size(layout.root), **self._settings}
         wants_mirrors = self._placement.wanted_mirrors(layout.root) > 0
         database = MirroredServer(layout, settings, survey, record, wants_mirrors=wants_mirrors)
-        if not is_made(layout.postgres):
+        if not is_initialized(layout.postgres):
             logger.info("First start: creating the database, which can take half a minute")
         database.start()
         self.database = database
@@ -175,14 +188,16 @@ class NodeStorage:
             return None
         return record.changed(mirrors={mirror.id: record.mirrors[mirror.id] for mirror in database.continuing})
 
-    def _open_without_database(self, survey: Survey, *, accept_loss: bool) -> NodeRecord | None:
+    def _open_without_database(self, survey: StorageSurvey, *, accept_loss: bool) -> NodeRecord | None:
         primary = survey.primary
-        record = None if survey.record is None else survey.record_at_present_paths(new_epoch=bool(survey.rivals))
+        record = (
+            None if survey.record is None else survey.record_at_present_paths(new_epoch=bool(survey.diverged_stores))
+        )
         if record is not None and (primary is None or primary in survey.faults):
-            reason = f"The node's identity was on {survey.absence(record.primary)}."
+            reason = f"The node's identity was on {survey.describe_absence(record.primary)}."
             try:
-                record = Recovery(survey, record, self._placement, accept_loss).move_node_files()
-            except RecoveryFailed as error:
+                record = PrimaryRecovery(survey, record, self._placement, accept_loss).move_node_files()
+            except PrimaryRecoveryFailed as error:
                 if record.database or primary is not None:
                     raise StorageError(f"{reason} {error}") from error
                 logger.warning("The node starts with a new identity", extra={"reason": reason})
@@ -190,17 +205,17 @@ class NodeStorage:
             else:
                 primary = Path(record.stores[record.primary])
                 logger.warning("The node's identity was restored", extra={"path": str(primary), "reason": reason})
-        self._claim(Layout(primary or survey.paths[0]), survey if record is not None else None)
+        self._claim(StorageLayout(primary or survey.paths[0]), survey if record is not None else None)
         return record
 
-    def _claim(self, layout: Layout, survey: Survey | None) -> None:
+    def _claim(self, layout: StorageLayout, survey: StorageSurvey | None) -> None:
         """Lock `layout` as the primary store, and restore its lost files from the shares found by `survey`."""
         self._lock.claim(layout.root)
         self.layout = layout
         if survey is not None and (copies := read_copies(survey)) is not None:
             repair_files(layout, copies, self._options)
 
-    def _start_replicas(self, survey: Survey, record: NodeRecord | None) -> None:
+    def _start_replicas(self, survey: StorageSurvey, record: NodeRecord | None) -> None:
         layout, database = self.layout, self.database
         if database is not None:
             ensure_secrets(layout)
@@ -213,25 +228,29 @@ class NodeStorage:
             record = NodeRecord(self.identity.node_id, primary, paths)
         mirrors = {mirror_id: store_id for mirror_id, store_id in record.mirrors.items() if store_id in paths}
         identifier = database.system_identifier if database is not None else record.database
-        self._replicas = Replicas(record.changed(stores=paths, database=identifier, mirrors=mirrors), survey.paths)
+        self._replicas = NodeStateReplicas(
+            record.changed(stores=paths, database=identifier, mirrors=mirrors), survey.paths
+        )
         self._replicas.synchronize(START_TIMEOUT_SECONDS)
-        self._watch = StateWatch(
-            self._replicas, has_database=database is not None, on_failure=lambda why: self._on_failure(Failure(why))
+        self._watch = NodeStateMonitor(
+            self._replicas,
+            has_database=database is not None,
+            on_failure=lambda why: self._on_failure(StorageFailure(why)),
         )
         self._watch.start()
         if database is not None:
-            database.mirror(self._replicas, self._upkeep())
+            database.mirror(self._replicas, self._maintenance_settings())
             create_databases(database.server.url("postgres"))
             hit("node.databases_made")
 
-    def _upkeep(self) -> Upkeep:
+    def _maintenance_settings(self) -> MirrorMaintenance:
         def on_damage(damage: str) -> None:
-            self._on_failure(Failure(f"The embedded database is damaged: {damage}.", is_damage=True))
+            self._on_failure(StorageFailure(f"The embedded database is damaged: {damage}.", is_damage=True))
 
-        return Upkeep(
+        return MirrorMaintenance(
             self._placement,
-            retained_wal_bytes=kept_bytes(self.layout.root) // 4,
+            retained_wal_bytes=reserved_bytes(self.layout.root) // 4,
             scrub_interval_seconds=min(self._options.scrub_interval_seconds, _MAX_SCRUB_INTERVAL_SECONDS),
-            on_failure=lambda reason: self._on_failure(Failure(reason)),
+            on_failure=lambda reason: self._on_failure(StorageFailure(reason)),
             on_damage=on_damage if self._may_rebuild else None,
         )

@@ -6,24 +6,24 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.node.state.survey import Survey, take_survey
-from anvil_site.storage_layout import Layout
+from anvil_site.node.state.survey import StorageSurvey, survey_storage
+from anvil_site.storage_layout import StorageLayout
 
 PRIMARY_STORE_VARIABLE = "ANVIL_INTERNAL_PRIMARY_STORE"
 """The variable that passes the primary store to child processes, so that they need not probe other drives."""
 _TIMEOUT_SECONDS = 3.0
 
 
-def find_layout(paths: Sequence[Path]) -> Layout:
+def find_layout(paths: Sequence[Path]) -> StorageLayout:
     """Return the layout of the primary store, or that of the first path if there is none. Raises `StorageError`."""
     if known := os.environ.get(PRIMARY_STORE_VARIABLE):
-        return Layout(Path(known))
-    return Layout(survey_for_command(paths).primary or paths[0])
+        return StorageLayout(Path(known))
+    return StorageLayout(survey_for_command(paths).primary or paths[0])
 
 
-def survey_for_command(paths: Sequence[Path], timeout_seconds: float = _TIMEOUT_SECONDS) -> Survey:
+def survey_for_command(paths: Sequence[Path], timeout_seconds: float = _TIMEOUT_SECONDS) -> StorageSurvey:
     """Survey the node that the paths belong to. A command may be given only some of the node's storage paths."""
-    survey = take_survey(paths, timeout_seconds)
+    survey = survey_storage(paths, timeout_seconds)
     if survey.record is None:
         return survey
     recorded = survey.record.stores
@@ -31,4 +31,4 @@ def survey_for_command(paths: Sequence[Path], timeout_seconds: float = _TIMEOUT_
     if any(recorded.get(survey.found[path].store_id or "") != str(path) for path in survey.records):
         return survey
     others = [Path(path) for path in recorded.values() if Path(path) not in paths]
-    return take_survey([*paths, *others], timeout_seconds) if others else survey
+    return survey_storage([*paths, *others], timeout_seconds) if others else survey

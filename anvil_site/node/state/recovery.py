@@ -16,46 +16,52 @@ import psycopg
 
 from anvil_site.databases.mirrors import wal
 from anvil_site.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
-from anvil_site.databases.mirrors.placement import Placement
+from anvil_site.databases.mirrors.placement import MirrorPlacement
 from anvil_site.databases.mirrors.restore import RestorePoint, restore, restore_points
 from anvil_site.databases.postgres import EmbeddedPostgresError
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe, on_drives
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
 from anvil_site.node.state.node_files import install_files, read_all_files, retire_primary, set_aside
 from anvil_site.node.state.record import NodeRecord
-from anvil_site.node.state.replicas import Replicas
-from anvil_site.node.state.secret_shares import Files, combine_shares, read_shares
-from anvil_site.node.state.startup_checks import ACCEPT_FLAG, missing_stores
-from anvil_site.node.state.survey import Survey
-from anvil_site.storage_layout import Layout
+from anvil_site.node.state.replicas import NodeStateReplicas
+from anvil_site.node.state.secret_shares import NodeFiles, combine_shares, read_shares
+from anvil_site.node.state.startup_checks import ACCEPT_FLAG, missing_stores_message
+from anvil_site.node.state.survey import StorageSurvey
+from anvil_site.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)
 
 
-class RecoveryFailed(Exception):
+class PrimaryRecoveryFailed(Exception):
     """A recovery failed without changing anything. The message describes the findings in complete sentences."""
 
 
 @dataclass(frozen=True, slots=True)
-class Recovery:
-    survey: Survey
+class PrimaryRecovery:
+    survey: StorageSurvey
     record: NodeRecord
     """The newest record, with the stores at their present paths."""
-    placement: Placement
+    placement: MirrorPlacement
     accept_loss: bool
 
     def move_node_files(self) -> NodeRecord:
-        """Make another store primary for a node without an embedded database. Raises `RecoveryFailed` or OSError."""
-        self._require_quorum(can_go_on=False)
+        """Make another store primary for a node without an embedded database.
+
+        Raises `PrimaryRecoveryFailed` or OSError.
+        """
+        self._require_quorum(can_continue=False)
         files = self._files()
         for target in self._targets(1 << 20, source=None):
             return self._commit(target, files, self.record.mirrors)
-        raise RecoveryFailed("No other store accepts writes.")
+        raise PrimaryRecoveryFailed("No other store accepts writes.")
 
     def rebuild_database(self, settings: Mapping[str, str]) -> NodeRecord:
-        """Rebuild the database and return the record of the new generation. Raises `RecoveryFailed` or OSError."""
-        self._require_quorum(can_go_on=any(self._all_mirrors()))
+        """Rebuild the database and return the record of the new generation.
+
+        Raises `PrimaryRecoveryFailed` or OSError.
+        """
+        self._require_quorum(can_continue=any(self._all_mirrors()))
         findings: list[str] = []
         points = self._points(findings)
         files = self._files() if points else {}
@@ -64,31 +70,33 @@ class Recovery:
                 point.base.verify()
                 target = self._restore(point, settings, findings)
             except (MirrorDamaged, OSError) as error:
-                findings.append(_damaged(point.mirror, error))
+                findings.append(_damage_message(point.mirror, error))
                 continue
             if target is not None:
                 for finding in findings:
                     logger.warning(finding)
                 return self._install(point, target, files)
-        raise RecoveryFailed(" ".join(findings))
+        raise PrimaryRecoveryFailed(" ".join(findings))
 
-    def _require_quorum(self, *, can_go_on: bool) -> None:
-        """Raise `RecoveryFailed` if there is no quorum of stores and the operator has not accepted data loss.
+    def _require_quorum(self, *, can_continue: bool) -> None:
+        """Raise `PrimaryRecoveryFailed` if there is no quorum of stores and the operator has not accepted data loss.
 
-        If `can_go_on` is true, accepting the loss would allow a recovery, and the message suggests it.
+        If `can_continue` is true, accepting the loss would allow a recovery, and the message suggests it.
         """
         if not self.survey.has_quorum and not self.accept_loss:
             advice = f" To use the newest state that is left, start the node once with {ACCEPT_FLAG}."
-            raise RecoveryFailed(
-                f"No other store takes over, because {missing_stores(self.survey)}{advice * can_go_on}"
+            raise PrimaryRecoveryFailed(
+                f"No other store takes over, because {missing_stores_message(self.survey)}{advice * can_continue}"
             )
 
-    def _files(self) -> Files:
+    def _files(self) -> NodeFiles:
         files = read_copies(self.survey)
         if files is None and self.survey.primary is not None:
-            files = read_all_files(Layout(self.survey.primary))
+            files = read_all_files(StorageLayout(self.survey.primary))
         if files is None:
-            raise RecoveryFailed("The stores that are left cannot restore the node's secrets; that takes two of them.")
+            raise PrimaryRecoveryFailed(
+                "The stores that are left cannot restore the node's secrets; that takes two of them."
+            )
         return files
 
     def _points(self, findings: list[str]) -> list[RestorePoint]:
@@ -96,7 +104,7 @@ class Recovery:
         current = self.survey.current_mirrors
         assert self.survey.record is not None
         absent = {store for store in self.survey.record.mirrors.values() if self.survey.path_of(store) is None}
-        findings += [f"The mirror on {self.survey.absence(store)} is unavailable." for store in sorted(absent)]
+        findings += [f"The mirror on {self.survey.describe_absence(store)} is unavailable." for store in sorted(absent)]
         if not self.record.mirrors:
             findings.append("It had no current mirror.")
         points: list[RestorePoint] = []
@@ -105,19 +113,19 @@ class Recovery:
             try:
                 found = restore_points(mirror)
             except (MirrorDamaged, OSError) as error:
-                findings += [_damaged(mirror, error)] if mirror in current else []
+                findings += [_damage_message(mirror, error)] if mirror in current else []
                 continue
             for point in found:
                 (points if mirror in current and point.is_complete else doubtful).append(point)
         if not self.accept_loss:
-            findings += [_doubt(point, point.mirror in current) for point in _best_first(doubtful)[:1]]
+            findings += [_data_loss_warning(point, point.mirror in current) for point in _best_first(doubtful)[:1]]
             return _best_first(points)
         return [*_best_first(points), *_best_first(doubtful)]
 
     def _all_mirrors(self) -> Iterator[MirrorDirectory]:
         """Yield the mirrors of this history, whether they are current or not."""
         stores = [path for path, record in self.survey.records.items() if self.record.descends_from(record)]
-        for found in on_drives(stores, MirrorDirectory.all_in).values():
+        for found in call_on_drives(stores, MirrorDirectory.all_in).values():
             yield from () if isinstance(found, OSError) else found
 
     def _targets(self, size_bytes: int, source: Path | None) -> list[Path]:
@@ -131,7 +139,7 @@ class Recovery:
         mirrors = [mirror.store for mirror in survey.current_mirrors]
         # The database stays on its drive, unless that drive has corrupted it before.
         staying = survey.primary if survey.primary in devices else None
-        suspect = staying if staying is not None and any(Layout(staying).set_aside.glob("*/postgres")) else None
+        suspect = staying if staying is not None and any(StorageLayout(staying).set_aside.glob("*/postgres")) else None
         ranked = sorted(devices, key=lambda path: (path == suspect, path != staying, path == source, path in mirrors))
         used = [survey.found[source].device] if source is not None and staying is None else []
         return self.placement.choose(len(devices), devices, ranked, used)
@@ -145,17 +153,19 @@ class Recovery:
             extra = {"mirror": str(point.mirror.store), "path": str(target), "bytes": point.size_bytes}
             logger.warning("Rebuilding the embedded database from a mirror", extra=extra)
             try:
-                restore(point, Layout(target).restoring, settings)
+                restore(point, StorageLayout(target).restoring, settings)
             except (EmbeddedPostgresError, psycopg.Error, OSError) as error:
-                reason = describe(error) if isinstance(error, OSError) else " ".join(str(error).split()).rstrip(".")
+                reason = (
+                    describe_os_error(error) if isinstance(error, OSError) else " ".join(str(error).split()).rstrip(".")
+                )
                 findings.append(f"Restoring the mirror of {point.mirror.store} on {target} failed: {reason}.")
             else:
                 return target
         return None
 
-    def _install(self, point: RestorePoint, target: Path, files: Files) -> NodeRecord:
+    def _install(self, point: RestorePoint, target: Path, files: NodeFiles) -> NodeRecord:
         hit("recovery.replayed")
-        source, layout = point.mirror, Layout(target)
+        source, layout = point.mirror, StorageLayout(target)
         # Other mirrors and later base backups may contain changes after the restored position.
         continues = source.id in self.record.mirrors and point.is_complete
         for later in source.base_backups() if continues else ():
@@ -172,20 +182,20 @@ class Recovery:
         logger.warning("The embedded database was rebuilt from a mirror", extra=extra)
         return record
 
-    def _commit(self, target: Path, files: Files, mirrors: Mapping[str, str]) -> NodeRecord:
+    def _commit(self, target: Path, files: NodeFiles, mirrors: Mapping[str, str]) -> NodeRecord:
         if target != self.survey.primary:
             retire_primary(target)
-            install_files(Layout(target), files)
+            install_files(StorageLayout(target), files)
         record = self.record.next_generation(primary=self.survey.found[target].store_id, mirrors=dict(mirrors))
-        Replicas(record, self.survey.paths).synchronize(START_TIMEOUT_SECONDS)
+        NodeStateReplicas(record, self.survey.paths).synchronize(START_TIMEOUT_SECONDS)
         return record
 
 
-def read_copies(survey: Survey) -> Files | None:
+def read_copies(survey: StorageSurvey) -> NodeFiles | None:
     """Reconstruct the node's identity and secret files from the shares on its stores. Return None if too few remain."""
     if survey.node_id is None:
         return None
-    found = on_drives(survey.records, read_shares).values()
+    found = call_on_drives(survey.records, read_shares).values()
     return combine_shares((shares for shares in found if not isinstance(shares, OSError)), survey.node_id)
 
 
@@ -193,11 +203,13 @@ def _best_first(points: list[RestorePoint]) -> list[RestorePoint]:
     return sorted(points, key=lambda point: (point.end, point.base.start), reverse=True)
 
 
-def _damaged(mirror: MirrorDirectory, error: Exception) -> str:
-    return f"The mirror on {mirror.store} is damaged: {describe(error) if isinstance(error, OSError) else error}."
+def _damage_message(mirror: MirrorDirectory, error: Exception) -> str:
+    return (
+        f"The mirror on {mirror.store} is damaged: {describe_os_error(error) if isinstance(error, OSError) else error}."
+    )
 
 
-def _doubt(point: RestorePoint, is_current: bool) -> str:
+def _data_loss_warning(point: RestorePoint, is_current: bool) -> str:
     if is_current:
         state = f"has damaged WAL behind the position {wal.format_position(point.end)}"
     else:

@@ -12,14 +12,14 @@ from pathlib import Path
 
 from anvil_site.databases.ballast import free_ballast_if_needed
 from anvil_site.databases.mirrors.directory import MirrorDirectory
-from anvil_site.databases.mirrors.mirror_set import StoreRoom
+from anvil_site.databases.mirrors.mirror_set import MirrorStoreInfo
 from anvil_site.databases.mirrors.placement import tolerated_losses
-from anvil_site.drive_calls import DriveTimeout, on_drive, on_drives, probe_writes
+from anvil_site.drive_calls import DriveTimeout, call_on_drive, call_on_drives, probe_writes
 from anvil_site.node.state.node_files import retire_primary, set_aside
 from anvil_site.node.state.record import RECOVERY_DIRECTORY, NodeRecord, write_record
-from anvil_site.node.state.secret_shares import Files, Split, read_shares, split_files, write_share
-from anvil_site.node.state.survey import PathFacts, look_at
-from anvil_site.storage_layout import Layout
+from anvil_site.node.state.secret_shares import NodeFiles, ShareSet, read_shares, split_files, write_share
+from anvil_site.node.state.survey import StoragePathInfo, inspect_path
+from anvil_site.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.durable_directory import sync_directory
 from dataplane.shards.identity import IDENTITY_FILE
@@ -29,7 +29,7 @@ _TIMEOUT_SECONDS = 3.0
 _SLOW_STORE_SECONDS = 30.0
 
 
-class RivalStore(OSError):
+class SplitBrainError(OSError):
     """The store has been primary in another history of the node."""
 
 
@@ -37,12 +37,12 @@ class RivalStore(OSError):
 class _Replica:
     """The state of a store after a synchronization."""
 
-    room: StoreRoom
+    room: MirrorStoreInfo
     share_names: frozenset[str] = frozenset()
     set_aside: Sequence[Path] = field(default_factory=tuple)
 
 
-class Replicas:
+class NodeStateReplicas:
     """The copies of the node record and the secret shares on the node's stores.
 
     This is the only writer of the record while the node runs. It is thread-safe.
@@ -57,7 +57,7 @@ class Replicas:
         self._is_command = is_command
         self._replicas: Mapping[Path, _Replica] = {}
         self._slow_since: Mapping[Path, float] = {}
-        self._split: Split | None = None
+        self._split: ShareSet | None = None
         self._found_empty = set(paths)
         """The stores that lacked the record's directory at the last check."""
         self._lock = threading.Lock()
@@ -72,7 +72,7 @@ class Replicas:
         with self._lock:
             self._synchronize(timeout_seconds)
 
-    def share(self, files: Files, timeout_seconds: float = _TIMEOUT_SECONDS) -> None:
+    def share(self, files: NodeFiles, timeout_seconds: float = _TIMEOUT_SECONDS) -> None:
         """Replace the shares on the stores by shares of `files`. Raises OSError like `synchronize`."""
         with self._lock:
             paths = [Path(path) for path in self.record.stores.values()]
@@ -86,7 +86,7 @@ class Replicas:
 
         Mirrors also stall when the primary store fails. They stay in the record then, because they will be needed.
         """
-        on_drive(self.primary, self._require_working_database, _TIMEOUT_SECONDS)
+        call_on_drive(self.primary, self._require_working_database, _TIMEOUT_SECONDS)
         with self._lock:
             ids = {Path(path): store_id for store_id, path in self.record.stores.items()}
             if not self._is_closed:
@@ -94,7 +94,7 @@ class Replicas:
             self._synchronize(_TIMEOUT_SECONDS)
             self._require_enough_copies()
 
-    def usable(self) -> Mapping[Path, StoreRoom]:
+    def usable(self) -> Mapping[Path, MirrorStoreInfo]:
         return {path: replica.room for path, replica in self._replicas.items()}
 
     def notices(self) -> Sequence[str]:
@@ -121,14 +121,14 @@ class Replicas:
                     raise self.faults[path]
 
     def _require_working_database(self, path: Path) -> None:
-        self._look_at_store(path, self.record.primary)
-        Layout(path).control_file.stat()
-        free_ballast_if_needed(Layout(path).postgres)
+        self._inspect_store(path, self.record.primary)
+        StorageLayout(path).control_file.stat()
+        free_ballast_if_needed(StorageLayout(path).postgres)
         probe_writes(path)
 
     @staticmethod
-    def _look_at_store(path: Path, store_id: str) -> PathFacts:
-        facts = look_at(path)
+    def _inspect_store(path: Path, store_id: str) -> StoragePathInfo:
+        facts = inspect_path(path)
         if facts.store_id != store_id:
             raise OSError(errno.ENODEV, f"its {IDENTITY_FILE} is gone, unreadable or that of another store")
         return facts
@@ -143,8 +143,8 @@ class Replicas:
         def update(path: Path) -> _Replica:
             return self._update(path, ids[path], record, split, is_everywhere=holders == ids.keys())
 
-        outcomes = on_drives([path for path in ids if path != primary], update, timeout_seconds)
-        outcomes |= on_drives([primary], update, timeout_seconds)
+        outcomes = call_on_drives([path for path in ids if path != primary], update, timeout_seconds)
+        outcomes |= call_on_drives([primary], update, timeout_seconds)
         self._replicas = {path: found for path, found in outcomes.items() if isinstance(found, _Replica)}
         self.faults = {path: error for path, error in outcomes.items() if isinstance(error, OSError)}
         slow = (path for path, error in self.faults.items() if isinstance(error, DriveTimeout))
@@ -153,11 +153,11 @@ class Replicas:
             raise self.faults[primary]
 
     def _update(
-        self, path: Path, store_id: str, record: NodeRecord, split: Split | None, *, is_everywhere: bool
+        self, path: Path, store_id: str, record: NodeRecord, split: ShareSet | None, *, is_everywhere: bool
     ) -> _Replica:
-        facts, layout = self._look_at_store(path, store_id), Layout(path)
+        facts, layout = self._inspect_store(path, store_id), StorageLayout(path)
         if facts.record is not None and record.conflicts_with(facts.record, store_id):
-            raise RivalStore(errno.EEXIST, "it has run the database without the other stores")
+            raise SplitBrainError(errno.EEXIST, "it has run the database without the other stores")
         if facts.is_read_only:
             raise OSError(errno.EROFS, "it is mounted read-only")
         if not self._is_command:
@@ -166,7 +166,7 @@ class Replicas:
         if facts.record != record or facts.is_outdated:
             write_record(path, record)
             hit("node.record_written")
-        room = StoreRoom(facts.device, facts.free_bytes, MirrorDirectory.all_in(path))
+        room = MirrorStoreInfo(facts.device, facts.free_bytes, MirrorDirectory.all_in(path))
         if self._is_command:
             return _Replica(room)
         shares = read_shares(path)
@@ -190,13 +190,13 @@ class Replicas:
         self._found_empty.discard(path)
 
 
-def _retire(path: Path, facts: PathFacts, record: NodeRecord, *, is_primary: bool) -> None:
+def _retire(path: Path, facts: StoragePathInfo, record: NodeRecord, *, is_primary: bool) -> None:
     """Set aside what the store holds from an earlier role or from another history."""
     if not is_primary:
         if facts.has_identity or facts.has_database:
             retire_primary(path)
-        if Layout(path).restoring.exists():
-            shutil.rmtree(Layout(path).restoring)
+        if StorageLayout(path).restoring.exists():
+            shutil.rmtree(StorageLayout(path).restoring)
     if facts.record is not None and facts.record.epoch < record.epoch:
         # The operator has accepted a loss since, and such a mirror may be the only copy of what was lost.
         set_aside(path, [mirror.path for mirror in MirrorDirectory.all_in(path) if mirror.id not in record.mirrors])

@@ -23,7 +23,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from anvil_site.durable_files import write_private
 from anvil_site.node.state.record import RECOVERY_DIRECTORY
 
-Files = Mapping[str, bytes]
+NodeFiles = Mapping[str, bytes]
 """File contents, keyed by path relative to the primary store."""
 
 _FORMAT = 1
@@ -34,14 +34,14 @@ _NONCE = bytes(12)  # A fixed nonce is safe because each key encrypts one messag
 
 
 @dataclass(frozen=True, slots=True)
-class Split:
+class ShareSet:
     """One set of shares: their common file name and the content to write to each store."""
 
     name: str
     contents: Mapping[Path, bytes]
 
 
-def split_files(files: Files, node_id: str, stores: Sequence[Path], earlier_names: Iterable[str]) -> Split:
+def split_files(files: NodeFiles, node_id: str, stores: Sequence[Path], earlier_names: Iterable[str]) -> ShareSet:
     """Encrypt the files and create one share per store, under a name that sorts after `earlier_names`."""
     number = max((int(match[1]) for name in earlier_names if (match := _NAME.fullmatch(name))), default=0) + 1
     key, threshold = secrets.token_bytes(_KEY_BYTES), 2 if len(stores) > 2 else 1
@@ -53,7 +53,7 @@ def split_files(files: Files, node_id: str, stores: Sequence[Path], earlier_name
         share = _encode(b"".join(value for _, value in shares))
         document = {"format": _FORMAT, "threshold": threshold, "index": shares[0][0], "share": share, "files": sealed}
         contents[store] = json.dumps(document).encode() + b"\n"
-    return Split(f"secrets-{number:010d}-{secrets.token_hex(4)}.json", contents)
+    return ShareSet(f"secrets-{number:010d}-{secrets.token_hex(4)}.json", contents)
 
 
 def read_shares(store: Path) -> dict[str, bytes]:
@@ -63,7 +63,7 @@ def read_shares(store: Path) -> dict[str, bytes]:
     return {name: (directory / name).read_bytes() for name in names if _NAME.fullmatch(name)}
 
 
-def write_share(store: Path, split: Split, present: Mapping[str, bytes], *, is_everywhere: bool) -> None:
+def write_share(store: Path, split: ShareSet, present: Mapping[str, bytes], *, is_everywhere: bool) -> None:
     """Write the store's share and delete older ones. `present` is the result of `read_shares`. Raises OSError.
 
     The oldest share is retained until all stores have the new one, because it matches the share on an absent store.
@@ -75,7 +75,7 @@ def write_share(store: Path, split: Split, present: Mapping[str, bytes], *, is_e
         (directory / name).unlink()
 
 
-def combine_shares(stores: Iterable[Mapping[str, bytes]], node_id: str) -> Files | None:
+def combine_shares(stores: Iterable[Mapping[str, bytes]], node_id: str) -> NodeFiles | None:
     """Return the newest files that the stores' shares can decrypt, or None. Damaged shares are skipped."""
     by_name: dict[str, list[bytes]] = {}
     for shares in stores:
@@ -89,7 +89,7 @@ def combine_shares(stores: Iterable[Mapping[str, bytes]], node_id: str) -> Files
     return None
 
 
-def _decrypt(contents: Sequence[bytes], node_id: str) -> Files | None:
+def _decrypt(contents: Sequence[bytes], node_id: str) -> NodeFiles | None:
     try:
         documents = [json.loads(content) for content in contents]
         if any(document["format"] != _FORMAT or document["threshold"] != len(documents) for document in documents):

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.drive_calls import describe
-from anvil_site.node.state.survey import Survey
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.drive_calls import describe_os_error
+from anvil_site.node.state.survey import StorageSurvey
+from anvil_site.storage_layout import StorageError, StorageLayout
 
 ACCEPT_FLAG = "--accept-data-loss"
-OWN_DATABASE = "If the node has its own PostgreSQL, set GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL."
+EXTERNAL_DATABASE_HINT = "If the node has its own PostgreSQL, set GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL."
 MANUAL = "docs/operate/recover.md"
 
 
-def refuse_mixed_stores(survey: Survey) -> None:
+def refuse_mixed_stores(survey: StorageSurvey) -> None:
     """Raise `StorageError` if a store is listed twice, or belongs to another node's embedded database."""
     first_paths: dict[str, Path] = {}
     for path, facts in survey.found.items():
@@ -32,20 +32,21 @@ def refuse_mixed_stores(survey: Survey) -> None:
             )
 
 
-def refuse_rivals(survey: Survey) -> None:
+def refuse_split_brain(survey: StorageSurvey) -> None:
     """Raise `StorageError` if two groups of stores have each run the database without the other."""
-    if not survey.rivals or survey.record is None:
+    if not survey.diverged_stores or survey.record is None:
         return
     newest = [path for path, record in survey.records.items() if record.generation_id == survey.record.generation_id]
     raise StorageError(
-        f"The database has two histories: the node has run on {_listed(survey.rivals)} without {_listed(newest)}, and "
+        "The database has two histories: "
+        f"the node has run on {_join_paths(survey.diverged_stores)} without {_join_paths(newest)}, and "
         f"the other way round. Each may hold writes that the other lacks. Unmount the stores of the history that you "
         f"give up, start the node once with {ACCEPT_FLAG}, and mount them again; their database is then set aside. "
         f"See {MANUAL}."
     )
 
 
-def refuse_possibly_outdated(survey: Survey) -> None:
+def refuse_possibly_outdated(survey: StorageSurvey) -> None:
     """Raise `StorageError` unless the stores that are present show that no recovery has replaced the primary one.
 
     A recovery needs a quorum of stores and one of the current mirrors, and leaves a newer record on all of them.
@@ -54,23 +55,24 @@ def refuse_possibly_outdated(survey: Survey) -> None:
     witnesses = {survey.found[path].store_id for path in survey.witnesses}
     if not survey.has_quorum and not set(survey.record.mirrors.values()) <= witnesses:
         raise StorageError(
-            f"The database on {survey.primary} may be outdated: {missing_stores(survey)} Mount more of them, or start "
+            f"The database on {survey.primary} may be outdated: "
+            f"{missing_stores_message(survey)} Mount more of them, or start "
             f"the node once with {ACCEPT_FLAG} to use this database and give up any newer one. See {MANUAL}."
         )
 
 
-def missing_stores(survey: Survey) -> str:
+def missing_stores_message(survey: StorageSurvey) -> str:
     """Return a message that reports the lack of a quorum and lists the missing stores."""
     assert survey.record is not None
     witnesses = {survey.found[path].store_id for path in survey.witnesses}
-    absent = [survey.absence(store_id) for store_id in survey.record.stores if store_id not in witnesses]
+    absent = [survey.describe_absence(store_id) for store_id in survey.record.stores if store_id not in witnesses]
     return (
         f"only {len(witnesses)} of the node's {len(survey.record.stores)} stores can be used, and "
         f"{survey.record.quorum} are needed to know its latest state. Missing: {', '.join(absent)}."
     )
 
 
-def refuse_empty_start(survey: Survey, layout: Layout) -> None:
+def refuse_empty_start(survey: StorageSurvey, layout: StorageLayout) -> None:
     """Raise `StorageError` if a new embedded database would be created although the stores are already in use.
 
     This applies to a node without a record. If there is a record, a missing database leads to a recovery.
@@ -78,13 +80,17 @@ def refuse_empty_start(survey: Survey, layout: Layout) -> None:
     used = [path for path, facts in survey.found.items() if facts.was_used]
     primary = survey.found.get(layout.root)
     if used and not (primary is not None and primary.has_identity and primary.has_database):
-        raise StorageError(database_lost(f"{layout.postgres} has no database for {_listed(used)}. {OWN_DATABASE}"))
+        raise StorageError(
+            database_lost_message(
+                f"{layout.postgres} has no database for {_join_paths(used)}. {EXTERNAL_DATABASE_HINT}"
+            )
+        )
     for path, error in survey.faults.items():
         if not isinstance(error, FileNotFoundError) and (not used or path == layout.root):
-            raise StorageError(f"The storage path {path} cannot be used: {describe(error)}.")
+            raise StorageError(f"The storage path {path} cannot be used: {describe_os_error(error)}.")
 
 
-def refuse_missing_key(layout: Layout) -> None:
+def refuse_missing_key(layout: StorageLayout) -> None:
     """Raise `StorageError` if the generated server key of an existing database is gone."""
     if not layout.secret_encryption_key.exists():
         raise StorageError(
@@ -93,7 +99,7 @@ def refuse_missing_key(layout: Layout) -> None:
         )
 
 
-def database_lost(reason: str) -> str:
+def database_lost_message(reason: str) -> str:
     """Return the error message for a database that is missing and cannot be rebuilt from a mirror."""
     return (
         f"The stores hold data, so this is not a first start, and nothing was changed. {reason} Keep the stores as "
@@ -102,5 +108,5 @@ def database_lost(reason: str) -> str:
     )
 
 
-def _listed(paths: Sequence[Path]) -> str:
+def _join_paths(paths: Sequence[Path]) -> str:
     return ", ".join(map(str, paths))

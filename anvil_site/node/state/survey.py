@@ -8,15 +8,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from anvil_site.databases.mirrors.directory import MirrorDirectory
-from anvil_site.databases.postgres import is_made
-from anvil_site.drive_calls import DriveTimeout, describe, on_drives, probe_writes
+from anvil_site.databases.postgres import is_initialized
+from anvil_site.drive_calls import DriveTimeout, call_on_drives, describe_os_error, probe_writes
 from anvil_site.node.state.record import NodeRecord, read_record
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
 
 
 @dataclass(frozen=True, slots=True)
-class PathFacts:
+class StoragePathInfo:
     """The result of inspecting one storage path."""
 
     store_id: str | None
@@ -33,20 +33,20 @@ class PathFacts:
     is_read_only: bool
 
 
-def look_at(path: Path) -> PathFacts:
+def inspect_path(path: Path) -> StoragePathInfo:
     """Inspect a storage path. Raises OSError, or `StorageError` if it uses the format of a later version."""
-    layout, space = Layout(path), os.statvfs(path)
+    layout, space = StorageLayout(path), os.statvfs(path)
     try:
         store_id: str | None = read_identity(path).id
     except NotAStore:
         store_id = None
     record, is_outdated = read_record(path)
-    return PathFacts(
+    return StoragePathInfo(
         store_id=store_id,
         record=record,
         is_outdated=is_outdated,
         has_identity=layout.node.exists(),
-        has_database=is_made(layout.postgres),
+        has_database=is_initialized(layout.postgres),
         was_used=record is not None or layout.node.exists() or (path / IDENTITY_FILE).exists(),
         device=path.stat().st_dev,
         free_bytes=space.f_bavail * space.f_frsize,
@@ -55,9 +55,9 @@ def look_at(path: Path) -> PathFacts:
 
 
 @dataclass(frozen=True, slots=True)
-class Survey:
+class StorageSurvey:
     paths: Sequence[Path]
-    found: Mapping[Path, PathFacts]
+    found: Mapping[Path, StoragePathInfo]
     """The paths that exist and respond."""
     faults: Mapping[Path, OSError]
     """The paths that cannot be read, or were probed and cannot be written."""
@@ -113,7 +113,7 @@ class Survey:
         return [MirrorDirectory(path, mirror_id) for mirror_id, store in listed if (path := self.path_of(store))]
 
     @property
-    def rivals(self) -> list[Path]:
+    def diverged_stores(self) -> list[Path]:
         """The stores that were primary in a history which the newest record does not continue."""
         return [
             path
@@ -133,19 +133,19 @@ class Survey:
         }
         return self.record.changed(stores=stores, epoch=self.record.epoch + new_epoch)
 
-    def lost_database(self) -> str:
+    def describe_lost_database(self) -> str:
         """Return a sentence that says where the embedded database should be."""
         assert self.record is not None
         if self.primary is None or self.primary in self.faults:
-            return f"The embedded database was on {self.absence(self.record.primary)}."
-        return f"The embedded database is missing from {Layout(self.primary).postgres}."
+            return f"The embedded database was on {self.describe_absence(self.record.primary)}."
+        return f"The embedded database is missing from {StorageLayout(self.primary).postgres}."
 
-    def absence(self, store_id: str) -> str:
+    def describe_absence(self, store_id: str) -> str:
         """Describe why a store of the record cannot be used, starting with its path."""
         assert self.record is not None
         path = self.path_of(store_id) or Path(self.record.stores[store_id])
         if path in self.faults:
-            reason = describe(self.faults[path])
+            reason = describe_os_error(self.faults[path])
         elif path not in self.paths:
             reason = "not in STORAGE_PATH"
         elif self.found[path].store_id != store_id:
@@ -155,34 +155,36 @@ class Survey:
         return f"{path} ({reason})"
 
 
-def take_survey(
-    paths: Sequence[Path], timeout_seconds: float, *, probe: bool = False, remembered: NodeRecord | None = None
-) -> Survey:
+def survey_storage(
+    paths: Sequence[Path], timeout_seconds: float, *, probe: bool = False, last_record: NodeRecord | None = None
+) -> StorageSurvey:
     """Inspect the storage paths. With `probe`, also test that the stores are writable. Raises `StorageError`.
 
-    `remembered` is the last record known to a running process. It may be newer than any on the remaining stores.
+    `last_record` is the last record known to a running process. It may be newer than any on the remaining stores.
     """
-    outcomes = on_drives(paths, look_at, timeout_seconds)
-    found = {path: facts for path, facts in outcomes.items() if isinstance(facts, PathFacts)}
+    outcomes = call_on_drives(paths, inspect_path, timeout_seconds)
+    found = {path: facts for path, facts in outcomes.items() if isinstance(facts, StoragePathInfo)}
     faults = {path: error for path, error in outcomes.items() if isinstance(error, OSError)}
     if probe:
         stores = [path for path, facts in found.items() if facts.store_id is not None]
-        faults |= {path: error for path, error in on_drives(stores, probe_writes, timeout_seconds).items() if error}
+        faults |= {
+            path: error for path, error in call_on_drives(stores, probe_writes, timeout_seconds).items() if error
+        }
         found = {path: facts for path, facts in found.items() if not isinstance(faults.get(path), DriveTimeout)}
     owners = {path: owner for path, facts in found.items() if (owner := _owner(path, facts))}
     # A drive that was moved here from another node has that node's record, but not its identity.
     node_id = next((owners[path] for path in sorted(owners, key=lambda path: not found[path].has_identity)), None)
-    node_id = remembered.node_id if remembered else node_id
-    records = [remembered, *(facts.record for facts in found.values())]
+    node_id = last_record.node_id if last_record else node_id
+    records = [last_record, *(facts.record for facts in found.values())]
     own = [record for record in records if record is not None and record.node_id == node_id]
-    return Survey(paths, found, faults, owners, node_id, max(own, key=lambda record: record.rank, default=None))
+    return StorageSurvey(paths, found, faults, owners, node_id, max(own, key=lambda record: record.rank, default=None))
 
 
-def _owner(path: Path, facts: PathFacts) -> str | None:
+def _owner(path: Path, facts: StoragePathInfo) -> str | None:
     if facts.record is not None:
         return facts.record.node_id
     if not facts.has_identity:
         return None
     from anvil_site.node.drives.stores import stored_node_id  # noqa: PLC0415 - loads the cryptography library
 
-    return stored_node_id(Layout(path))
+    return stored_node_id(StorageLayout(path))

@@ -10,12 +10,12 @@ from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from anvil_site.backup.snapshot import Connection
-from anvil_site.snapshots.recovery.placement import Coding, Sighting, adopt
+from anvil_site.snapshots.recovery.placement import ReportedShard, ShardEncoding, recover_placement
 from anvil_site.snapshots.recovery.staging import SUFFIX_CHARACTERS
 from dataplane.contracts.values import StoreRecord
 from dataplane.metadata.database.tables import BLOB, OBJECT_VERSION, UPLOAD, UPLOAD_PART, VERSION_PART
 
-_PAGE: Final = 2000
+_PAGE_SIZE: Final = 2000
 
 _SHARDS_OF_BLOB: Final = f"""
     FROM recovery_shard s JOIN unnest(%(ids)s::text[], %(numbers)s::smallint[]) AS n (store_id, number) USING (store_id)
@@ -93,16 +93,18 @@ def adopt_shards(
     stores = {"ids": [store.id for store in region], "numbers": [store.number for store in region]}
     with connection.cursor("blobs_out_of_place") as blobs, connection.cursor() as writer:
         blobs.execute(_BLOBS_OUT_OF_PLACE, stores)
-        while page := blobs.fetchmany(_PAGE):
+        while page := blobs.fetchmany(_PAGE_SIZE):
             moves, losses = [], []
             for blob_id, shards_id, k, m, numbers, shards in page:
-                coding = Coding(shards_id, k, m)
-                adoption = adopt(coding, numbers, map(_sighting, shards), region=by_number, unchecked=unchecked)
-                if (adoption.coding, list(adoption.stores)) != (coding, numbers):
-                    moves.append((*adoption.coding, list(adoption.stores), blob_id))
-                if not adoption.is_readable:
-                    losses.append((blob_id, adoption.found + adoption.unchecked >= adoption.coding.k))
-                elif not adoption.is_complete:
+                coding = ShardEncoding(shards_id, k, m)
+                placement = recover_placement(
+                    coding, numbers, map(_reported_shard, shards), region=by_number, unchecked=unchecked
+                )
+                if (placement.coding, list(placement.stores)) != (coding, numbers):
+                    moves.append((*placement.coding, list(placement.stores), blob_id))
+                if not placement.is_readable:
+                    losses.append((blob_id, placement.found + placement.unchecked >= placement.coding.k))
+                elif not placement.is_complete:
                     counts.degraded += 1
             writer.executemany(_MOVE, moves)
             writer.executemany("INSERT INTO recovery_lost VALUES (%s, %s)", losses)
@@ -115,10 +117,10 @@ def lost_objects(connection: Connection) -> Iterator[list[LostObject]]:
     """Yield pages of the versions and uploads that cannot be read. Call it in the transaction of `adopt_shards`."""
     with connection.cursor("lost_objects") as cursor:
         cursor.execute(_LOST_OBJECTS)
-        while page := cursor.fetchmany(_PAGE):
+        while page := cursor.fetchmany(_PAGE_SIZE):
             yield [LostObject(*row) for row in page]
 
 
-def _sighting(fields: Sequence[Any]) -> Sighting:
+def _reported_shard(fields: Sequence[Any]) -> ReportedShard:
     shards_id, k, m, index, store = fields
-    return Sighting(Coding(UUID(shards_id), k, m), index, store)
+    return ReportedShard(ShardEncoding(UUID(shards_id), k, m), index, store)

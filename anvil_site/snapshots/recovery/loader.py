@@ -12,12 +12,12 @@ from typing import Any, Final
 
 from psycopg.types.json import Jsonb
 
-from anvil_site.backup.replace_rows import Texts, load_regional, replace_rows
+from anvil_site.backup.replace_rows import TableDumps, load_regional, replace_rows
 from anvil_site.backup.snapshot import Connection
-from anvil_site.backup.tables import go_on_after
-from anvil_site.backup.targets.packed_files import unpacked
-from anvil_site.snapshots.catalog import LEASE_NAME, Catalog
-from anvil_site.snapshots.descriptor import Contents
+from anvil_site.backup.tables import advance_sequences
+from anvil_site.backup.targets.packed_files import read_unpacked
+from anvil_site.snapshots.catalog import LEASE_NAME, SnapshotCatalog
+from anvil_site.snapshots.descriptor import SnapshotContents
 from anvil_site.snapshots.reader import ShardFiles, SnapshotSource
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.key_usage import NAME as KEY_USES
@@ -40,14 +40,18 @@ _SET_CURSOR: Final = f"""
     """
 
 
-def load_global_tables(connection: Connection, files: ShardFiles, contents: Contents, envelope: Envelope) -> None:
-    replace_rows(connection, _texts(files, contents, "global", envelope))
-    _skip_numbers(connection, contents, "global")
+def load_global_tables(
+    connection: Connection, files: ShardFiles, contents: SnapshotContents, envelope: Envelope
+) -> None:
+    replace_rows(connection, _table_dumps(files, contents, "global", envelope))
+    _skip_sequence_values(connection, contents, "global")
 
 
-def load_regional_tables(connection: Connection, files: ShardFiles, contents: Contents, envelope: Envelope) -> None:
-    load_regional(connection, contents.manifest.region, _texts(files, contents, "regional", envelope))
-    _skip_numbers(connection, contents, "regional")
+def load_regional_tables(
+    connection: Connection, files: ShardFiles, contents: SnapshotContents, envelope: Envelope
+) -> None:
+    load_regional(connection, contents.manifest.region, _table_dumps(files, contents, "regional", envelope))
+    _skip_sequence_values(connection, contents, "regional")
     # The uses of a server key are counted by the journal's sequence, and the gap is not a use.
     row = connection.execute(f"SELECT cursor FROM {LEASE} WHERE name = %s", [KEY_USES]).fetchone()
     first_numbers = (row and row[0]) or dict.fromkeys(contents.manifest.keys, 0)
@@ -60,21 +64,21 @@ def hold_unknown_shards(connection: Connection, store_numbers: Iterable[int]) ->
         _set_cursor(connection, orphans_name(number), held_state().as_cursor())
 
 
-def continue_catalog(connection: Connection, catalog: Catalog) -> None:
+def save_catalog(connection: Connection, catalog: SnapshotCatalog) -> None:
     _set_cursor(connection, LEASE_NAME, catalog.as_cursor())
 
 
-def _texts(files: ShardFiles, contents: Contents, database: str, envelope: Envelope) -> Texts:
+def _table_dumps(files: ShardFiles, contents: SnapshotContents, database: str, envelope: Envelope) -> TableDumps:
     source = SnapshotSource(files, contents)
     for table in contents.manifest.tables:
         if table["database"] == database:
-            yield table["table"], table["columns"], unpacked(source, table, envelope)
+            yield table["table"], table["columns"], read_unpacked(source, table, envelope)
 
 
-def _skip_numbers(connection: Connection, contents: Contents, database: str) -> None:
+def _skip_sequence_values(connection: Connection, contents: SnapshotContents, database: str) -> None:
     last = contents.manifest.sequences[database]
     ahead = {name: last.get(name, 0) + SEQUENCE_GAP for (name,) in connection.execute(_WIDE_SEQUENCES)}
-    go_on_after(connection, {**last, **ahead})
+    advance_sequences(connection, {**last, **ahead})
 
 
 def _set_cursor(connection: Connection, name: str, cursor: Any) -> None:

@@ -10,10 +10,10 @@ from uuid import UUID
 
 from dataplane.contracts.values import StoreRecord
 from dataplane.placement.domains import spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 
 
-class Coding(NamedTuple):
+class ShardEncoding(NamedTuple):
     """One set of shards of a blob. Re-encoding gives a blob another one."""
 
     shards_id: UUID
@@ -21,15 +21,15 @@ class Coding(NamedTuple):
     m: int
 
 
-class Sighting(NamedTuple):
-    coding: Coding
+class ReportedShard(NamedTuple):
+    coding: ShardEncoding
     shard_index: int
     store: int
 
 
 @dataclass(frozen=True, slots=True)
-class Adoption:
-    coding: Coding
+class RecoveredPlacement:
+    coding: ShardEncoding
     stores: tuple[int, ...]
     found: int
     """The number of shards that were found."""
@@ -45,22 +45,22 @@ class Adoption:
         return self.found == len(self.stores)
 
 
-def adopt(
-    coding: Coding,
+def recover_placement(
+    coding: ShardEncoding,
     stores: Sequence[int],
-    sightings: Iterable[Sighting],
+    shards: Iterable[ReportedShard],
     *,
     region: Mapping[int, StoreRecord],
     unchecked: Collection[int],
-) -> Adoption:
+) -> RecoveredPlacement:
     """Return the placement that makes the most of the shards that were found.
 
     `coding` and `stores` are what the snapshot says. They are kept unless the shards are elsewhere, or another coding
     is readable and has more shards to spare.
     """
-    places: dict[Coding, dict[int, list[int]]] = defaultdict(lambda: defaultdict(list))
-    for sighting in sightings:
-        places[sighting.coding][sighting.shard_index].append(sighting.store)
+    places: dict[ShardEncoding, dict[int, list[int]]] = defaultdict(lambda: defaultdict(list))
+    for shard in shards:
+        places[shard.coding][shard.shard_index].append(shard.store)
     best = coding
     for other in sorted(places):
         spare = len(places[other]) - other.k
@@ -74,9 +74,9 @@ def adopt(
     for index in missing:
         if index in before and before[index] not in placed.values():
             placed[index] = before[index]
-    if homeless := [index for index in missing if index not in placed]:
-        placed |= zip(homeless, _free_stores(best, len(homeless), list(placed.values()), region), strict=True)
-    return Adoption(
+    if unplaced := [index for index in missing if index not in placed]:
+        placed |= zip(unplaced, _free_stores(best, len(unplaced), list(placed.values()), region), strict=True)
+    return RecoveredPlacement(
         best,
         tuple(placed[index] for index in sorted(placed)),
         found=len(placed) - len(missing),
@@ -84,8 +84,10 @@ def adopt(
     )
 
 
-def _free_stores(coding: Coding, count: int, used: Sequence[int], region: Mapping[int, StoreRecord]) -> list[int]:
+def _free_stores(
+    coding: ShardEncoding, count: int, used: Sequence[int], region: Mapping[int, StoreRecord]
+) -> list[int]:
     """Choose the stores on which repair rebuilds missing shards. Stores are shared only if there are too few."""
     taken = [region[number] for number in used if number in region]
-    chosen = [store.number for store in spread(ranked(coding.shards_id.bytes, region.values()), count, taken)]
+    chosen = [store.number for store in spread(rank_stores(coding.shards_id.bytes, region.values()), count, taken)]
     return [*chosen, *(used[place % len(used)] for place in range(count - len(chosen)))]

@@ -14,7 +14,7 @@ from datetime import datetime
 
 from psycopg import IsolationLevel
 
-from anvil_site.backup.snapshot import Connection, connected, take_time
+from anvil_site.backup.snapshot import Connection, disable_timeouts, open_connection
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
@@ -23,28 +23,28 @@ from anvil_site.snapshots.descriptor import ListedStore
 from anvil_site.snapshots.local_files import StorePath
 from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery import preconditions, staging
-from anvil_site.snapshots.recovery.restoration import Outcome, Restoration, ShowLost
-from anvil_site.snapshots.recovery.selection import choose, newest_contents
-from control.services.origin import Origin
+from anvil_site.snapshots.recovery.restoration import LostObjectsCallback, RecoveryResult, SnapshotRestore
+from anvil_site.snapshots.recovery.selection import newest_contents, select_snapshot
+from control.services.origin import AuditOrigin
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class RecoveryRequest:
     snapshot: str | None
     """The name of the snapshot to restore; None for the newest complete one."""
     region_only: bool
     without_missing_nodes: bool
-    origin: Origin
+    origin: AuditOrigin
 
 
 @dataclass(frozen=True, slots=True)
-class Waiting:
+class PendingNodes:
     """The recovery cannot continue until these nodes have reported."""
 
     nodes: list[str]
 
 
-def no_snapshot(paths: Sequence[object]) -> BackupFailed:
+def no_snapshot_error(paths: Sequence[object]) -> BackupFailed:
     """Return the error for stores without a snapshot."""
     return BackupFailed(
         f"No metadata snapshot was found in {', '.join(map(str, paths))}. Check STORAGE_PATH and that the drives are "
@@ -53,29 +53,34 @@ def no_snapshot(paths: Sequence[object]) -> BackupFailed:
     )
 
 
-class Recovery:
+class SnapshotRecovery:
     """One run of `anvil recover` on this node.
 
     The caller holds the storage lock, so the node is not running. All methods can raise `BackupFailed`.
     """
 
     def __init__(
-        self, options: Options, node_id: str, stores: Sequence[StorePath], request: Request, say: Callable[[str], None]
+        self,
+        options: Options,
+        node_id: str,
+        stores: Sequence[StorePath],
+        request: RecoveryRequest,
+        notify: Callable[[str], None],
     ) -> None:
         self._options = options
         self._urls = urls_by_alias(options)
         self._stores = stores
         self._request = request
-        self._say = say
+        self._notify = notify
         self._node = staging.ReportedNode(node_id, socket.gethostname(), [store.store_id for store in stores])
         self._local = LocalShardFiles(stores)
 
-    def run(self, show_lost: ShowLost) -> Outcome | Waiting:
+    def run(self, show_lost: LostObjectsCallback) -> RecoveryResult | PendingNodes:
         # Detect a wrong key or region before anything is written.
         newest = newest_contents(self._options, self._local, self._request.snapshot)
-        is_alone = newest is not None and not _missing_nodes(newest.stores, [self._node])
+        is_standalone = newest is not None and not _missing_nodes(newest.stores, [self._node])
         self._begin()
-        self._report(share_snapshots=not is_alone)
+        self._report(share_snapshots=not is_standalone)
         with self._transaction() as guard:
             staging.lock(guard)
             return self._finish(show_lost)
@@ -83,18 +88,18 @@ class Recovery:
     @contextmanager
     def _transaction(self) -> Iterator[Connection]:
         """Open a regional transaction that sees what other nodes commit while it waits for the lock."""
-        with connected(self._urls[REGIONAL_ALIAS]) as regional:
+        with open_connection(self._urls[REGIONAL_ALIAS]) as regional:
             regional.isolation_level = IsolationLevel.READ_COMMITTED
-            take_time(regional)
+            disable_timeouts(regional)
             yield regional
 
     def _begin(self) -> None:
         with self._transaction() as regional:
-            if staging.is_under_way(regional):
+            if staging.is_in_progress(regional):
                 return
             staging.lock(regional)
             self._check_databases()
-            if not staging.is_under_way(regional):  # Another node may have been first.
+            if not staging.is_in_progress(regional):  # Another node may have been first.
                 staging.create(regional)
             regional.commit()
 
@@ -103,9 +108,12 @@ class Recovery:
 
         Return the snapshot that an interrupted run has loaded into the global database, if any.
         """
-        with connected(self._urls[GLOBAL_ALIAS]) as control, connected(self._urls[REGIONAL_ALIAS]) as regional:
+        with (
+            open_connection(self._urls[GLOBAL_ALIAS]) as control,
+            open_connection(self._urls[REGIONAL_ALIAS]) as regional,
+        ):
             loaded = None
-            if staging.is_under_way(regional):
+            if staging.is_in_progress(regional):
                 loaded = preconditions.loaded_snapshot(control, staging.read_token(regional))
             else:
                 preconditions.require_empty_regional(control, regional)
@@ -124,30 +132,34 @@ class Recovery:
                 staging.report_snapshots(regional, self._node.node_id, self._local)
             regional.commit()
         snapshots = len(finished_prefixes(self._local))
-        self._say(f"Reported this node. Stores: {len(self._stores)}, shard files: {count:,}, snapshots: {snapshots}.")
+        self._notify(
+            f"Reported this node. Stores: {len(self._stores)}, shard files: {count:,}, snapshots: {snapshots}."
+        )
 
-    def _finish(self, show_lost: ShowLost) -> Outcome | Waiting:
+    def _finish(self, show_lost: LostObjectsCallback) -> RecoveryResult | PendingNodes:
         loaded, wanted = self._check_databases(), self._request.snapshot
         if loaded is not None and wanted not in (None, loaded):
             raise BackupFailed(
                 f"An interrupted run has begun to restore the snapshot {loaded}, not {wanted}. Leave out --snapshot to "
                 "finish it, or start again with new empty databases."
             )
-        with connected(self._urls[REGIONAL_ALIAS]) as reader:
+        with open_connection(self._urls[REGIONAL_ALIAS]) as reader:
             reader.autocommit = True
             files = staging.CollectedFiles(self._local, reader, self._node.node_id)
             if not finished_prefixes(files):
-                raise no_snapshot(self._options.storage_paths)
+                raise no_snapshot_error(self._options.storage_paths)
             newest, reported = newest_contents(self._options, files, wanted), staging.reported_nodes(reader)
             missing = _missing_nodes(newest.stores if newest else (), reported)
             if missing and loaded is None and not self._request.without_missing_nodes:
-                return Waiting(missing)
-            choice = choose(self._options, files, wanted, resumed=loaded)
+                return PendingNodes(missing)
+            choice = select_snapshot(self._options, files, wanted, resumed=loaded)
             for sentence in choice.skipped:
-                self._say(f"{sentence} Falling back to an older one.")
+                self._notify(f"{sentence} Falling back to an older one.")
             instant = datetime.fromisoformat(choice.contents.manifest.instant)
-            self._say(f"Restoring the snapshot {choice.contents.layout.name}, taken {instant:%Y-%m-%d %H:%M:%S} UTC.")
-            restoration = Restoration(self._options, files, choice, reported, self._request.origin)
+            self._notify(
+                f"Restoring the snapshot {choice.contents.layout.name}, taken {instant:%Y-%m-%d %H:%M:%S} UTC."
+            )
+            restoration = SnapshotRestore(self._options, files, choice, reported, self._request.origin)
             token = staging.read_token(reader)
             region_only = self._request.region_only
             return restoration.run(

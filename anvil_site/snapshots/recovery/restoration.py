@@ -13,28 +13,28 @@ from psycopg.types.json import Jsonb
 
 from anvil_site.backup.data_migrations import replay_data_migrations
 from anvil_site.backup.restore import lacks_pgvector, make_missing_bucket_states
-from anvil_site.backup.snapshot import connected, take_time
+from anvil_site.backup.snapshot import disable_timeouts, open_connection
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.node.database_access import urls_by_alias
 from anvil_site.node.start.provisioning import migrate
-from anvil_site.snapshots.catalog import Catalog
-from anvil_site.snapshots.descriptor import Descriptor
+from anvil_site.snapshots.catalog import SnapshotCatalog
+from anvil_site.snapshots.descriptor import SnapshotDescriptor
 from anvil_site.snapshots.reader import ShardFiles
 from anvil_site.snapshots.recovery import loader, staging
 from anvil_site.snapshots.recovery.blobs import BlobCounts, LostObject, adopt_shards, lost_objects
 from anvil_site.snapshots.recovery.preconditions import AUDIT_ACTION
-from anvil_site.snapshots.recovery.selection import Choice, descriptors
+from anvil_site.snapshots.recovery.selection import SnapshotSelection, read_descriptors
 from control.models import Bucket, Node, Store
 from control.services import audit
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import nodes
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.tables import OBJECT_VERSION
 
-ShowLost = Callable[[Sequence[dict[str, Any]]], None]
+LostObjectsCallback = Callable[[Sequence[dict[str, Any]]], None]
 """Receives each page of the objects that cannot be read."""
 
 _AUDIT: Final = """
@@ -44,7 +44,7 @@ _AUDIT: Final = """
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class RecoveryResult:
     snapshot: str
     instant: datetime
     skipped_snapshots: int
@@ -60,14 +60,14 @@ class Outcome:
         return not (self.skipped_snapshots or self.unreadable or self.blobs.later)
 
 
-class Restoration:
+class SnapshotRestore:
     def __init__(
         self,
         options: Options,
         files: ShardFiles,
-        choice: Choice,
+        choice: SnapshotSelection,
         reported: Sequence[staging.ReportedNode],
-        origin: Origin,
+        origin: AuditOrigin,
     ) -> None:
         self._region = options.region
         self._urls = urls_by_alias(options)
@@ -79,7 +79,9 @@ class Restoration:
         self._reported = reported
         self._origin = origin
 
-    def run(self, token: str, show_lost: ShowLost, *, with_global: bool, region_only: bool) -> Outcome:
+    def run(
+        self, token: str, show_lost: LostObjectsCallback, *, with_global: bool, region_only: bool
+    ) -> RecoveryResult:
         """Restore the databases. `token` identifies the recovery, so that a later run recognizes this one's work."""
         migrate(self._urls)
         if with_global:
@@ -91,7 +93,7 @@ class Restoration:
         if not with_global:
             with transaction.atomic():
                 audit.record(self._origin, AUDIT_ACTION, outcome.snapshot, after={"region": self._region})
-        with connected(self._urls[REGIONAL_ALIAS]) as regional:
+        with open_connection(self._urls[REGIONAL_ALIAS]) as regional:
             staging.drop(regional)
             regional.commit()
         return outcome
@@ -99,8 +101,8 @@ class Restoration:
     def _load_global(self, token: str) -> None:
         origin, name = self._origin, self._contents.layout.name
         details = Jsonb({"region": self._region, "global_loaded_by": token})
-        with connected(self._urls[GLOBAL_ALIAS]) as control:
-            take_time(control)
+        with open_connection(self._urls[GLOBAL_ALIAS]) as control:
+            disable_timeouts(control)
             loader.load_global_tables(control, self._files, self._contents, Envelope(self._ring))
             control.execute(_AUDIT, [origin.actor, AUDIT_ACTION, name, origin.reason, origin.request_id, details])
             control.commit()
@@ -118,18 +120,18 @@ class Restoration:
                     # Files from before a store's registration would count as another deployment's.
                     Store.objects.filter(store_id=store_id).update(created_at=self._instant)
 
-    def _load_regional(self, show_lost: ShowLost) -> Outcome:
+    def _load_regional(self, show_lost: LostObjectsCallback) -> RecoveryResult:
         stores = nodes.stores_of(self._region)
         reported = {store_id for node in self._reported for store_id in node.store_ids}
-        with connected(self._urls[REGIONAL_ALIAS]) as regional:
-            take_time(regional)
+        with open_connection(self._urls[REGIONAL_ALIAS]) as regional:
+            disable_timeouts(regional)
             loader.load_regional_tables(regional, self._files, self._contents, Envelope(self._ring))
             counts = adopt_shards(regional, stores, reported, self._instant.timestamp())
             loader.hold_unknown_shards(regional, (store.number for store in stores))
-            loader.continue_catalog(regional, self._catalog())
+            loader.save_catalog(regional, self._catalog())
             unreadable = 0
             for page in lost_objects(regional):
-                show_lost(_described(page))
+                show_lost(_lost_object_rows(page))
                 unreadable += len(page)
             regional.commit()
         [versions] = [table["rows"] for table in self._contents.manifest.tables if table["table"] == OBJECT_VERSION]
@@ -138,20 +140,24 @@ class Restoration:
         name = self._contents.layout.name
         no_pgvector = lacks_pgvector(self._urls[REGIONAL_ALIAS], self._contents.manifest)
         skipped = len(self._choice.skipped)
-        return Outcome(name, self._instant, skipped, versions, unreadable, counts, missing, no_pgvector)
+        return RecoveryResult(name, self._instant, skipped, versions, unreadable, counts, missing, no_pgvector)
 
-    def _catalog(self) -> Catalog:
+    def _catalog(self) -> SnapshotCatalog:
         """Take over the restored snapshot and its predecessors. Newer ones stay out of the catalog, and are kept."""
         chosen, kept = self._choice.descriptor, []
-        for prefix, descriptor in sorted(descriptors(self._files).items(), key=lambda item: item[0]):
-            if isinstance(descriptor, Descriptor) and descriptor.lineage == chosen.lineage and prefix <= chosen.prefix:
+        for prefix, descriptor in sorted(read_descriptors(self._files).items(), key=lambda item: item[0]):
+            if (
+                isinstance(descriptor, SnapshotDescriptor)
+                and descriptor.lineage == chosen.lineage
+                and prefix <= chosen.prefix
+            ):
                 with contextlib.suppress(BackupFailed):  # It was encrypted under a key that has been retired.
                     kept.append(descriptor.open(self._ring).layout)
         # Marking the catalog as damaged triggers a new snapshot as soon as a node runs.
-        return Catalog(chosen.lineage, kept, damaged=True)
+        return SnapshotCatalog(chosen.lineage, kept, damaged=True)
 
 
-def _described(page: Sequence[LostObject]) -> list[dict[str, Any]]:
+def _lost_object_rows(page: Sequence[LostObject]) -> list[dict[str, Any]]:
     names = dict(Bucket.objects.filter(pk__in={lost.bucket_id for lost in page}).values_list("pk", "name"))
     return [
         {

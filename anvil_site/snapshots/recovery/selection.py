@@ -7,25 +7,25 @@ from dataclasses import dataclass
 from anvil_site.backup.restore import unknown_migrations
 from anvil_site.backup.server_keys import first_unusable_key
 from anvil_site.backup.targets.base import BackupFailed, DamagedFile
-from anvil_site.backup.targets.packed_files import verified
+from anvil_site.backup.targets.packed_files import read_verified
 from anvil_site.configuration.options import Options
-from anvil_site.snapshots.descriptor import Contents, Descriptor
+from anvil_site.snapshots.descriptor import SnapshotContents, SnapshotDescriptor
 from anvil_site.snapshots.layout import snapshot_name
 from anvil_site.snapshots.reader import ShardFiles, SnapshotSource, finished_prefixes, read_descriptor
 from dataplane.crypto.keys import KeyRing
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
-    descriptor: Descriptor
-    contents: Contents
+class SnapshotSelection:
+    descriptor: SnapshotDescriptor
+    contents: SnapshotContents
     skipped: list[str]
     """A sentence for each newer snapshot that could not be used."""
 
 
-def descriptors(files: ShardFiles) -> dict[str, Descriptor | DamagedFile]:
+def read_descriptors(files: ShardFiles) -> dict[str, SnapshotDescriptor | DamagedFile]:
     """Return the descriptor of each snapshot by its prefix, newest first, or the reason why it is unreadable."""
-    found: dict[str, Descriptor | DamagedFile] = {}
+    found: dict[str, SnapshotDescriptor | DamagedFile] = {}
     for prefix in finished_prefixes(files):
         try:
             found[prefix] = read_descriptor(files, prefix)
@@ -34,18 +34,20 @@ def descriptors(files: ShardFiles) -> dict[str, Descriptor | DamagedFile]:
     return found
 
 
-def newest_contents(options: Options, files: ShardFiles, wanted: str | None) -> Contents | None:
+def newest_contents(options: Options, files: ShardFiles, wanted: str | None) -> SnapshotContents | None:
     """Return the newest readable descriptor's contents, whether or not all of its pieces are there.
 
     Raise `BackupFailed` if the keys, the region or the version do not fit it.
     """
     for descriptor in _candidates(files, wanted).values():
-        if isinstance(descriptor, Descriptor):
+        if isinstance(descriptor, SnapshotDescriptor):
             return _open(options, descriptor)
     return None
 
 
-def choose(options: Options, files: ShardFiles, wanted: str | None, *, resumed: str | None = None) -> Choice:
+def select_snapshot(
+    options: Options, files: ShardFiles, wanted: str | None, *, resumed: str | None = None
+) -> SnapshotSelection:
     """Return the newest snapshot of which every byte can be read. Raise `BackupFailed` if there is none.
 
     `resumed` names the snapshot that an interrupted run has partly restored. No other one is returned then.
@@ -57,10 +59,10 @@ def choose(options: Options, files: ShardFiles, wanted: str | None, *, resumed: 
             break
         if resumed is not None and snapshot_name(prefix) > resumed:
             damage = f"an interrupted run has begun to restore {resumed}"
-        elif isinstance(descriptor, Descriptor):
+        elif isinstance(descriptor, SnapshotDescriptor):
             contents = _open(options, descriptor)
             if (damage := _find_damage(files, contents)) is None:
-                return Choice(descriptor, contents, skipped)
+                return SnapshotSelection(descriptor, contents, skipped)
         else:
             damage = str(descriptor)
         skipped.append(f"The snapshot {snapshot_name(prefix)} cannot be used: {damage}.")
@@ -71,9 +73,9 @@ def choose(options: Options, files: ShardFiles, wanted: str | None, *, resumed: 
     raise BackupFailed(" ".join([*skipped, advice]))
 
 
-def _candidates(files: ShardFiles, wanted: str | None) -> dict[str, Descriptor | DamagedFile]:
-    found = descriptors(files)
-    readable = {snapshot_name(prefix): each for prefix, each in found.items() if isinstance(each, Descriptor)}
+def _candidates(files: ShardFiles, wanted: str | None) -> dict[str, SnapshotDescriptor | DamagedFile]:
+    found = read_descriptors(files)
+    readable = {snapshot_name(prefix): each for prefix, each in found.items() if isinstance(each, SnapshotDescriptor)}
     listed = ", ".join(f"{name} (database {each.lineage})" for name, each in readable.items())
     if wanted is not None:
         named = {prefix: each for prefix, each in found.items() if snapshot_name(prefix) == wanted}
@@ -88,7 +90,7 @@ def _candidates(files: ShardFiles, wanted: str | None) -> dict[str, Descriptor |
     return found
 
 
-def _open(options: Options, descriptor: Descriptor) -> Contents:
+def _open(options: Options, descriptor: SnapshotDescriptor) -> SnapshotContents:
     name = snapshot_name(descriptor.prefix)
     if descriptor.region != options.region:
         raise BackupFailed(
@@ -112,11 +114,11 @@ def _open(options: Options, descriptor: Descriptor) -> Contents:
     return contents
 
 
-def _find_damage(files: ShardFiles, contents: Contents) -> str | None:
+def _find_damage(files: ShardFiles, contents: SnapshotContents) -> str | None:
     source = SnapshotSource(files, contents)
     try:
         for table in contents.manifest.tables:
-            for _ in verified(source, table):
+            for _ in read_verified(source, table):
                 pass
     except BackupFailed as damage:
         return str(damage)

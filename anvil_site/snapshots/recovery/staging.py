@@ -57,7 +57,7 @@ def lock(connection: Connection, *, shared: bool = False) -> None:
     connection.execute(f"SELECT pg_advisory_xact_lock{'_shared' if shared else ''}(%s)", [_LOCK])
 
 
-def is_under_way(connection: Connection) -> bool:
+def is_in_progress(connection: Connection) -> bool:
     """Return whether a recovery was started in this regional database and has not finished."""
     return has_table(connection, "recovery")
 

@@ -8,15 +8,15 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from anvil.client.connection.config import find_access
-from anvil.client.connection.transport import Transport
+from anvil.client.connection.config import resolve_config
+from anvil.client.connection.transport import GrpcTransport
 from anvil.client.coordination import AsyncCoordination
 from anvil.client.errors import AnvilError
 from anvil.client.operations import buckets, objects, read, requests
 from anvil.client.operations.bodies import AsyncContent, Progress
 from anvil.client.operations.put import put
-from anvil.client.operations.session import AsyncWaits, Session
-from anvil.client.operations.watch import Watching
+from anvil.client.operations.session import AsyncIoStrategy, ClientSession
+from anvil.client.operations.watch import ChangeStream
 from anvil.client.searching import AsyncSearching
 from anvil.client.streams import AsyncStreams
 from anvil.client.values import AccessToken, BucketInfo, Change, Deleted, Fetched, Folder, Lease, ObjectInfo, Written
@@ -45,11 +45,11 @@ class AsyncClient(AsyncSearching):
         `ca_file`: the certificates to trust for HTTPS instead of the system's.
         `timeout`: the limit in seconds for a call including its retries, or for a transfer without progress.
         """
-        access = find_access(
+        access = resolve_config(
             endpoint, client_id, client_secret, session_token=session_token, token=token, environ=os.environ
         )
-        transport = Transport(access, scopes, Path(ca_file) if ca_file else None, timeout)
-        self._session = Session(transport, AsyncWaits(), timeout)
+        transport = GrpcTransport(access, scopes, Path(ca_file) if ca_file else None, timeout)
+        self._session = ClientSession(transport, AsyncIoStrategy(), timeout)
 
     def bucket(self, name: str) -> AsyncBucket:
         """Return a handle for the named bucket without sending a request."""
@@ -96,7 +96,7 @@ class AsyncClient(AsyncSearching):
 class AsyncBucket(AsyncCoordination, AsyncStreams):
     """A handle for working with the objects in a bucket. The client's `bucket` method returns one."""
 
-    def __init__(self, session: Session, name: str) -> None:
+    def __init__(self, session: ClientSession, name: str) -> None:
         self._session = session
         self.name = name
 
@@ -270,33 +270,33 @@ class AsyncBucket(AsyncCoordination, AsyncStreams):
         `initial`: start with an `existing` event for each current object.
         """
         request = requests.watch_request(self.name, prefix, suffix=suffix, events=events, after=after, initial=initial)
-        return AsyncWatch(Watching(self._session, request))
+        return AsyncWatch(ChangeStream(self._session, request))
 
 
 class AsyncObjectReader:
     """A streaming download. Iterate over it for chunks of bytes, and close it if you do not read to the end."""
 
-    def __init__(self, reading: read.Reading) -> None:
-        self._reading = reading
+    def __init__(self, reading: read.ObjectDownload) -> None:
+        self._download = reading
         self.info = reading.info
 
     async def read(self, size: int | None = -1) -> bytes:
         """Return `size` bytes, or fewer at the end. By default, return all remaining bytes."""
-        return await self._reading.read(size)
+        return await self._download.read(size)
 
     async def save(self, path: str | os.PathLike[str]) -> None:
         """Save the remaining content to a file, which appears only when it is complete."""
-        await self._reading.save(path)
+        await self._download.save(path)
 
     async def close(self) -> None:
         """Cancel the download."""
-        await self._reading.close()
+        await self._download.close()
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> bytes:
-        if chunk := await self._reading.chunk():
+        if chunk := await self._download.chunk():
             return chunk
         raise StopAsyncIteration
 
@@ -312,23 +312,23 @@ class AsyncObjectReader:
 class AsyncWatch:
     """An iterator over a bucket's changes. It reconnects automatically and retries indefinitely."""
 
-    def __init__(self, watching: Watching) -> None:
-        self._watching = watching
+    def __init__(self, watching: ChangeStream) -> None:
+        self._stream = watching
 
     @property
     def token(self) -> str:
         """The token from which a later watch can resume. It also advances while there are no changes."""
-        return self._watching.token
+        return self._stream.token
 
     async def close(self) -> None:
         """Stop watching and end the iteration."""
-        await self._watching.close()
+        await self._stream.close()
 
     def __aiter__(self) -> Self:
         return self
 
     async def __anext__(self) -> Change:
-        if change := await self._watching.next():
+        if change := await self._stream.next():
             return change
         raise StopAsyncIteration
 

@@ -8,15 +8,15 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from anvil.client.connection.config import find_access
-from anvil.client.connection.transport import Transport
+from anvil.client.connection.config import resolve_config
+from anvil.client.connection.transport import GrpcTransport
 from anvil.client.coordination import Coordination
 from anvil.client.errors import AnvilError
 from anvil.client.operations import buckets, objects, read, requests
 from anvil.client.operations.bodies import Content, Progress
 from anvil.client.operations.put import put
-from anvil.client.operations.session import BlockingWaits, Session, completed, iterated
-from anvil.client.operations.watch import Watching
+from anvil.client.operations.session import BlockingIoStrategy, ClientSession, iterate_sync, run_sync
+from anvil.client.operations.watch import ChangeStream
 from anvil.client.searching import Searching
 from anvil.client.streams import Streams
 from anvil.client.values import AccessToken, BucketInfo, Change, Deleted, Fetched, Folder, Lease, ObjectInfo, Written
@@ -45,11 +45,11 @@ class Client(Searching):
         `ca_file`: the certificates to trust for HTTPS instead of the system's.
         `timeout`: the limit in seconds for a call including its retries, or for a transfer without progress.
         """
-        access = find_access(
+        access = resolve_config(
             endpoint, client_id, client_secret, session_token=session_token, token=token, environ=os.environ
         )
-        transport = Transport(access, scopes, Path(ca_file) if ca_file else None, timeout)
-        self._session = Session(transport, BlockingWaits(), timeout)
+        transport = GrpcTransport(access, scopes, Path(ca_file) if ca_file else None, timeout)
+        self._session = ClientSession(transport, BlockingIoStrategy(), timeout)
 
     def bucket(self, name: str) -> Bucket:
         """Return a handle for the named bucket without sending a request."""
@@ -61,16 +61,16 @@ class Client(Searching):
         `versioning`: retain overwritten and deleted objects.
         `exist_ok`: accept an existing bucket, unless it belongs to another tenant.
         """
-        completed(buckets.create(self._session, name, versioning, exist_ok))
+        run_sync(buckets.create(self._session, name, versioning, exist_ok))
         return self.bucket(name)
 
     def buckets(self, prefix: str = "") -> Iterator[BucketInfo]:
         """Iterate over the buckets that the app may use, sorted by name."""
-        return iterated(buckets.list_all(self._session, prefix))
+        return iterate_sync(buckets.list_all(self._session, prefix))
 
     def delete_bucket(self, name: str) -> None:
         """Delete a bucket. Raises `PreconditionFailed` if it is not empty."""
-        completed(buckets.delete(self._session, name))
+        run_sync(buckets.delete(self._session, name))
 
     def access_token(self, scopes: Sequence[str] = ()) -> AccessToken:
         """Return a token that gives another program restricted access for up to an hour.
@@ -78,11 +78,11 @@ class Client(Searching):
         `scopes`: entries of the form `action|resource`, such as `object:read|photos/2026/*`. By default the token has
         all of the app's grants.
         """
-        return completed(buckets.access_token(self._session, scopes))
+        return run_sync(buckets.access_token(self._session, scopes))
 
     def close(self) -> None:
         """Close the client and cancel any calls in progress."""
-        completed(self._session.close())
+        run_sync(self._session.close())
 
     def __enter__(self) -> Self:
         return self
@@ -96,7 +96,7 @@ class Client(Searching):
 class Bucket(Coordination, Streams):
     """A handle for working with the objects in a bucket. The client's `bucket` method returns one."""
 
-    def __init__(self, session: Session, name: str) -> None:
+    def __init__(self, session: ClientSession, name: str) -> None:
         self._session = session
         self.name = name
 
@@ -105,7 +105,7 @@ class Bucket(Coordination, Streams):
 
     def info(self) -> BucketInfo:
         """Return the bucket's properties. Raises `NotFound` if it does not exist."""
-        return completed(buckets.info(self._session, self.name))
+        return run_sync(buckets.info(self._session, self.name))
 
     def put(
         self,
@@ -161,7 +161,7 @@ class Bucket(Coordination, Streams):
             tags=tags,
             storage_class=storage_class,
         )
-        return completed(put(self._session, header, body, progress, checkpoint))
+        return run_sync(put(self._session, header, body, progress, checkpoint))
 
     def get(
         self,
@@ -182,23 +182,23 @@ class Bucket(Coordination, Streams):
         request = requests.get_request(
             self.name, key, offset=offset, length=length, version_id=version_id, if_etag=if_etag
         )
-        return ObjectReader(completed(read.open_object(self._session, request, progress)))
+        return ObjectReader(run_sync(read.open_object(self._session, request, progress)))
 
     def get_many(self, keys: Iterable[str]) -> Iterator[Fetched]:
         """Fetch objects of up to 1 MiB each, in the order of `keys`, in batches of 1,000 per request."""
-        return iterated(objects.get_many(self._session, self.name, keys))
+        return iterate_sync(objects.get_many(self._session, self.name, keys))
 
     def head(self, key: str, *, version_id: str = "") -> ObjectInfo:
         """Return an object's metadata. Raises `NotFound` if it does not exist."""
-        return completed(objects.head(self._session, self.name, key, version_id))
+        return run_sync(objects.head(self._session, self.name, key, version_id))
 
     def list(self, prefix: str = "", *, start_after: str = "") -> Iterator[ObjectInfo]:
         """Iterate over the objects whose keys start with `prefix`, in UTF-8 byte order."""
-        return iterated(objects.list_all(self._session, self.name, prefix, start_after))
+        return iterate_sync(objects.list_all(self._session, self.name, prefix, start_after))
 
     def list_folder(self, prefix: str = "", *, delimiter: str = "/") -> Iterator[ObjectInfo | Folder]:
         """List one level below `prefix`. Keys with a further delimiter are grouped into `Folder` entries."""
-        return iterated(objects.list_folder(self._session, self.name, prefix, delimiter))
+        return iterate_sync(objects.list_folder(self._session, self.name, prefix, delimiter))
 
     def copy(
         self,
@@ -225,7 +225,7 @@ class Bucket(Coordination, Streams):
             lease=lease,
             storage_class=storage_class,
         )
-        return completed(objects.copy(self._session, request))
+        return run_sync(objects.copy(self._session, request))
 
     def link(self, key: str, target_key: str, *, target_version_id: str = "", if_absent: bool = False) -> None:
         """Create a link at `key` to another object in this bucket. Reading the link returns the target.
@@ -235,7 +235,7 @@ class Bucket(Coordination, Streams):
         request = requests.link_request(
             self.name, key, target_key, target_version_id=target_version_id, if_absent=if_absent
         )
-        completed(objects.link(self._session, request))
+        run_sync(objects.link(self._session, request))
 
     def delete(
         self,
@@ -248,11 +248,11 @@ class Bucket(Coordination, Streams):
     ) -> Deleted:
         """Delete an object, if it exists. In a versioned bucket, only deleting a `version_id` frees space."""
         request = requests.delete_request(self.name, key, version_id, if_etag, if_metadata, lease)
-        return completed(objects.delete(self._session, request))
+        return run_sync(objects.delete(self._session, request))
 
     def delete_many(self, keys: Iterable[str]) -> Mapping[str, AnvilError]:
         """Delete objects in batches of 1,000 per request. Return the error for each key that was not deleted."""
-        return completed(objects.delete_many(self._session, self.name, keys))
+        return run_sync(objects.delete_many(self._session, self.name, keys))
 
     def watch(
         self,
@@ -270,33 +270,33 @@ class Bucket(Coordination, Streams):
         `initial`: start with an `existing` event for each current object.
         """
         request = requests.watch_request(self.name, prefix, suffix=suffix, events=events, after=after, initial=initial)
-        return Watch(Watching(self._session, request))
+        return Watch(ChangeStream(self._session, request))
 
 
 class ObjectReader:
     """A streaming download. Iterate over it for chunks of bytes, and close it if you do not read to the end."""
 
-    def __init__(self, reading: read.Reading) -> None:
+    def __init__(self, reading: read.ObjectDownload) -> None:
         self._reading = reading
         self.info = reading.info
 
     def read(self, size: int | None = -1) -> bytes:
         """Return `size` bytes, or fewer at the end. By default, return all remaining bytes."""
-        return completed(self._reading.read(size))
+        return run_sync(self._reading.read(size))
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Save the remaining content to a file, which appears only when it is complete."""
-        completed(self._reading.save(path))
+        run_sync(self._reading.save(path))
 
     def close(self) -> None:
         """Cancel the download."""
-        completed(self._reading.close())
+        run_sync(self._reading.close())
 
     def __iter__(self) -> Self:
         return self
 
     def __next__(self) -> bytes:
-        if chunk := completed(self._reading.chunk()):
+        if chunk := run_sync(self._reading.chunk()):
             return chunk
         raise StopIteration
 
@@ -312,23 +312,23 @@ class ObjectReader:
 class Watch:
     """An iterator over a bucket's changes. It reconnects automatically and retries indefinitely."""
 
-    def __init__(self, watching: Watching) -> None:
-        self._watching = watching
+    def __init__(self, watching: ChangeStream) -> None:
+        self._stream = watching
 
     @property
     def token(self) -> str:
         """The token from which a later watch can resume. It also advances while there are no changes."""
-        return self._watching.token
+        return self._stream.token
 
     def close(self) -> None:
         """Stop watching and end the iteration."""
-        completed(self._watching.close())
+        run_sync(self._stream.close())
 
     def __iter__(self) -> Self:
         return self
 
     def __next__(self) -> Change:
-        if change := completed(self._watching.next()):
+        if change := run_sync(self._stream.next()):
             return change
         raise StopIteration
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator
 
 from anvil.client.operations import leases, manifests
-from anvil.client.operations.manifests import AsyncUpdate, Update
-from anvil.client.operations.session import Session, completed, iterated
+from anvil.client.operations.manifests import AsyncManifestUpdate, ManifestUpdate
+from anvil.client.operations.session import ClientSession, iterate_sync, run_sync
 from anvil.client.values import Lease, Written
 
 
 class Coordination:
-    _session: Session
+    _session: ClientSession
     name: str
 
     def acquire_lease(self, name: str, *, ttl: float = 30.0, owner: str = "") -> Lease:
@@ -25,22 +25,22 @@ class Coordination:
         `ttl`: the duration in seconds, from 1 to 3,600. Renew the lease after a third of it.
         `owner`: a human-readable label, by default the host name and process ID.
         """
-        return completed(leases.acquire(self._session, self.name, name, ttl, owner))
+        return run_sync(leases.acquire(self._session, self.name, name, ttl, owner))
 
     def renew_lease(self, lease: Lease, *, ttl: float = 30.0) -> Lease:
         """Extend a lease to `ttl` seconds from now. If this raises `LeaseLost`, stop the work that it protects."""
-        return completed(leases.renew(self._session, self.name, lease, ttl))
+        return run_sync(leases.renew(self._session, self.name, lease, ttl))
 
     def release_lease(self, lease: Lease) -> None:
         """Release a lease so that another client can acquire it immediately. Succeeds if it has already ended."""
-        completed(leases.release(self._session, self.name, lease))
+        run_sync(leases.release(self._session, self.name, lease))
 
     def leases(self, prefix: str = "") -> Iterator[Lease]:
         """Iterate over the leases that are currently held, sorted by name."""
-        return iterated(leases.list_all(self._session, self.name, prefix))
+        return iterate_sync(leases.list_all(self._session, self.name, prefix))
 
     def update_manifest(
-        self, key: str, change: Update, *, content_type: str = "", lease: Lease | None = None
+        self, key: str, change: ManifestUpdate, *, content_type: str = "", lease: Lease | None = None
     ) -> Written:
         """Update a document of up to 1 MiB without losing concurrent updates.
 
@@ -50,11 +50,11 @@ class Coordination:
         `lease`: as in `put`.
         """
         updating = manifests.update(self._session, self.name, key, change, content_type=content_type, lease=lease)
-        return completed(updating)
+        return run_sync(updating)
 
 
 class AsyncCoordination:
-    _session: Session
+    _session: ClientSession
     name: str
 
     async def acquire_lease(self, name: str, *, ttl: float = 30.0, owner: str = "") -> Lease:
@@ -79,7 +79,7 @@ class AsyncCoordination:
         return leases.list_all(self._session, self.name, prefix)
 
     async def update_manifest(
-        self, key: str, change: AsyncUpdate, *, content_type: str = "", lease: Lease | None = None
+        self, key: str, change: AsyncManifestUpdate, *, content_type: str = "", lease: Lease | None = None
     ) -> Written:
         """Update a document of up to 1 MiB without losing concurrent updates.
 

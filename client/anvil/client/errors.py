@@ -105,7 +105,7 @@ class Unsupported(AnvilError):
     """The server does not support the operation, because it runs an older version or is not an Anvil node."""
 
 
-_KINDS: Mapping[str, type[AnvilError]] = {
+_BY_STATUS: Mapping[str, type[AnvilError]] = {
     "NOT_FOUND": NotFound,
     "ALREADY_EXISTS": AlreadyExists,
     "FAILED_PRECONDITION": PreconditionFailed,
@@ -120,13 +120,13 @@ _KINDS: Mapping[str, type[AnvilError]] = {
     "DATA_LOSS": DataLoss,
     "UNIMPLEMENTED": Unsupported,
 }
-_KINDS_OF_REASONS: Mapping[str, type[AnvilError]] = {
+_BY_REASON: Mapping[str, type[AnvilError]] = {
     "WatchCursorExpired": WatchExpired,
     "LeaseHeld": LeaseHeld,
     "LeaseLost": LeaseLost,
     "StreamSealed": StreamSealed,
 }
-_KINDS_OF_FAILURES: Mapping[str, type[AnvilError]] = {
+_BY_BATCH_FAILURE: Mapping[str, type[AnvilError]] = {
     "NoSuchKey": NotFound,
     "NoSuchVersion": NotFound,
     "AccessDenied": PermissionDenied,
@@ -140,23 +140,23 @@ _KINDS_OF_FAILURES: Mapping[str, type[AnvilError]] = {
     "QuorumNotReached": Unavailable,
 }
 _REASON, _REQUEST_ID, _OLDEST_TOKEN = "anvil-error", "x-request-id", "anvil-oldest-token"
-_REFUSED_FIRST = frozenset(("Overloaded", "OperationAborted"))
+_NO_EFFECT_REASONS = frozenset(("Overloaded", "OperationAborted"))
 """The error codes with which the server rejects a request before it has any effect."""
 _NOT_CONNECTED = "failed to connect to all addresses"
 """gRPC's message for a failure to connect, which has no status code of its own."""
 
 
-def error_of_status(status: str, message: str, trailers: Mapping[str, str], request_id: str = "") -> AnvilError:
+def error_from_status(status: str, message: str, trailers: Mapping[str, str], request_id: str = "") -> AnvilError:
     """Return the exception for a gRPC status name. `request_id` is used if the trailers do not contain one."""
     reason = trailers.get(_REASON, "")
-    kind = _KINDS_OF_REASONS.get(reason) or _KINDS.get(status, AnvilError)
+    kind = _BY_REASON.get(reason) or _BY_STATUS.get(status, AnvilError)
     error = kind(message or status, reason=reason, request_id=trailers.get(_REQUEST_ID) or request_id)
-    error.safe_to_repeat = reason in _REFUSED_FIRST or (not reason and message.startswith(_NOT_CONNECTED))
+    error.safe_to_repeat = reason in _NO_EFFECT_REASONS or (not reason and message.startswith(_NOT_CONNECTED))
     if isinstance(error, WatchExpired):
         error.oldest_token = trailers.get(_OLDEST_TOKEN, "")
     return error
 
 
-def error_of_failure(reason: str, message: str) -> AnvilError:
+def error_from_failure(reason: str, message: str) -> AnvilError:
     """Return the exception for one failed object in a batch, which has an error code but no gRPC status."""
-    return _KINDS_OF_FAILURES.get(reason, AnvilError)(message, reason=reason)
+    return _BY_BATCH_FAILURE.get(reason, AnvilError)(message, reason=reason)

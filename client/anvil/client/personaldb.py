@@ -11,7 +11,7 @@ from typing import Any, Literal
 from anvil.client.connection.personaldb_process import run_operation
 from anvil.client.errors import DataLoss, InvalidArgument
 
-Declared = str | Iterable[str] | Mapping[str, str]
+FlagValues = str | Iterable[str] | Mapping[str, str]
 """The values of a repeatable flag of `anvil personaldb`. A mapping stands for `KEY=VALUE` pairs."""
 
 
@@ -50,23 +50,23 @@ class PersonalDB:
         self._path = fspath(path)
         self._group = group
 
-    def create(self, *, reference: Declared = ()) -> Synced:
+    def create(self, *, reference: FlagValues = ()) -> Synced:
         """Create the group with the schema and the rows of the file."""
         if not self._group:
             raise InvalidArgument(f"create needs a group: PersonalDB({self._path!r}, 'BUCKET/GROUP')")
-        return _synced(self._run("create", references=_texts(reference)))
+        return _synced(self._run("create", references=_flag_values(reference)))
 
     def sync(
         self,
         keep: Literal["mine", "theirs"] = "mine",
         *,
-        rename: Declared = (),
-        drop: Declared = (),
-        fill: Declared = (),
+        rename: FlagValues = (),
+        drop: FlagValues = (),
+        fill: FlagValues = (),
         schema: Literal["mine", "theirs"] | None = None,
-        reference: Declared = (),
-        same_rows: Declared = (),
-        distinct_rows: Declared = (),
+        reference: FlagValues = (),
+        same_rows: FlagValues = (),
+        distinct_rows: FlagValues = (),
         allow_deletions: bool = False,
     ) -> Synced:
         """Exchange changes with the group, and create the file if it does not exist.
@@ -81,24 +81,24 @@ class PersonalDB:
         report = self._run(
             "sync",
             keep=keep,
-            renames=_texts(rename),
-            drops=_texts(drop),
-            fills=_texts(fill),
+            renames=_flag_values(rename),
+            drops=_flag_values(drop),
+            fills=_flag_values(fill),
             schema=schema,
-            references=_texts(reference),
-            same_rows=_texts(same_rows),
-            distinct_rows=_texts(distinct_rows),
+            references=_flag_values(reference),
+            same_rows=_flag_values(same_rows),
+            distinct_rows=_flag_values(distinct_rows),
             allow_deletions=allow_deletions,
         )
         return _synced(report)
 
-    def restore(self, at: int | datetime, to: str | PathLike[str] = "", *, fill: Declared = ()) -> int:
+    def restore(self, at: int | datetime, to: str | PathLike[str] = "", *, fill: FlagValues = ()) -> int:
         """Change all rows back to what they were at an entry or a time, on every device. A naive time is in UTC.
 
         With `to`, write that state to a new file instead. Return the last entry that the resulting file contains.
         """
         moment = at.isoformat() if isinstance(at, datetime) else str(at)
-        return int(self._run("restore", at=moment, to=fspath(to), fills=_texts(fill)))
+        return int(self._run("restore", at=moment, to=fspath(to), fills=_flag_values(fill)))
 
     def repair(self) -> Repaired:
         """Upload the group's missing or damaged objects again. Raises `DataLoss` if this device lacks one of them."""
@@ -140,7 +140,7 @@ class PersonalDB:
         return run_operation(self._path, self._group, operation, arguments)
 
 
-def _texts(declared: Declared) -> list[str]:
+def _flag_values(declared: FlagValues) -> list[str]:
     if isinstance(declared, Mapping):
         return [f"{name}={value}" for name, value in declared.items()]
     return [declared] if isinstance(declared, str) else [str(text) for text in declared]

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 
 from anvil.client import protocol as pb
 from anvil.client.operations import searches
-from anvil.client.operations.session import Session, completed, iterated
+from anvil.client.operations.session import ClientSession, iterate_sync, run_sync
 from anvil.client.values import Hit
 
 
@@ -20,12 +20,12 @@ class _Result:
     more: bool
     """Whether more pages follow. After the iteration, this means that `limit` ended it."""
 
-    def __init__(self, session: Session, request: pb.SearchRequest, limit: int | None) -> None:
+    def __init__(self, session: ClientSession, request: pb.SearchRequest, limit: int | None) -> None:
         self.names_only = self.incomplete = self.more = False
         self.notices = {}
-        self._fetched = searches.search(session, request, limit, self._note)
+        self._fetched = searches.search(session, request, limit, self._on_page)
 
-    def _note(self, page: pb.SearchResponse) -> None:
+    def _on_page(self, page: pb.SearchResponse) -> None:
         self.names_only, self.more = page.names_only, bool(page.next_page_token)
         self.incomplete = page.incomplete and not self.more
         for notice in page.notices:
@@ -37,16 +37,16 @@ class _Result:
 class Hits(_Result, Iterator[Hit]):
     """An iterator over the hits of `Client.search`. Pages are fetched as you iterate."""
 
-    def __init__(self, session: Session, request: pb.SearchRequest, limit: int | None) -> None:
+    def __init__(self, session: ClientSession, request: pb.SearchRequest, limit: int | None) -> None:
         super().__init__(session, request, limit)
-        self._hits = iterated(self._fetched)
+        self._hits = iterate_sync(self._fetched)
 
     def __next__(self) -> Hit:
         return next(self._hits)
 
     def close(self) -> None:
         """End the iteration early."""
-        completed(self._fetched.aclose())
+        run_sync(self._fetched.aclose())
 
 
 class AsyncHits(_Result, AsyncIterator[Hit]):

@@ -10,13 +10,13 @@ from typing import Any
 
 from anvil.client import protocol as pb
 from anvil.client.operations import searches
-from anvil.client.operations.session import Session, completed, iterated
+from anvil.client.operations.session import ClientSession, iterate_sync, run_sync
 from anvil.client.search_hits import AsyncHits, Hits
 from anvil.client.values import IndexInfo
 
 
 class Searching:
-    _session: Session
+    _session: ClientSession
 
     def search(
         self,
@@ -73,7 +73,7 @@ class Searching:
         """
         request = searches.search_request(bucket, text, where, prefix, suffix)
         request.facets.extend(fields)
-        return completed(searches.count(self._session, request))
+        return run_sync(searches.count(self._session, request))
 
     @property
     def indexes(self) -> Indexes:
@@ -84,7 +84,7 @@ class Searching:
 class Indexes:
     """Manages the text indexes of buckets. Available as the client's `indexes` property."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: ClientSession) -> None:
         self._session = session
 
     def create(
@@ -107,23 +107,23 @@ class Indexes:
         request = pb.CreateIndexRequest(
             bucket=bucket, prefix=prefix, suffix=suffix, fields=fields, fields_only=fields_only, language=language
         )
-        return completed(searches.create_index(self._session, request))
+        return run_sync(searches.create_index(self._session, request))
 
     def get(self, bucket: str) -> IndexInfo:
         """Return the definition and state of a bucket's text index. Raises `NotFound` if there is none."""
-        return completed(searches.get_index(self._session, bucket))
+        return run_sync(searches.get_index(self._session, bucket))
 
     def list(self) -> Iterator[IndexInfo]:
         """Iterate over the text indexes of all buckets that the app may read."""
-        return iterated(searches.list_indexes(self._session))
+        return iterate_sync(searches.list_indexes(self._session))
 
     def delete(self, bucket: str) -> None:
         """Delete the text index of a bucket, if it has one. The objects are not affected."""
-        completed(searches.delete_index(self._session, bucket))
+        run_sync(searches.delete_index(self._session, bucket))
 
 
 class AsyncSearching:
-    _session: Session
+    _session: ClientSession
 
     def search(
         self,
@@ -191,7 +191,7 @@ class AsyncSearching:
 class AsyncIndexes:
     """Manages the text indexes of buckets. Available as the client's `indexes` property."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: ClientSession) -> None:
         self._session = session
 
     async def create(

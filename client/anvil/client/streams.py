@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterator, Mapping
 
 from anvil.client.operations import streams
-from anvil.client.operations.session import Session, completed, iterated
+from anvil.client.operations.session import ClientSession, iterate_sync, run_sync
 from anvil.client.values import Lease, Record, Written
 
 
 class Streams:
-    _session: Session
+    _session: ClientSession
     name: str
 
     def append(self, stream: str, data: bytes, *, idempotency_key: str = "", lease: Lease | None = None) -> int:
@@ -23,7 +23,7 @@ class Streams:
         `stream`: the key that the object will have once the stream is sealed.
         `idempotency_key`, `lease`: as in `put`.
         """
-        return completed(
+        return run_sync(
             streams.append(self._session, self.name, stream, data, idempotency_key=idempotency_key, lease=lease)
         )
 
@@ -33,15 +33,15 @@ class Streams:
         `follow`: wait for new records until the stream is sealed. Use `get`, with the same offsets, to read a stream
         that is already sealed.
         """
-        return iterated(streams.records(self._session, self.name, stream, offset, follow))
+        return iterate_sync(streams.records(self._session, self.name, stream, offset, follow))
 
     def seal(self, stream: str, *, content_type: str = "", metadata: Mapping[str, str] | None = None) -> Written:
         """Convert the stream into an ordinary object that contains all records. Later appends raise `StreamSealed`."""
-        return completed(streams.seal(self._session, self.name, stream, content_type, metadata))
+        return run_sync(streams.seal(self._session, self.name, stream, content_type, metadata))
 
 
 class AsyncStreams:
-    _session: Session
+    _session: ClientSession
     name: str
 
     async def append(self, stream: str, data: bytes, *, idempotency_key: str = "", lease: Lease | None = None) -> int:

@@ -12,16 +12,16 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from anvil.personaldb.engine.arguments import existing_file, open_group, parse_moment, shared_file
+from anvil.personaldb.engine.arguments import existing_file, open_group, parse_restore_point, shared_file
 from anvil.personaldb.engine.conflict_list import StoredConflict, clear_conflicts, list_conflicts
-from anvil.personaldb.engine.conflicts import Policy, conflict_fields
+from anvil.personaldb.engine.conflicts import ConflictPolicy, conflict_fields
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.entry_log import read_log
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.reference_list import list_references
-from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.sync import SharedFile, SyncReport
 from anvil.personaldb.engine.verify import verify
-from anvil.s3.errors import CommandFailed, Refused
+from anvil.s3.errors import CommandFailed, S3ResponseError
 
 
 class _Operations:
@@ -35,11 +35,11 @@ class _Operations:
         return _report(self._open(existing_file(self._path), **declared).create())
 
     def sync(self, keep: str, **declared: Any) -> dict[str, Any]:
-        return _report(self._open(self._path, **declared).sync(Policy(keep)))
+        return _report(self._open(self._path, **declared).sync(ConflictPolicy(keep)))
 
     def restore(self, at: str, to: str, **declared: Any) -> int:
-        file, moment = self._open(shared_file(self._path), **declared), parse_moment(at)
-        return file.write_former(moment, Path(to)) if to else file.restore(moment).index
+        file, moment = self._open(shared_file(self._path), **declared), parse_restore_point(at)
+        return file.restore_to_file(moment, Path(to)) if to else file.restore(moment).index
 
     def repair(self) -> dict[str, Any]:
         result = self._open(shared_file(self._path)).repair()
@@ -79,7 +79,7 @@ def main() -> None:
     sys.stdout.write(json.dumps(reply))
 
 
-def _report(report: Report) -> dict[str, Any]:
+def _report(report: SyncReport) -> dict[str, Any]:
     return {
         "received": report.received,
         "sent_bytes": report.sent_bytes,
@@ -98,7 +98,7 @@ def _error(error: Exception) -> dict[str, Any]:
     chain: list[BaseException] = [error]
     while chain[-1].__cause__ is not None:
         chain.append(chain[-1].__cause__)
-    refusal = next((each for each in chain if isinstance(each, Refused)), None)
+    refusal = next((each for each in chain if isinstance(each, S3ResponseError)), None)
     return {
         "message": str(error),
         "classes": [type(each).__name__ for each in chain],

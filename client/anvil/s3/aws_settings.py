@@ -14,7 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from anvil.s3.errors import Hopeless, UsageMistaken
+from anvil.s3.errors import FatalError, UsageError
 from anvil.s3.request_signing import Credential
 
 DEFAULT_ATTEMPTS: Final = 5
@@ -59,7 +59,7 @@ class AwsSettings:
     def max_attempts(self) -> int:
         configured = self._setting("max_attempts")
         if configured is not None and configured < 1:
-            raise UsageMistaken(f"AWS_MAX_ATTEMPTS or max_attempts is {configured}: set it to 1 or more")
+            raise UsageError(f"AWS_MAX_ATTEMPTS or max_attempts is {configured}: set it to 1 or more")
         return configured or DEFAULT_ATTEMPTS
 
     def uses_virtual_hosts(self) -> bool:
@@ -147,7 +147,7 @@ class AwsSettings:
                 files.append(configloader.raw_config_parse(self._credentials_file))
         name = self.profile or "default"
         if self.profile and not any(name in profiles for profiles in files):
-            raise UsageMistaken(f"there is no profile {name!r} in {self._config_file} or {self._credentials_file}")
+            raise UsageError(f"there is no profile {name!r} in {self._config_file} or {self._credentials_file}")
         return frozenset(key for profiles in files for key in profiles.get(name, ()))
 
     def _setting(self, name: str) -> Any:
@@ -196,7 +196,7 @@ class AwsSettings:
             with self._lock:
                 yield
         except (BotoCoreError, ValueError, OSError) as error:
-            raise UsageMistaken(f"the AWS configuration cannot be used: {error}") from error
+            raise UsageError(f"the AWS configuration cannot be used: {error}") from error
 
 
 class CredentialSource:
@@ -212,7 +212,7 @@ class CredentialSource:
         try:
             frozen = self._credentials.get_frozen_credentials()
         except (BotoCoreError, ClientError, OSError, RuntimeError, ValueError) as error:
-            raise Hopeless(f"cannot get credentials from {self.description}: {error}") from error
+            raise FatalError(f"cannot get credentials from {self.description}: {error}") from error
         return Credential(frozen.access_key, frozen.secret_key, frozen.token or "")
 
 

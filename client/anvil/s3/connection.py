@@ -17,18 +17,18 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from anvil.s3.endpoints import Endpoint
-from anvil.s3.errors import CommandFailed, Hopeless, NotThere, Refused, RefusedAlways
+from anvil.s3.errors import CommandFailed, FatalError, FatalResponseError, NotFoundError, S3ResponseError
 from anvil.s3.protocol import build_request, is_error_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, presigned_query
-from anvil.s3.routes import SILENCE_SECONDS, Route, Router
+from anvil.s3.routes import SOCKET_TIMEOUT_SECONDS, BucketRoute, BucketRouter
 from anvil.s3.wire import request_head
 
 Body = bytes | Callable[[], Iterable[bytes]]
 """A request body, or a function that produces the body again for each attempt."""
 
-_WITH_HEAD_BYTES: Final = 32 << 10
+_COALESCE_BODY_BYTES: Final = 32 << 10
 """The maximum size of a body that is sent in the same write as the headers, so that the server wakes only once."""
-_LARGEST_DOCUMENT_BYTES: Final = 64 << 20
+_MAX_DOCUMENT_BYTES: Final = 64 << 20
 _EMPTY_SHA256: Final = hashlib.sha256().hexdigest()
 _FATAL_CODES: Final = {
     "InvalidAccessKeyId": "",
@@ -43,7 +43,7 @@ _REGION: Final = re.compile(r"[A-Za-z0-9_-]{1,63}")
 
 
 @dataclass(frozen=True, slots=True)
-class Reply:
+class BufferedResponse:
     status: int
     headers: http.client.HTTPMessage
     body: bytes
@@ -53,9 +53,9 @@ class Reply:
 
 
 @dataclass(frozen=True, slots=True)
-class _Call:
+class _PreparedRequest:
     method: str
-    route: Route
+    route: BucketRoute
     path: str
     query: str
     headers: Mapping[str, str]
@@ -69,12 +69,12 @@ class _ThreadState(threading.local):
         self.host = ""
         """The host that `opened` is connected to."""
         self.reply: http.client.HTTPResponse | None = None
-        self.asked: tuple[_Call, http.client.HTTPConnection] | None = None
+        self.asked: tuple[_PreparedRequest, http.client.HTTPConnection] | None = None
         """A request that was sent ahead, and the connection that has its reply."""
         self.idle: dict[str, list[http.client.HTTPConnection]] = {}
 
 
-class Connection:
+class S3Connection:
     """A thread-safe HTTP client for an S3 endpoint. It signs with the endpoint's credential and looks for no other."""
 
     def __init__(self, endpoint: Endpoint) -> None:
@@ -82,9 +82,9 @@ class Connection:
         address = urlsplit(endpoint.url)
         self.host = address.netloc
         self.base = address.path.rstrip("/")
-        self._router = Router(endpoint)
+        self._router = BucketRouter(endpoint)
         self._thread = _ThreadState()
-        self._all: set[http.client.HTTPConnection] = set()
+        self._connections: set[http.client.HTTPConnection] = set()
 
     def ask(
         self,
@@ -96,23 +96,24 @@ class Connection:
         body: Body = b"",
         size: int | None = None,
         receive: Callable[[http.client.HTTPResponse], None] | None = None,
-    ) -> Reply:
-        """Send a request for `path`, which is `/bucket/key` without encoding. Raises `Refused` and `CommandFailed`.
+    ) -> BufferedResponse:
+        """Send a request for `path`, which is `/bucket/key` without encoding. Raises `S3ResponseError` and
+        `CommandFailed`.
 
         `size` is the length of a body that is a function. `receive` consumes the body of a successful reply, and must
         start over when it is called again.
         """
         attempt, is_redirected = 1, False
         while True:
-            call = self._call(method, path, (query or {}).items(), headers or {}, body=body, size=size)
+            call = self._prepare(method, path, (query or {}).items(), headers or {}, body=body, size=size)
             try:
-                return self._once(call, receive)
+                return self._attempt(call, receive)
             except (OSError, http.client.HTTPException) as error:
                 self.close()
                 is_untrusted = isinstance(error, ssl.SSLCertVerificationError)
                 if is_untrusted or (delay := self._retry_delay(error, attempt)) is None:
                     raise self._unreachable(call.route, error) from error
-            except Refused as error:
+            except S3ResponseError as error:
                 if not is_redirected and self._follows_redirect(path, call.route, error):
                     is_redirected = True
                     continue
@@ -124,16 +125,16 @@ class Connection:
             time.sleep(delay)
             attempt += 1
 
-    def ask_ahead(self, path: str, headers: Mapping[str, str]) -> AbstractContextManager[None]:
+    def prefetch(self, path: str, headers: Mapping[str, str]) -> AbstractContextManager[None]:
         """Send a GET on a connection of its own. Inside the returned context, an identical `ask` by this thread takes
         that reply. If sending fails here, `ask` sends the request again."""
-        call = self._call("GET", path, (), headers)
-        opened = self._idle_or_new(call.route)
+        call = self._prepare("GET", path, (), headers)
+        connection = self._idle_or_new(call.route)
         try:
-            self._write(opened, call)
+            self._write(connection, call)
         except (OSError, http.client.HTTPException, CommandFailed):
-            opened.close()
-        return self._answered(call, opened)
+            connection.close()
+        return self._use_prefetched(call, connection)
 
     @contextmanager
     def stream(
@@ -141,7 +142,7 @@ class Connection:
     ) -> Iterator[http.client.HTTPResponse]:
         """Send one GET without retries, and yield its unread reply, whatever the status."""
         try:
-            yield self._send(self._call("GET", path, query, headers))[0]
+            yield self._send(self._prepare("GET", path, query, headers))[0]
         finally:
             self.close()
 
@@ -149,7 +150,7 @@ class Connection:
         """Return a URL that needs no other credential, or None if the endpoint has no credential to sign it."""
         if (credential := self.endpoint.current_credential()) is None:
             return None
-        call = self._call(method, path, (), {})
+        call = self._prepare(method, path, (), {})
         route = call.route
         query = presigned_query(
             credential,
@@ -164,39 +165,39 @@ class Connection:
 
     def close(self) -> None:
         """Close the connection that this thread is using."""
-        own = self._thread
-        if own.reply is not None:
-            own.reply.close()
-        if own.opened is not None:
-            self._discard(own.opened)
-        own.reply = own.opened = None
+        state = self._thread
+        if state.reply is not None:
+            state.reply.close()
+        if state.opened is not None:
+            self._discard(state.opened)
+        state.reply = state.opened = None
 
     def close_all(self) -> None:
         """Close the connections of all threads. No request may be in progress."""
         self.close()
-        for each in list(self._all):
+        for each in list(self._connections):
             self._discard(each)
 
-    def _discard(self, opened: http.client.HTTPConnection) -> None:
-        opened.close()
-        self._all.discard(opened)
+    def _discard(self, connection: http.client.HTTPConnection) -> None:
+        connection.close()
+        self._connections.discard(connection)
 
     @contextmanager
-    def _answered(self, call: _Call, opened: http.client.HTTPConnection) -> Iterator[None]:
-        own = self._thread
-        if opened.sock is not None:
-            arrival = select.poll()
-            arrival.register(opened.sock, select.POLLIN)
-            if arrival.poll(SILENCE_SECONDS * 1000):
-                own.asked = (call, opened)
+    def _use_prefetched(self, call: _PreparedRequest, connection: http.client.HTTPConnection) -> Iterator[None]:
+        state = self._thread
+        if connection.sock is not None:
+            poller = select.poll()
+            poller.register(connection.sock, select.POLLIN)
+            if poller.poll(SOCKET_TIMEOUT_SECONDS * 1000):
+                state.asked = (call, connection)
         try:
             yield
         finally:
-            own.asked = None
-            if own.opened is not opened:
-                self._discard(opened)
+            state.asked = None
+            if state.opened is not connection:
+                self._discard(connection)
 
-    def _call(
+    def _prepare(
         self,
         method: str,
         path: str,
@@ -205,21 +206,21 @@ class Connection:
         *,
         body: Body = b"",
         size: int | None = None,
-    ) -> _Call:
+    ) -> _PreparedRequest:
         bucket, slash, key = path[1:].partition("/")
         route = self._router.route(bucket)
         payload = _EMPTY_SHA256 if body == b"" else UNSIGNED_PAYLOAD
         lines = {"x-amz-content-sha256": payload, **headers, "host": route.host}
         length = len(body) if isinstance(body, bytes) else size or 0
         encoded = encoded_path(route.base + slash + key if bucket else route.base + "/") or "/"
-        return _Call(method, route, encoded, encoded_query(query) if query else "", lines, body, length)
+        return _PreparedRequest(method, route, encoded, encoded_query(query) if query else "", lines, body, length)
 
     def _retry_delay(self, error: Exception, attempt: int) -> float | None:
         from anvil.s3.retries import retry_delay  # noqa: PLC0415 - loads botocore
 
         return retry_delay(error, attempt, self._router.settings.max_attempts())
 
-    def _follows_redirect(self, path: str, route: Route, error: Refused) -> bool:
+    def _follows_redirect(self, path: str, route: BucketRoute, error: S3ResponseError) -> bool:
         """If the store says that the bucket is in another region, route the bucket there and return True."""
         bucket, slash, _ = path[1:].partition("/")
         region = error.region
@@ -235,76 +236,78 @@ class Connection:
     def _region_of(self, bucket: str) -> str:
         try:
             self.ask("GET", f"/{bucket}", {"list-type": "2", "max-keys": "1"})
-        except Refused as error:
+        except S3ResponseError as error:
             if error.region:
                 return error.region
         return self._router.route(bucket).region
 
-    def _unreachable(self, route: Route, error: Exception) -> Hopeless:
+    def _unreachable(self, route: BucketRoute, error: Exception) -> FatalError:
         url = f"{route.scheme}://{route.host}"
         if isinstance(error, ssl.SSLCertVerificationError):
             advice = "if a private authority issued it, name that authority's certificate in AWS_CA_BUNDLE"
-            return Hopeless(f"the certificate of {url} is not trusted ({error.verify_message}): {advice}")
+            return FatalError(f"the certificate of {url} is not trusted ({error.verify_message}): {advice}")
         through = f" through the proxy {route.proxy.address.hostname}" if route.proxy else ""
-        return Hopeless(f"{url} does not answer{through}: {str(error) or type(error).__name__}")
+        return FatalError(f"{url} does not answer{through}: {str(error) or type(error).__name__}")
 
-    def _opened(self, route: Route) -> http.client.HTTPConnection:
-        own = self._thread
-        if own.reply is not None and not own.reply.isclosed():
+    def _connection_for(self, route: BucketRoute) -> http.client.HTTPConnection:
+        state = self._thread
+        if state.reply is not None and not state.reply.isclosed():
             self.close()  # The rest of that response would be mistaken for the next one.
-        if own.opened is not None and own.host != route.host:
-            own.idle.setdefault(own.host, []).append(own.opened)
-            own.opened = None
-        if own.opened is None:
-            own.opened, own.host = self._idle_or_new(route), route.host
-        return own.opened
+        if state.opened is not None and state.host != route.host:
+            state.idle.setdefault(state.host, []).append(state.opened)
+            state.opened = None
+        if state.opened is None:
+            state.opened, state.host = self._idle_or_new(route), route.host
+        return state.opened
 
-    def _idle_or_new(self, route: Route) -> http.client.HTTPConnection:
+    def _idle_or_new(self, route: BucketRoute) -> http.client.HTTPConnection:
         if idle := self._thread.idle.get(route.host):
             return idle.pop()
-        opened = self._router.connect(route)
-        self._all.add(opened)
-        return opened
+        connection = self._router.connect(route)
+        self._connections.add(connection)
+        return connection
 
-    def _once(self, call: _Call, receive: Callable[[http.client.HTTPResponse], None] | None) -> Reply:
-        reply, is_whole = self._send(call)
+    def _attempt(
+        self, call: _PreparedRequest, receive: Callable[[http.client.HTTPResponse], None] | None
+    ) -> BufferedResponse:
+        reply, fully_sent = self._send(call)
         if reply.status >= 300:
-            refused = self._with_source(refusal(reply))
-            if not is_whole:
+            refused = self._add_key_source(read_error_response(reply))
+            if not fully_sent:
                 self.close()
             raise refused
         if receive is not None:
             receive(reply)
-        document = reply.read(_LARGEST_DOCUMENT_BYTES)
-        if reply.length and len(document) < _LARGEST_DOCUMENT_BYTES:
+        document = reply.read(_MAX_DOCUMENT_BYTES)
+        if reply.length and len(document) < _MAX_DOCUMENT_BYTES:
             raise http.client.IncompleteRead(document, reply.length)
         if call.method != "GET" and is_error_document(document):
-            raise _refusal(reply, document)
-        return Reply(reply.status, reply.headers, document)
+            raise _parse_error(reply, document)
+        return BufferedResponse(reply.status, reply.headers, document)
 
-    def _with_source(self, refused: Refused) -> Refused:
+    def _add_key_source(self, refused: S3ResponseError) -> S3ResponseError:
         """Name the access key and its origin if the key may be the cause. The reply to HEAD has no error code."""
         credential, source = self.endpoint.credential, self.endpoint.key_source
         if credential and source and (refused.code in _CREDENTIAL_CODES or refused.code.startswith(("401 ", "403 "))):
             refused.args = (f"{refused} (asked {self.endpoint.url} with the key {credential.access_key} of {source})",)
         return refused
 
-    def _send(self, call: _Call) -> tuple[http.client.HTTPResponse, bool]:
+    def _send(self, call: _PreparedRequest) -> tuple[http.client.HTTPResponse, bool]:
         """Return the reply with its body unread, and whether the whole request was sent before it came."""
-        own, opened = self._thread, self._opened(call.route)
-        if own.asked is not None and own.asked[0] == call:
-            own.idle.setdefault(own.host, []).append(opened)
-            own.opened = opened = own.asked[1]
-            own.asked, is_whole = None, True
+        state, connection = self._thread, self._connection_for(call.route)
+        if state.asked is not None and state.asked[0] == call:
+            state.idle.setdefault(state.host, []).append(connection)
+            state.opened = connection = state.asked[1]
+            state.asked, fully_sent = None, True
         else:
-            is_whole = self._write(opened, call)
-        own.reply = reply = http.client.HTTPResponse(opened.sock, method=call.method)
+            fully_sent = self._write(connection, call)
+        state.reply = reply = http.client.HTTPResponse(connection.sock, method=call.method)
         reply.begin()
         if reply.will_close:
-            opened.close()  # The socket stays open until the response is read. The next request opens another.
-        return reply, is_whole
+            connection.close()  # The socket stays open until the response is read. The next request opens another.
+        return reply, fully_sent
 
-    def _write(self, opened: http.client.HTTPConnection, call: _Call) -> bool:
+    def _write(self, connection: http.client.HTTPConnection, call: _PreparedRequest) -> bool:
         """Send the request, and return whether the store took all of it."""
         method, route = call.method, call.route
         target, headers = build_request(
@@ -320,31 +323,31 @@ class Connection:
             target, headers = f"http://{route.host}{target}", {**headers, **route.proxy.headers}
         head = request_head(method, target, headers)
         blocks = (call.body,) if isinstance(call.body, bytes) else call.body()
-        if isinstance(call.body, bytes) and call.length <= _WITH_HEAD_BYTES:
+        if isinstance(call.body, bytes) and call.length <= _COALESCE_BODY_BYTES:
             head, blocks = head + call.body, ()
-        opened.send(head)
+        connection.send(head)
         try:
             for block in blocks:
-                opened.send(block)
+                connection.send(block)
         except (BrokenPipeError, ConnectionResetError):  # A store may reject a request without reading its body.
             return False
         return True
 
 
-def refusal(reply: http.client.HTTPResponse) -> Refused:
+def read_error_response(reply: http.client.HTTPResponse) -> S3ResponseError:
     """Read an error reply. The result has S3's code and message, and names the argument that was wrong."""
-    return _refusal(reply, reply.read(_LARGEST_DOCUMENT_BYTES))
+    return _parse_error(reply, reply.read(_MAX_DOCUMENT_BYTES))
 
 
-def _refusal(reply: http.client.HTTPResponse, body: bytes) -> Refused:
+def _parse_error(reply: http.client.HTTPResponse, body: bytes) -> S3ResponseError:
     status, code, message, region, argument = read_error(reply.status, body)
     region = reply.headers.get("x-amz-bucket-region") or region
     if argument:
         message = f"{argument}: {message}"
     if code in _FATAL_CODES:
         advice = _FATAL_CODES[code]
-        return RefusedAlways(status, code, f"{message.rstrip('.')}.{advice}" if advice else message)
+        return FatalResponseError(status, code, f"{message.rstrip('.')}.{advice}" if advice else message)
     if region and status < 400:
         message += f" The bucket is in the region {region!r}."
-    kind = NotThere if status == 404 else Refused
+    kind = NotFoundError if status == 404 else S3ResponseError
     return kind(status, code or f"{status} {reply.reason}", message.strip(), region)

@@ -12,7 +12,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from anvil.s3.aws_settings import AwsSettings, CredentialSource
-from anvil.s3.errors import UsageMistaken
+from anvil.s3.errors import UsageError
 from anvil.s3.request_signing import Credential
 
 DEFAULT_REGION: Final = "us-east-1"
@@ -52,7 +52,7 @@ def read_aliases(environment: Mapping[str, str]) -> dict[str, Endpoint]:
     except FileNotFoundError:
         return {}
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise UsageMistaken(f"{path} is damaged ({error}): remove it and set the aliases again") from error
+        raise UsageError(f"{path} is damaged ({error}): remove it and set the aliases again") from error
 
 
 def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint]) -> None:
@@ -70,25 +70,25 @@ def write_aliases(environment: Mapping[str, str], aliases: Mapping[str, Endpoint
         raise
 
 
-def checked_alias(name: str) -> str:
+def validate_alias(name: str) -> str:
     """Validate and return an alias name. It needs at least two characters, so that `C:` remains a drive letter."""
     if not _ALIAS.fullmatch(name) or name == "s3":
-        raise UsageMistaken(f"{name!r} cannot be an alias: use 2 to 63 letters, digits, `-` and `_`, other than `s3`")
+        raise UsageError(f"{name!r} cannot be an alias: use 2 to 63 letters, digits, `-` and `_`, other than `s3`")
     return name
 
 
-def checked_url(url: str) -> str:
+def validate_url(url: str) -> str:
     try:
         address = urlsplit(url)
-        is_whole = address.scheme in ("http", "https") and address.hostname and address.port != 0
+        is_valid = address.scheme in ("http", "https") and address.hostname and address.port != 0
     except ValueError:  # The port is not a number, or a bracket is unmatched.
-        is_whole = False
-    if not is_whole or address.query or address.username or not url.isascii() or not url.isprintable() or " " in url:
-        raise UsageMistaken(f"{url!r} is no endpoint: write http://HOST:PORT or https://HOST")
+        is_valid = False
+    if not is_valid or address.query or address.username or not url.isascii() or not url.isprintable() or " " in url:
+        raise UsageError(f"{url!r} is no endpoint: write http://HOST:PORT or https://HOST")
     return url.rstrip("/")
 
 
-def endpoint_of_environment(
+def endpoint_from_environment(
     environment: Mapping[str, str], profile: str = "", *, instance_role: bool = False
 ) -> Endpoint:
     """Resolve the endpoint as aws-cli does. `profile` is the value of `--profile`.
@@ -98,16 +98,16 @@ def endpoint_of_environment(
     """
     settings = AwsSettings(environment, profile)
     has_url = environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL")
-    if not has_url and not settings.profile and (here := _node_here(environment)) is not None:
-        return here
+    if not has_url and not settings.profile and (local := _local_node_endpoint(environment)) is not None:
+        return local
     region = settings.region() or DEFAULT_REGION
     if not (url := settings.endpoint_url(region)):
-        raise UsageMistaken(
+        raise UsageError(
             "no endpoint: set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, choose a profile of "
             "~/.aws/config (AWS_PROFILE), run the command beside the node's credentials.env, or name an alias "
             "(`anvil alias set NAME URL`)"
         )
-    url = checked_url(url)
+    url = validate_url(url)
     if settings.has_static_variables():
         return Endpoint(url, region, credential_of(environment), "AWS_ACCESS_KEY_ID in the environment", settings)
     is_aws = _AWS_HOST.fullmatch(urlsplit(url).hostname or "") is not None
@@ -116,20 +116,20 @@ def endpoint_of_environment(
     return Endpoint(url, region, source.current(), source.description, settings, source)
 
 
-def _node_here(environment: Mapping[str, str]) -> Endpoint | None:
+def _local_node_endpoint(environment: Mapping[str, str]) -> Endpoint | None:
     """Return the endpoint in `credentials.env`, which moves to another store when its drive fails."""
     for store in map(str.strip, environment.get("STORAGE_PATH", "anvil-data").split(",")):
         path = Path(store) / "credentials.env"
         try:
-            values = _lines(path.read_text(encoding="utf-8"))
+            values = _parse_env_file(path.read_text(encoding="utf-8"))
         except OSError:
             continue
         region = values.get("AWS_REGION") or DEFAULT_REGION
-        return Endpoint(checked_url(values.get("AWS_ENDPOINT_URL", "")), region, credential_of(values), str(path))
+        return Endpoint(validate_url(values.get("AWS_ENDPOINT_URL", "")), region, credential_of(values), str(path))
     return None
 
 
-def _lines(text: str) -> dict[str, str]:
+def _parse_env_file(text: str) -> dict[str, str]:
     """Parse the variable assignments of a shell file."""
     pairs = (line.strip().removeprefix("export ").split("=", 1) for line in text.splitlines() if "=" in line)
     return {name: value.strip("'\"") for name, value in pairs}
@@ -138,14 +138,14 @@ def _lines(text: str) -> dict[str, str]:
 def credential_of(values: Mapping[str, str]) -> Credential | None:
     access_key, secret_key = values.get("AWS_ACCESS_KEY_ID", ""), values.get("AWS_SECRET_ACCESS_KEY", "")
     if bool(access_key) != bool(secret_key):
-        raise UsageMistaken("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY belong together: set both or none")
+        raise UsageError("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY belong together: set both or none")
     return Credential(access_key, secret_key, values.get("AWS_SESSION_TOKEN", "")) if access_key else None
 
 
 def _endpoint(values: Mapping[str, Any]) -> Endpoint:
     key = values.get("access_key", "")
     credential = Credential(key, values["secret_key"], values.get("session_token", "")) if key else None
-    return Endpoint(checked_url(values["url"]), values.get("region") or DEFAULT_REGION, credential)
+    return Endpoint(validate_url(values["url"]), values.get("region") or DEFAULT_REGION, credential)
 
 
 def _values(endpoint: Endpoint) -> dict[str, str]:

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 from typing import Final
 
-FAILED: Final = 1
-USAGE: Final = 2
+EXIT_FAILURE: Final = 1
+EXIT_USAGE: Final = 2
 
 
 class CommandFailed(Exception):
     """The base class for errors shown to the user. The message gives the problem, the value and the remedy."""
 
-    status = FAILED
+    status = EXIT_FAILURE
 
 
-class UsageMistaken(CommandFailed):
+class UsageError(CommandFailed):
     """The command line, an alias or the environment is wrong."""
 
-    status = USAGE
+    status = EXIT_USAGE
 
 
-class Hopeless(CommandFailed):
+class FatalError(CommandFailed):
     """A fatal error that would make every other transfer of the command fail in the same way."""
 
 
@@ -32,7 +32,7 @@ class MalformedResponse(CommandFailed):
         self.reason = reason
 
 
-class Refused(CommandFailed):
+class S3ResponseError(CommandFailed):
     """The store replied with an error."""
 
     def __init__(self, status: int, code: str, message: str, region: str = "") -> None:
@@ -43,9 +43,9 @@ class Refused(CommandFailed):
         """The bucket's region, if the store named it."""
 
 
-class RefusedAlways(Refused, Hopeless):
+class FatalResponseError(S3ResponseError, FatalError):
     """The store rejects the credential or the bucket, and so every request."""
 
 
-class NotThere(Refused):
+class NotFoundError(S3ResponseError):
     """There is no such object, bucket or upload."""

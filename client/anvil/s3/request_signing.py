@@ -51,14 +51,14 @@ def signed_headers(
 ) -> dict[str, str]:
     """Return `headers` with the signature's headers added. Their names must be in lower case and include `host` and
     `x-amz-content-sha256`. `path` and `query` are already encoded, and `now` is in UTC."""
-    moment = now.strftime("%Y%m%dT%H%M%SZ")
-    signed = {**headers, "x-amz-date": moment}
+    timestamp = now.strftime("%Y%m%dT%H%M%SZ")
+    signed = {**headers, "x-amz-date": timestamp}
     if credential.session_token:
         signed["x-amz-security-token"] = credential.session_token
     names, lines = _canonical(signed)
     canonical = f"{method}\n{path}\n{query}\n{lines}\n{names}\n{signed['x-amz-content-sha256']}"
-    scope = _scope(moment, region, service)
-    signature = _signature(credential.secret_key, region, moment, scope, canonical, service)
+    scope = _scope(timestamp, region, service)
+    signature = _signature(credential.secret_key, region, timestamp, scope, canonical, service)
     claim = f"Credential={credential.access_key}/{scope}, SignedHeaders={names}, Signature={signature}"
     return {**signed, "authorization": f"{ALGORITHM} {claim}"}
 
@@ -76,26 +76,26 @@ def presigned_query(
 ) -> str:
     """Return the query of a URL that is valid for `expires_seconds`. The request must carry exactly these `headers`,
     which have lower-case names and include `host`. `path` is already encoded, and `now` is in UTC."""
-    moment = now.strftime("%Y%m%dT%H%M%SZ")
-    scope = _scope(moment, region)
+    timestamp = now.strftime("%Y%m%dT%H%M%SZ")
+    scope = _scope(timestamp, region)
     names, lines = _canonical(headers)
     parameters = [
         *query,
         ("X-Amz-Algorithm", ALGORITHM),
         ("X-Amz-Credential", f"{credential.access_key}/{scope}"),
-        ("X-Amz-Date", moment),
+        ("X-Amz-Date", timestamp),
         ("X-Amz-Expires", str(expires_seconds)),
         ("X-Amz-SignedHeaders", names),
     ]
     if credential.session_token:
         parameters.append(("X-Amz-Security-Token", credential.session_token))
-    written = encoded_query(parameters)
-    canonical = f"{method}\n{path}\n{written}\n{lines}\n{names}\n{UNSIGNED_PAYLOAD}"
-    return f"{written}&X-Amz-Signature={_signature(credential.secret_key, region, moment, scope, canonical)}"
+    query_string = encoded_query(parameters)
+    canonical = f"{method}\n{path}\n{query_string}\n{lines}\n{names}\n{UNSIGNED_PAYLOAD}"
+    return f"{query_string}&X-Amz-Signature={_signature(credential.secret_key, region, timestamp, scope, canonical)}"
 
 
-def _scope(moment: str, region: str, service: str = SERVICE) -> str:
-    return f"{moment[:8]}/{region}/{service}/{TERMINATOR}"
+def _scope(timestamp: str, region: str, service: str = SERVICE) -> str:
+    return f"{timestamp[:8]}/{region}/{service}/{TERMINATOR}"
 
 
 def _canonical(headers: Mapping[str, str]) -> tuple[str, str]:
@@ -105,10 +105,10 @@ def _canonical(headers: Mapping[str, str]) -> tuple[str, str]:
 
 
 def _signature(  # noqa: PLR0917
-    secret_key: str, region: str, moment: str, scope: str, canonical: str, service: str = SERVICE
+    secret_key: str, region: str, timestamp: str, scope: str, canonical: str, service: str = SERVICE
 ) -> str:
-    signer = _signer(secret_key, moment[:8], region, service).copy()
-    signer.update(string_to_sign(moment, scope, canonical.encode()))
+    signer = _signer(secret_key, timestamp[:8], region, service).copy()
+    signer.update(string_to_sign(timestamp, scope, canonical.encode()))
     return signer.hexdigest()
 
 

@@ -11,7 +11,7 @@ from botocore.model import OperationModel, ServiceModel
 from botocore.retries import standard
 
 from anvil.s3.backoff import backoff_seconds
-from anvil.s3.errors import Refused
+from anvil.s3.errors import S3ResponseError
 
 _OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
 """An empty operation model. S3's retry rules apply to all operations, so the large service model is not needed."""
@@ -22,7 +22,7 @@ _MAX_SECONDS: Final = 20.0
 
 def retry_delay(error: Exception, attempt: int, max_attempts: int) -> float | None:
     """Return the seconds to wait after attempt number `attempt` failed, or None to give up."""
-    if isinstance(error, Refused):
+    if isinstance(error, S3ResponseError):
         response = AWSResponse("", error.http_status, {}, None)
         # The reply to HEAD has no error code, and a 503 of S3 means SlowDown.
         code = "SlowDown" if error.code.startswith("503 ") else error.code

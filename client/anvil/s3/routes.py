@@ -14,10 +14,10 @@ from urllib.parse import SplitResult, urlsplit
 
 from anvil.s3.aws_settings import AwsSettings
 from anvil.s3.endpoints import Endpoint
-from anvil.s3.errors import UsageMistaken
+from anvil.s3.errors import UsageError
 
 BLOCK_BYTES: Final = 1 << 20
-SILENCE_SECONDS: Final = 60.0
+SOCKET_TIMEOUT_SECONDS: Final = 60.0
 _REGIONAL_AWS_URL: Final = re.compile(r"https://s3([.-][a-z]{2}(-[a-z]+)+-\d+)?\.amazonaws\.com(\.cn)?")
 """The endpoints that a redirect may replace with that of another region. A FIPS or VPC endpoint is never replaced."""
 
@@ -29,7 +29,7 @@ class Proxy:
 
 
 @dataclass(frozen=True, slots=True)
-class Route:
+class BucketRoute:
     scheme: str
     host: str
     base: str
@@ -42,15 +42,15 @@ class Route:
         return self.scheme == "https"
 
 
-class Router:
+class BucketRouter:
     """A thread-safe resolver that caches the route to each bucket."""
 
     def __init__(self, endpoint: Endpoint) -> None:
         self._endpoint = endpoint
-        self._routes: dict[str, Route] = {}
+        self._routes: dict[str, BucketRoute] = {}
         self.settings = endpoint.settings or AwsSettings(os.environ, reads_files=False)
 
-    def route(self, bucket: str) -> Route:
+    def route(self, bucket: str) -> BucketRoute:
         """Return the route to a bucket, or to the endpoint itself if `bucket` is empty."""
         if (found := self._routes.get(bucket)) is None:
             found = self._routes[bucket] = self._resolve(bucket, self._endpoint.region)
@@ -60,9 +60,9 @@ class Router:
         """Send later requests for `bucket` to the region that the store has named."""
         self._routes[bucket] = self._resolve(bucket, region)
 
-    def connect(self, route: Route) -> http.client.HTTPConnection:
+    def connect(self, route: BucketRoute) -> http.client.HTTPConnection:
         """Return a connection that opens its socket when it is first used."""
-        options: dict[str, Any] = {"timeout": SILENCE_SECONDS, "blocksize": BLOCK_BYTES}
+        options: dict[str, Any] = {"timeout": SOCKET_TIMEOUT_SECONDS, "blocksize": BLOCK_BYTES}
         proxy = route.proxy
         is_proxy_secure = proxy is not None and proxy.address.scheme == "https"
         host = route.host if proxy is None else proxy.address.netloc.rpartition("@")[2]
@@ -84,9 +84,9 @@ class Router:
                 return ssl.create_default_context(capath=bundle)
             return ssl.create_default_context(cafile=bundle or None)
         except OSError as error:
-            raise UsageMistaken(f"the CA bundle {bundle} cannot be read ({error}): check AWS_CA_BUNDLE") from error
+            raise UsageError(f"the CA bundle {bundle} cannot be read ({error}): check AWS_CA_BUNDLE") from error
 
-    def _resolve(self, bucket: str, region: str) -> Route:
+    def _resolve(self, bucket: str, region: str) -> BucketRoute:
         endpoint = self._endpoint
         url = f"{endpoint.url}/{bucket}" if bucket else endpoint.url
         is_redirected_at_aws = region != endpoint.region and _REGIONAL_AWS_URL.fullmatch(endpoint.url)
@@ -96,7 +96,7 @@ class Router:
             url = self.settings.bucket_url(endpoint.url, region, bucket)
         scheme, _, rest = url.partition("://")
         host, slash, base = rest.partition("/")
-        return Route(scheme, host, slash + base, region, _proxy(scheme, host))
+        return BucketRoute(scheme, host, slash + base, region, _proxy(scheme, host))
 
 
 class _TlsTunnel(http.client.HTTPSConnection):
@@ -114,7 +114,7 @@ class _TlsTunnel(http.client.HTTPSConnection):
         tunnel = HTTPSConnection(
             address.hostname or "",
             address.port or self.default_port,
-            timeout=SILENCE_SECONDS,
+            timeout=SOCKET_TIMEOUT_SECONDS,
             ssl_context=self._tls,
             proxy_config=ProxyConfig(self._tls, False, None, None),
         )

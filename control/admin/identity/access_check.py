@@ -14,17 +14,17 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from control.admin.identity.fields import owner_named, owner_value
+from control.admin.identity.fields import get_owner, owner_value
 from control.admin.tenancy import tenant_of
-from control.deployment import installed
-from control.explanations import AccessQuestion, Explanation
+from control.deployment import get_deployment
+from control.explanations import AccessQuery, Explanation
 from control.models import App, Bucket, IamGroup, IamRole
-from dataplane.access.actions import EVERYTHING
+from dataplane.access.actions import WILDCARD
 from dataplane.access.policy.catalog import ACTIONS
 from dataplane.errors import DomainError, InvalidArgument, NoSuchResource
 
 ACCESS_CHECK: Final = "control_access_check"
-MOST_SUGGESTED: Final = 500
+MAX_SUGGESTED: Final = 500
 _FIELDS: Final = ("who", "action", "resource", "source_ip", "policy")
 
 
@@ -40,13 +40,13 @@ class AccessCheckView(View):
     admin: ModelAdmin[Any] | None = None
 
     def get(self, request: HttpRequest) -> HttpResponse:
-        return self._answer(request, {name: request.GET.get(name, "") for name in _FIELDS})
+        return self._respond(request, {name: request.GET.get(name, "") for name in _FIELDS})
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
-        return self._answer(request, {name: request.POST.get(name, "") for name in _FIELDS})
+        return self._respond(request, {name: request.POST.get(name, "") for name in _FIELDS})
 
-    def _answer(self, request: HttpRequest, asked: dict[str, str]) -> HttpResponse:
+    def _respond(self, request: HttpRequest, asked: dict[str, str]) -> HttpResponse:
         assert self.admin is not None
         if not self.admin.has_view_permission(request):
             raise PermissionDenied
@@ -70,25 +70,25 @@ class AccessCheckView(View):
 
 def _explain(asked: dict[str, str], tenant_id: int | None) -> Explanation:
     """Evaluate the request in the form. `tenant_id`, if set, is the only tenant that the user may see."""
-    owner, explain = owner_named(asked["who"], tenant_id), installed().explain
+    owner, explain = get_owner(asked["who"], tenant_id), get_deployment().explain
     assert explain is not None, "every process of a node has it"
     if isinstance(owner, IamGroup):
         raise InvalidArgument("identity", asked["who"], "a group sends no requests; choose one of its apps.")
-    question = AccessQuestion(owner, asked["action"], asked["resource"], asked["source_ip"], policy=asked["policy"])
+    question = AccessQuery(owner, asked["action"], asked["resource"], asked["source_ip"], policy=asked["policy"])
     if tenant_id is not None:
-        _refuse_foreign(question.bucket, tenant_id)
+        _require_own_bucket(question.bucket, tenant_id)
     return explain(question)
 
 
-def _refuse_foreign(bucket: str, tenant_id: int) -> None:
+def _require_own_bucket(bucket: str, tenant_id: int) -> None:
     """Raise `NoSuchResource` for a bucket outside the tenant, to avoid revealing its existence, policy and ACL."""
-    if bucket not in ("", EVERYTHING) and not Bucket.objects.filter(tenant_id=tenant_id, name=bucket).exists():
+    if bucket not in ("", WILDCARD) and not Bucket.objects.filter(tenant_id=tenant_id, name=bucket).exists():
         raise NoSuchResource("bucket of your tenant", bucket[:128])
 
 
 def _identities(tenant_id: int | None) -> list[str]:
     """Return the apps and roles to suggest in the form. The user can also enter others."""
-    seen = Q() if tenant_id is None else Q(tenant=tenant_id)
-    apps = App.objects.filter(seen).select_related("tenant").order_by("tenant__name", "name")[:MOST_SUGGESTED]
-    roles = IamRole.objects.filter(seen).select_related("tenant").order_by("tenant__name", "name")[:MOST_SUGGESTED]
+    visible = Q() if tenant_id is None else Q(tenant=tenant_id)
+    apps = App.objects.filter(visible).select_related("tenant").order_by("tenant__name", "name")[:MAX_SUGGESTED]
+    roles = IamRole.objects.filter(visible).select_related("tenant").order_by("tenant__name", "name")[:MAX_SUGGESTED]
     return [*map(owner_value, apps), *map(owner_value, roles)]

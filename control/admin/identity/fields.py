@@ -16,48 +16,48 @@ from control.admin.base import ConsoleAdmin
 from control.models import App, IamGroup, IamPolicy, IamRole
 from control.services.iam import identity_policies, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
-from control.services.iam.entities import Owner
-from control.services.origin import Origin
+from control.services.iam.entities import PolicyOwner
+from control.services.origin import AuditOrigin
 from dataplane.errors import NoSuchResource
 
-_OF_AWS = "aws/"
+_AWS_PREFIX = "aws/"
 _KINDS: dict[str, type[App | IamGroup | IamRole]] = {"app": App, "group": IamGroup, "role": IamRole}
 Choices = list[tuple[str, str]]
 
 
-def many(label: str, **options: Any) -> forms.MultipleChoiceField:
+def multi_select_field(label: str, **options: Any) -> forms.MultipleChoiceField:
     return forms.MultipleChoiceField(required=False, label=label, widget=UnfoldAdminSelect2MultipleWidget, **options)
 
 
-def one(label: str, **options: Any) -> forms.ChoiceField:
+def select_field(label: str, **options: Any) -> forms.ChoiceField:
     return forms.ChoiceField(required=False, label=label, widget=UnfoldAdminSelect2Widget, **options)
 
 
-def named(rows: QuerySet[Any]) -> Choices:
+def name_choices(rows: QuerySet[Any]) -> Choices:
     return [(str(pk), name) for pk, name in rows.order_by("name").values_list("pk", "name")]
 
 
 def policy_choices(tenant_id: int) -> Choices:
     """Return the tenant's managed policies, followed by the AWS managed policies, most of which have no row."""
     return [
-        *named(IamPolicy.objects.filter(tenant_id=tenant_id)),
-        *((_OF_AWS + name, f"{name} (of AWS)") for name in sorted(AWS_POLICIES)),
+        *name_choices(IamPolicy.objects.filter(tenant_id=tenant_id)),
+        *((_AWS_PREFIX + name, f"{name} (of AWS)") for name in sorted(AWS_POLICIES)),
     ]
 
 
 def policy_value(policy: IamPolicy | None) -> str:
     if policy is None:
         return ""
-    return str(policy.pk) if policy.tenant_id is not None else _OF_AWS + policy.name
+    return str(policy.pk) if policy.tenant_id is not None else _AWS_PREFIX + policy.name
 
 
-def chosen_policy(owner: Owner, value: str) -> IamPolicy | None:
-    if value.startswith(_OF_AWS):
-        return managed_policies.of_aws(value.removeprefix(_OF_AWS))
+def chosen_policy(owner: PolicyOwner, value: str) -> IamPolicy | None:
+    if value.startswith(_AWS_PREFIX):
+        return managed_policies.get_aws_policy(value.removeprefix(_AWS_PREFIX))
     return IamPolicy.objects.filter(tenant_id=owner.tenant_id, pk=value).first() if value else None
 
 
-def attach_only(owner: Owner, values: list[str], origin: Origin) -> None:
+def set_attached_policies(owner: PolicyOwner, values: list[str], origin: AuditOrigin) -> None:
     """Attach the selected managed policies to `owner` and detach all others."""
     wanted = {policy.pk: policy for value in values if (policy := chosen_policy(owner, value)) is not None}
     present = {policy.pk: policy for policy in owner.policies.all()}
@@ -67,20 +67,20 @@ def attach_only(owner: Owner, values: list[str], origin: Origin) -> None:
         identity_policies.attach(owner, wanted[pk], origin=origin)
 
 
-def bound_by(owner: App | IamRole, value: str, origin: Origin) -> None:
+def update_boundary(owner: App | IamRole, value: str, origin: AuditOrigin) -> None:
     """Set the owner's permissions boundary. An empty value removes it."""
     boundary = chosen_policy(owner, value)
     if boundary != owner.boundary:
         identity_policies.set_boundary(owner, boundary, origin=origin)
 
 
-def owner_value(owner: Owner) -> str:
+def owner_value(owner: PolicyOwner) -> str:
     """Return the form value that identifies an app, group or role, such as `app acme/web`."""
     kind = next(kind for kind, model in _KINDS.items() if isinstance(owner, model))
     return f"{kind} {owner.tenant.name}/{owner.name}"
 
 
-def owner_named(value: str, tenant_id: int | None = None) -> Owner:
+def get_owner(value: str, tenant_id: int | None = None) -> PolicyOwner:
     """Return the app, group or role for a form value.
 
     Raises `NoSuchResource` if it does not exist, or if `tenant_id` is given and it belongs to another tenant.
@@ -94,7 +94,7 @@ def owner_named(value: str, tenant_id: int | None = None) -> Owner:
     return found
 
 
-def inline_links(owner: Owner) -> str:
+def inline_links(owner: PolicyOwner) -> str:
     """Return HTML links to the owner's inline policies, followed by a link for adding one."""
     rows = owner.inline_policies.order_by("name").values_list("pk", "name")
     links = [(reverse("admin:control_iaminlinepolicy_change", args=[pk]), name) for pk, name in rows]
@@ -110,11 +110,11 @@ class OwnerAdmin(ConsoleAdmin):
         js = ("control/choosers.js",)
 
     @admin.display(description="Policies")
-    def attached(self, owner: Owner) -> str:
+    def attached(self, owner: PolicyOwner) -> str:
         return ", ".join(owner.policies.values_list("name", flat=True)) or "none"
 
     @admin.display(description="Inline policies")
-    def inline(self, owner: Owner) -> str:
+    def inline(self, owner: PolicyOwner) -> str:
         return inline_links(owner)
 
     @admin.display(description="Permissions boundary")

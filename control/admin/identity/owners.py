@@ -11,23 +11,23 @@ from django.utils.html import format_html
 from control.admin.base import ConsoleAdmin, ServiceForm
 from control.admin.identity.fields import (
     OwnerAdmin,
-    attach_only,
-    bound_by,
-    many,
-    named,
-    one,
+    multi_select_field,
+    name_choices,
     policy_choices,
     policy_value,
+    select_field,
+    set_attached_policies,
+    update_boundary,
 )
-from control.admin.identity.policies import document_field, readable
-from control.admin.identity.policy_warnings import PolicyWarnings
-from control.deployment import installed
+from control.admin.identity.policies import document_field, pretty_json
+from control.admin.identity.policy_warnings import PolicyWarningsAdmin
+from control.deployment import get_deployment
 from control.models import App, IamGroup, IamRole, OpenIdProvider
 from control.services.iam import groups, policy_problems, roles
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.access.policy.principals import ROOT_APP
 
-_TRUST = {
+_TRUST_POLICY_TEMPLATE = {
     "Version": "2012-10-17",
     "Statement": [
         {"Effect": "Allow", "Principal": {"AWS": "arn:aws:iam::TENANT:user/APP"}, "Action": "sts:AssumeRole"}
@@ -40,13 +40,13 @@ class GroupAddForm(ServiceForm):
         model = IamGroup
         fields = ["tenant", "name"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> IamGroup:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> IamGroup:
         return groups.create(given["tenant"].pk, given["name"], path="/", origin=origin)
 
 
 class GroupChangeForm(ServiceForm):
-    members = many("Apps", help_text="What the policies of the group say, they say of each of them.")
-    attached = many("Policies")
+    members = multi_select_field("Apps", help_text="What the policies of the group say, they say of each of them.")
+    attached = multi_select_field("Policies")
 
     class Meta:
         model = IamGroup
@@ -55,13 +55,13 @@ class GroupChangeForm(ServiceForm):
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         group = self.instance
-        self.fields["members"].choices = named(group.tenant.apps.exclude(name=ROOT_APP))  # type: ignore[attr-defined]
+        self.fields["members"].choices = name_choices(group.tenant.apps.exclude(name=ROOT_APP))  # type: ignore[attr-defined]
         self.fields["attached"].choices = policy_choices(group.tenant_id)  # type: ignore[attr-defined]
         self.initial["members"] = [str(pk) for pk in group.apps.values_list("pk", flat=True)]
         self.initial["attached"] = [policy_value(policy) for policy in group.policies.all()]
 
     @transaction.atomic
-    def change(self, row: IamGroup, given: dict[str, Any], origin: Origin) -> IamGroup:
+    def change(self, row: IamGroup, given: dict[str, Any], origin: AuditOrigin) -> IamGroup:
         if given["name"] != row.name:
             groups.update(row, name=given["name"], path=None, origin=origin)
         wanted = {app.pk: app for app in App.objects.filter(tenant_id=row.tenant_id, pk__in=given["members"])}
@@ -70,7 +70,7 @@ class GroupChangeForm(ServiceForm):
             groups.remove(row, present[pk], origin=origin)
         for pk in wanted.keys() - present.keys():
             groups.add(row, wanted[pk], origin=origin)
-        attach_only(row, given["attached"], origin)
+        set_attached_policies(row, given["attached"], origin)
         return row
 
 
@@ -86,7 +86,7 @@ class IamGroupAdmin(OwnerAdmin):
     removable = True
     tenant_paths = ("tenant",)
 
-    def remove(self, row: IamGroup, origin: Origin) -> None:
+    def remove(self, row: IamGroup, origin: AuditOrigin) -> None:
         groups.delete(row, origin=origin)
 
     @admin.display(description="Apps")
@@ -95,13 +95,13 @@ class IamGroupAdmin(OwnerAdmin):
 
 
 class RoleAddForm(ServiceForm):
-    trust = document_field("Trust policy", _TRUST, help_text="Who may assume the role.")
+    trust = document_field("Trust policy", _TRUST_POLICY_TEMPLATE, help_text="Who may assume the role.")
 
     class Meta:
         model = IamRole
         fields = ["tenant", "name", "description"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> IamRole:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> IamRole:
         return roles.create(
             given["tenant"].pk,
             given["name"],
@@ -111,15 +111,15 @@ class RoleAddForm(ServiceForm):
             max_session_seconds=roles.SESSION_SECONDS[0],
             tags={},
             boundary=None,
-            accountless=bool(installed().accountless_tenant),
+            accountless=bool(get_deployment().accountless_tenant),
             origin=origin,
         )
 
 
 class RoleChangeForm(ServiceForm):
     trust = document_field("Trust policy", help_text="Who may assume the role.")
-    attached = many("Policies")
-    bounded = one("Permissions boundary", help_text="What this policy does not allow, no other one allows.")
+    attached = multi_select_field("Policies")
+    bounded = select_field("Permissions boundary", help_text="What this policy does not allow, no other one allows.")
 
     class Meta:
         model = IamRole
@@ -130,28 +130,28 @@ class RoleChangeForm(ServiceForm):
         role, choices = self.instance, policy_choices(self.instance.tenant_id)
         self.fields["attached"].choices = choices  # type: ignore[attr-defined]
         self.fields["bounded"].choices = [("", "none"), *choices]  # type: ignore[attr-defined]
-        self.initial["trust"] = readable(role.trust_policy)
+        self.initial["trust"] = pretty_json(role.trust_policy)
         self.initial["attached"] = [policy_value(policy) for policy in role.policies.all()]
         self.initial["bounded"] = policy_value(role.boundary)
 
     @transaction.atomic
-    def change(self, row: IamRole, given: dict[str, Any], origin: Origin) -> IamRole:
+    def change(self, row: IamRole, given: dict[str, Any], origin: AuditOrigin) -> IamRole:
         roles.update(
             row,
             description=given["description"],
             max_session_seconds=given["max_session_seconds"],
             trust_policy=given["trust"],
-            accountless=bool(installed().accountless_tenant),
+            accountless=bool(get_deployment().accountless_tenant),
             origin=origin,
         )
-        attach_only(row, given["attached"], origin)
-        bound_by(row, given["bounded"], origin)
+        set_attached_policies(row, given["attached"], origin)
+        update_boundary(row, given["bounded"], origin)
         return row
 
 
 @admin.register(IamRole)
-class IamRoleAdmin(PolicyWarnings, OwnerAdmin):
-    find_problems = policy_problems.of_trust_policies
+class IamRoleAdmin(PolicyWarningsAdmin, OwnerAdmin):
+    find_problems = policy_problems.check_trust_policies
     list_display = ("name", "tenant", "path", "created_at")
     list_filter = ("tenant",)
     list_select_related = ("tenant",)
@@ -165,12 +165,12 @@ class IamRoleAdmin(PolicyWarnings, OwnerAdmin):
     removable = True
     tenant_paths = ("tenant",)
 
-    def remove(self, row: IamRole, origin: Origin) -> None:
+    def remove(self, row: IamRole, origin: AuditOrigin) -> None:
         roles.delete(row, origin=origin)
 
     @admin.display(description="Trust policy")
     def trust(self, role: IamRole) -> str:
-        return format_html("<pre>{}</pre>", readable(role.trust_policy))
+        return format_html("<pre>{}</pre>", pretty_json(role.trust_policy))
 
 
 @admin.register(OpenIdProvider)

@@ -13,16 +13,16 @@ from django.urls import reverse
 from django.utils.html import format_html
 from unfold.widgets import UnfoldAdminSelectWidget, UnfoldAdminTextareaWidget, UnfoldAdminTextInputWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm, counted, rows_of
-from control.admin.identity.fields import owner_named, owner_value
-from control.admin.identity.policy_warnings import PolicyWarnings
+from control.admin.base import ConsoleAdmin, ServiceForm, count_label, related_rows_link
+from control.admin.identity.fields import get_owner, owner_value
+from control.admin.identity.policy_warnings import PolicyWarningsAdmin
 from control.admin.tenancy import tenant_of
 from control.models import IamInlinePolicy, IamPolicy, IamPolicyVersion
 from control.services.iam import identity_policies, managed_policies, policy_problems
-from control.services.iam.entities import Owner
-from control.services.origin import Origin
+from control.services.iam.entities import PolicyOwner
+from control.services.origin import AuditOrigin
 
-_NEW = {
+_POLICY_TEMPLATE = {
     "Version": "2012-10-17",
     "Statement": [
         {
@@ -45,19 +45,19 @@ def document_field(label: str, new: dict[str, Any] | None = None, **options: Any
     )
 
 
-def readable(text: str) -> str:
+def pretty_json(text: str) -> str:
     """Pretty-print a JSON document for editing."""
     return json.dumps(json.loads(text), indent=2, ensure_ascii=False)
 
 
 class PolicyAddForm(ServiceForm):
-    document = document_field("Document", _NEW)
+    document = document_field("Document", _POLICY_TEMPLATE)
 
     class Meta:
         model = IamPolicy
         fields = ["tenant", "name", "description"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> IamPolicy:
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> IamPolicy:
         text, description = given["document"], given["description"]
         return managed_policies.create(
             given["tenant"].pk, given["name"], text, path="/", description=description, tags={}, origin=origin
@@ -80,13 +80,13 @@ class PolicyChangeForm(ServiceForm):
         super().__init__(*arguments, **options)
         numbers = self.instance.versions.order_by("-number").values_list("number", flat=True)
         self.fields["version"].choices = [(str(number), f"v{number}") for number in numbers]  # type: ignore[attr-defined]
-        self.initial["document"] = readable(managed_policies.text_of(self.instance))
+        self.initial["document"] = pretty_json(managed_policies.text_of(self.instance))
         self.initial["version"] = str(self.instance.default_version)
 
-    def change(self, row: IamPolicy, given: dict[str, Any], origin: Origin) -> IamPolicy:
+    def change(self, row: IamPolicy, given: dict[str, Any], origin: AuditOrigin) -> IamPolicy:
         text, number = given["document"].replace("\r\n", "\n"), int(given["version"])
         present = managed_policies.text_of(row)
-        if text not in (present, readable(present)):
+        if text not in (present, pretty_json(present)):
             managed_policies.add_version(row, text, as_default=True, origin=origin)
         elif number != row.default_version:
             managed_policies.set_default(row, number, origin=origin)
@@ -94,8 +94,8 @@ class PolicyChangeForm(ServiceForm):
 
 
 @admin.register(IamPolicy)
-class IamPolicyAdmin(PolicyWarnings):
-    find_problems = policy_problems.of_managed_policies
+class IamPolicyAdmin(PolicyWarningsAdmin):
+    find_problems = policy_problems.check_managed_policies
     list_display = ("name", "tenant", "path", "updated_at")
     list_filter = ("tenant",)
     list_select_related = ("tenant",)
@@ -115,21 +115,21 @@ class IamPolicyAdmin(PolicyWarnings):
     def has_delete_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         return (obj is None or obj.tenant_id is not None) and super().has_delete_permission(request, obj)
 
-    def remove(self, row: IamPolicy, origin: Origin) -> None:
+    def remove(self, row: IamPolicy, origin: AuditOrigin) -> None:
         managed_policies.delete(row, origin=origin)
 
     @admin.display(description="Document")
     def document(self, policy: IamPolicy) -> str:
-        return format_html("<pre>{}</pre>", readable(managed_policies.text_of(policy)))
+        return format_html("<pre>{}</pre>", pretty_json(managed_policies.text_of(policy)))
 
     @admin.display(description="Versions")
     def versions(self, policy: IamPolicy) -> str:
-        return rows_of(policy, "iampolicyversion", policy.versions.all(), "version", field="policy")
+        return related_rows_link(policy, "iampolicyversion", policy.versions.all(), "version", field="policy")
 
     @admin.display(description="Attached to")
     def used_by(self, policy: IamPolicy) -> str:
         kinds = {"app": policy.apps, "group": policy.groups, "role": policy.roles}
-        return ", ".join(counted(rows.count(), kind) for kind, rows in kinds.items())
+        return ", ".join(count_label(rows.count(), kind) for kind, rows in kinds.items())
 
 
 @admin.register(IamPolicyVersion)
@@ -142,7 +142,7 @@ class IamPolicyVersionAdmin(ConsoleAdmin):
     removable = True
     tenant_paths = ("policy__tenant",)
 
-    def remove(self, row: IamPolicyVersion, origin: Origin) -> None:
+    def remove(self, row: IamPolicyVersion, origin: AuditOrigin) -> None:
         managed_policies.delete_version(row.policy, row.number, origin=origin)
 
     @admin.display(description="Version", ordering="number")
@@ -155,7 +155,7 @@ class IamPolicyVersionAdmin(ConsoleAdmin):
 
     @admin.display(description="Document")
     def document(self, row: IamPolicyVersion) -> str:
-        return format_html("<pre>{}</pre>", readable(row.text))
+        return format_html("<pre>{}</pre>", pretty_json(row.text))
 
 
 class InlinePolicyAddForm(ServiceForm):
@@ -163,7 +163,7 @@ class InlinePolicyAddForm(ServiceForm):
         widget=UnfoldAdminTextInputWidget(attrs={"readonly": True}),
         help_text="Begin at the page of an app, a group or a role.",
     )
-    text = document_field("Document", _NEW)
+    text = document_field("Document", _POLICY_TEMPLATE)
 
     class Meta:
         model = IamInlinePolicy
@@ -171,10 +171,10 @@ class InlinePolicyAddForm(ServiceForm):
 
     field_order = ["owner", "name", "text"]
 
-    def create(self, given: dict[str, Any], origin: Origin) -> IamInlinePolicy:
-        owner = owner_named(given["owner"], tenant_of(self.request))
+    def create(self, given: dict[str, Any], origin: AuditOrigin) -> IamInlinePolicy:
+        owner = get_owner(given["owner"], tenant_of(self.request))
         identity_policies.put_inline(owner, given["name"], given["text"], origin=origin)
-        return identity_policies.inline(owner, given["name"])
+        return identity_policies.get_inline(owner, given["name"])
 
 
 class InlinePolicyChangeForm(ServiceForm):
@@ -186,17 +186,17 @@ class InlinePolicyChangeForm(ServiceForm):
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self.initial["text"] = readable(self.instance.text)
+        self.initial["text"] = pretty_json(self.instance.text)
 
     @transaction.atomic
-    def change(self, row: IamInlinePolicy, given: dict[str, Any], origin: Origin) -> IamInlinePolicy:
+    def change(self, row: IamInlinePolicy, given: dict[str, Any], origin: AuditOrigin) -> IamInlinePolicy:
         identity_policies.put_inline(_owner_of(row), row.name, given["text"], origin=origin)
         return row
 
 
 @admin.register(IamInlinePolicy)
-class IamInlinePolicyAdmin(PolicyWarnings):
-    find_problems = policy_problems.of_inline_policies
+class IamInlinePolicyAdmin(PolicyWarningsAdmin):
+    find_problems = policy_problems.check_inline_policies
     list_display = ("name", "owner")
     list_select_related = ("app__tenant", "group__tenant", "role__tenant")
     search_fields = ("name", "app__name", "group__name", "role__name")
@@ -206,16 +206,16 @@ class IamInlinePolicyAdmin(PolicyWarnings):
     removable = True
     tenant_paths = ("app__tenant", "group__tenant", "role__tenant")
 
-    def remove(self, row: IamInlinePolicy, origin: Origin) -> None:
+    def remove(self, row: IamInlinePolicy, origin: AuditOrigin) -> None:
         identity_policies.delete_inline(_owner_of(row), row.name, origin=origin)
 
     def response_add(self, request: HttpRequest, obj: Any, post_url_continue: str | None = None) -> HttpResponse:
-        return self._back(obj)
+        return self._redirect_to_owner(obj)
 
     def response_change(self, request: HttpRequest, obj: Any) -> HttpResponse:
-        return self._back(obj)
+        return self._redirect_to_owner(obj)
 
-    def _back(self, row: IamInlinePolicy) -> HttpResponse:
+    def _redirect_to_owner(self, row: IamInlinePolicy) -> HttpResponse:
         """Redirect to the page of the app, group or role that owns the policy."""
         owner = _owner_of(row)
         return HttpResponseRedirect(reverse(f"admin:control_{owner._meta.model_name}_change", args=[owner.pk]))
@@ -226,10 +226,10 @@ class IamInlinePolicyAdmin(PolicyWarnings):
 
     @admin.display(description="Document")
     def document(self, row: IamInlinePolicy) -> str:
-        return format_html("<pre>{}</pre>", readable(row.text))
+        return format_html("<pre>{}</pre>", pretty_json(row.text))
 
 
-def _owner_of(row: IamInlinePolicy) -> Owner:
+def _owner_of(row: IamInlinePolicy) -> PolicyOwner:
     owner = row.app or row.group or row.role
     assert owner is not None, "a constraint of the table"
     return owner

@@ -13,10 +13,10 @@ from django.http import HttpRequest
 from control.admin.base import ConsoleAdmin
 from control.services.iam.policy_problems import PolicyProblem
 
-MOST_WARNINGS = 5
+MAX_WARNINGS = 5
 
 
-class PolicyWarnings(ConsoleAdmin):
+class PolicyWarningsAdmin(ConsoleAdmin):
     """Shows the problems of the rows on a list page, and those of a row on its own page."""
 
     find_problems: ClassVar[Callable[[QuerySet[Any]], Iterator[PolicyProblem]]]
@@ -32,8 +32,8 @@ class PolicyWarnings(ConsoleAdmin):
         return super().render_change_form(request, context, *args, **kwargs)
 
     def _warn(self, request: HttpRequest, ids: list[int]) -> None:
-        found = list(islice(type(self).find_problems(self.model.objects.filter(pk__in=ids)), MOST_WARNINGS + 1))
-        for each in found[:MOST_WARNINGS]:
+        found = list(islice(type(self).find_problems(self.model.objects.filter(pk__in=ids)), MAX_WARNINGS + 1))
+        for each in found[:MAX_WARNINGS]:
             messages.warning(request, f"The {each.policy} of {each.tenant} does not work as written: {each.problem}")
-        if len(found) > MOST_WARNINGS:
+        if len(found) > MAX_WARNINGS:
             messages.warning(request, "There are more such problems. `anvil policy check` lists all of them.")

@@ -20,17 +20,17 @@ from control.admin.object_browser.deletions import DeletionView
 from control.admin.object_browser.object_detail import OBJECT, ObjectView
 from control.admin.object_browser.search import SearchView
 from control.admin.object_browser.uploads import UploadView
-from control.admin.object_browser.views import FOLDER, SEARCH, BucketView, Crumb, may_write, store_endpoint
+from control.admin.object_browser.views import FOLDER, SEARCH, Breadcrumb, BucketView, may_write, store_endpoint
 from control.admin.search_indexes import index_urls
 from control.models import BucketPhase
 from control.object_access import audit_trail
-from control.object_access.client import FOLDER_END, StoreRefusal
+from control.object_access.client import DELIMITER, GatewayError
 from control.object_access.file_names import attachment
 from control.object_access.previews import download_name
 
 BUCKETS, DOWNLOAD, UPLOAD, DELETION = "control_objects", "control_download", "control_upload", "control_deletion"
 PAGE_LENGTH = 100
-VERSIONS_AT_ONCE = 1000
+VERSIONS_PER_PAGE = 1000
 DOWNLOAD_SECONDS = 3600
 """The lifetime of a download URL, within which a download can be started or resumed."""
 
@@ -125,20 +125,20 @@ class FolderView(BucketView):
     def _show_deleted(self, request: HttpRequest) -> HttpResponse:
         """List the objects hidden by delete markers. Each page scans a fixed number of versions, so it can be empty."""
         prefix, after, version = (request.GET.get(name, "") for name in ("prefix", "after", "after_version"))
-        page = self.objects.list_deleted(prefix, after=(after, version), limit=VERSIONS_AT_ONCE)
-        following = {"prefix": prefix, "deleted": "1", "after": page.next_key, "after_version": page.next_version}
+        page = self.objects.list_deleted(prefix, after=(after, version), limit=VERSIONS_PER_PAGE)
+        next_params = {"prefix": prefix, "deleted": "1", "after": page.next_key, "after_version": page.next_version}
         context = {
             "prefix": prefix,
             "after": after,
             "crumbs": self.crumbs(prefix),
             "folders": [
-                Crumb(each[len(prefix) :], self.address(FOLDER, prefix=each, deleted="1")) for each in page.folders
+                Breadcrumb(each[len(prefix) :], self.address(FOLDER, prefix=each, deleted="1")) for each in page.folders
             ],
             "deleted": [
                 (each.key[len(prefix) :], self.address(OBJECT, key=each.key), each.modified) for each in page.versions
             ],
             "folder_url": self.address(FOLDER, prefix=prefix),
-            "next_url": self.address(FOLDER, **following) if page.next_key else "",
+            "next_url": self.address(FOLDER, **next_params) if page.next_key else "",
         }
         return self.render(request, "control/admin/objects_deleted.html", context)
 
@@ -151,13 +151,13 @@ class FolderView(BucketView):
         if not name:
             messages.error(request, "A folder needs a name.")
             return HttpResponseRedirect(self.address(FOLDER, prefix=prefix))
-        folder = f"{prefix}{name}{FOLDER_END}"
+        folder = f"{prefix}{name}{DELIMITER}"
         try:
             self.objects.ask("PUT", folder)
-        except StoreRefusal as refusal:
+        except GatewayError as refusal:
             messages.error(request, str(refusal))
             return HttpResponseRedirect(self.address(FOLDER, prefix=prefix))
-        audit_trail.note(origin_of(request), "object.create_folder", self.bucket, folder, identity=self.acting_as)
+        audit_trail.record(origin_of(request), "object.create_folder", self.bucket, folder, identity=self.acting_as)
         return HttpResponseRedirect(self.address(FOLDER, prefix=folder))
 
 

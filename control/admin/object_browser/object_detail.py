@@ -14,22 +14,22 @@ from anvil.s3.protocol import Version
 from control.admin.base import origin_of
 from control.admin.object_browser.views import BucketView, may_write, page_origin, store_endpoint
 from control.object_access import audit_trail, details
-from control.object_access.client import FOLDER_END, StoreRefusal
-from control.object_access.details import DESCRIPTIVE, METADATA, Details
-from control.object_access.locks import MODES, lock_of, set_legal_hold, set_retention
+from control.object_access.client import DELIMITER, GatewayError
+from control.object_access.details import EDITABLE_HEADERS, METADATA_PREFIX, ObjectDetails
+from control.object_access.locks import MODES, parse_lock_headers, set_legal_hold, set_retention
 from control.object_access.previews import TEXT_TYPE, download_name, preview_of
 
 OBJECT = "control_object"
 PREVIEW_SECONDS = 6 * 3600
 """The lifetime of a preview URL. It is long because a video is fetched in ranges while it plays."""
-TEXT_BYTES = 256 * 1024
+TEXT_PREVIEW_BYTES = 256 * 1024
 """The number of leading bytes shown in the preview of a text, table or document."""
 INLINE = (("response-content-disposition", "inline"),)
-SHARES = {"3600": "1 hour", "86400": "1 day", "604800": "7 days"}
-LOCKING = ("retain", "hold", "release")
+SHARE_DURATIONS = {"3600": "1 hour", "86400": "1 day", "604800": "7 days"}
+LOCK_ACTIONS = ("retain", "hold", "release")
 """The Object Lock actions, which modify a version in place and redirect back to that version's page."""
 MAX_TAGS = 10
-FIELDS = 5
+BLANK_METADATA_FIELDS = 5
 """The number of empty fields offered for new metadata."""
 
 
@@ -49,7 +49,7 @@ class ObjectView(BucketView):
         found, refusal = None, ""
         try:
             found = details.describe(self.objects, key, version)
-        except StoreRefusal as error:
+        except GatewayError as error:
             if not versions:
                 raise
             is_hidden = versions[0].is_marker and not version
@@ -61,14 +61,14 @@ class ObjectView(BucketView):
             "download_url": self.address("control_download", key=key, version=version),
             "versions": [self._row(key, each) for each in versions],
             "shared_url": self._shared_url(request, key, version),
-            "shared_for": SHARES.get(str(self.shared_seconds), ""),
-            **self._about(key, version, found),
+            "shared_for": SHARE_DURATIONS.get(str(self.shared_seconds), ""),
+            **self._object_context(key, version, found),
         }
         if found is not None:
             context |= self._preview(request, found, version)
         return self.render(request, "control/admin/object.html", context)
 
-    def _about(self, key: str, version: str, found: Details | None) -> dict[str, Any]:
+    def _object_context(self, key: str, version: str, found: ObjectDetails | None) -> dict[str, Any]:
         tags = details.tags_if_allowed(self.objects, key, version) if found else None
         target = details.link_target(self.objects, found) if found else None
         return {
@@ -78,14 +78,14 @@ class ObjectView(BucketView):
             "name": download_name(key),
             "version": version,
             "found": found,
-            "crumbs": self.crumbs(key.rstrip(FOLDER_END)),
+            "crumbs": self.crumbs(key.rstrip(DELIMITER)),
             "tags": tags,
             "tag_fields": [*(tags or {}).items(), *[("", "")] * MAX_TAGS][:MAX_TAGS],
-            "metadata_fields": [*found.metadata.items(), *[("", "")] * FIELDS] if found else [],
+            "metadata_fields": [*found.metadata.items(), *[("", "")] * BLANK_METADATA_FIELDS] if found else [],
             "properties": _properties(found) if found else [],
-            "descriptive": [(name, found.headers.get(name, "")) for name in DESCRIPTIVE] if found else [],
-            "shares": SHARES,
-            "lock": lock_of(found.headers) if found and self.bucket.object_lock else None,
+            "descriptive": [(name, found.headers.get(name, "")) for name in EDITABLE_HEADERS] if found else [],
+            "shares": SHARE_DURATIONS,
+            "lock": parse_lock_headers(found.headers) if found and self.bucket.object_lock else None,
             "lock_modes": MODES,
         }
 
@@ -96,7 +96,7 @@ class ObjectView(BucketView):
             self.address("control_download", key=key, version=version.id),
         )
 
-    def _preview(self, request: HttpRequest, found: Details, version: str) -> dict[str, Any]:
+    def _preview(self, request: HttpRequest, found: ObjectDetails, version: str) -> dict[str, Any]:
         """Return the template context for the object's preview, if it has one.
 
         The browser loads it directly from the store, with a content type that cannot execute as a console page.
@@ -113,8 +113,8 @@ class ObjectView(BucketView):
         url = self.objects.url(
             endpoint, method, found.key, query=query, origin=page_origin(request), expires_seconds=PREVIEW_SECONDS
         )
-        cut = preview.content_type == TEXT_TYPE and found.size > TEXT_BYTES
-        return {"preview": preview, "preview_url": url, "text_bytes": TEXT_BYTES, "preview_is_cut": cut}
+        truncated = preview.content_type == TEXT_TYPE and found.size > TEXT_PREVIEW_BYTES
+        return {"preview": preview, "preview_url": url, "text_bytes": TEXT_PREVIEW_BYTES, "preview_is_cut": truncated}
 
     def _shared_url(self, request: HttpRequest, key: str, version: str) -> str:
         """Return the presigned share link, if one was requested.
@@ -125,7 +125,7 @@ class ObjectView(BucketView):
         if not seconds:
             return ""
         query = [("versionId", version)] if version else []
-        objects = self.lasting_objects(request, seconds)
+        objects = self.bucket_client(request, seconds)
         endpoint = store_endpoint(request, objects.access)
         return objects.url(endpoint, "GET", key, query=query, origin=page_origin(request), expires_seconds=seconds)
 
@@ -135,9 +135,9 @@ class ObjectView(BucketView):
         action = request.POST.get("action", "")
         if not may_write(request):
             raise PermissionDenied
-        if action == "share" and request.POST.get("share") in SHARES:
+        if action == "share" and request.POST.get("share") in SHARE_DURATIONS:
             self.shared_seconds = int(request.POST["share"])
-            audit_trail.note(
+            audit_trail.record(
                 origin_of(request),
                 "object.share",
                 self.bucket,
@@ -147,25 +147,25 @@ class ObjectView(BucketView):
             )
             return self.get(request)
         try:
-            said = self._change(request, key, version, action)
-        except StoreRefusal as refusal:
+            message = self._apply_action(request, key, version, action)
+        except GatewayError as refusal:
             messages.error(request, str(refusal))
         else:
-            audit_trail.note(
+            audit_trail.record(
                 origin_of(request), f"object.{action}", self.bucket, key, identity=self.acting_as, version=version
             )
-            messages.success(request, said)
-        return HttpResponseRedirect(self.address(OBJECT, key=key, version=version if action in LOCKING else ""))
+            messages.success(request, message)
+        return HttpResponseRedirect(self.address(OBJECT, key=key, version=version if action in LOCK_ACTIONS else ""))
 
-    def _change(self, request: HttpRequest, key: str, version: str, action: str) -> str:
+    def _apply_action(self, request: HttpRequest, key: str, version: str, action: str) -> str:
         """Apply an action to the object and return a confirmation message."""
         match action:
             case "tag":
                 details.set_tags(self.objects, key, _pairs(request, "tag"))
                 return "The tags were saved."
             case "describe":
-                given = {f"{METADATA}{name}".lower(): value for name, value in _pairs(request, "metadata")}
-                given |= {name: value for name in DESCRIPTIVE if (value := request.POST.get(name, "").strip())}
+                given = {f"{METADATA_PREFIX}{name}".lower(): value for name, value in _pairs(request, "metadata")}
+                given |= {name: value for name in EDITABLE_HEADERS if (value := request.POST.get(name, "").strip())}
                 before = details.set_metadata(self.objects, key, given)
                 if any(name.startswith("x-amz-object-lock-") for name in before.headers):
                     return "The metadata was saved as a new version. Retention and legal hold stay with the old one."
@@ -176,7 +176,7 @@ class ObjectView(BucketView):
             case "delete_version" | "undelete":  # Undeleting removes the delete marker.
                 refused = details.delete(self.objects, [(key, version)])
                 if refused:
-                    raise StoreRefusal(409, "", refused[0])
+                    raise GatewayError(409, "", refused[0])
                 return "The object is back." if action == "undelete" else "The version was deleted."
             case "retain":
                 mode, until, bypass = (
@@ -192,7 +192,7 @@ class ObjectView(BucketView):
         raise PermissionDenied(f"There is no action {action!r}.")
 
 
-def _properties(found: Details) -> list[tuple[str, str]]:
+def _properties(found: ObjectDetails) -> list[tuple[str, str]]:
     """Return the label and value of each optional property that the object has."""
     headers = found.headers
     shown = {

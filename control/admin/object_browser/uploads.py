@@ -11,9 +11,9 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
-from control.admin.object_browser.views import ScriptView, may_write, page_origin, store_endpoint
+from control.admin.object_browser.views import BucketJsonView, may_write, page_origin, store_endpoint
 from control.object_access import audit_trail
-from control.object_access.uploads import Uploads
+from control.object_access.uploads import BrowserUploads
 from dataplane.objects.settings import MAX_OBJECT_BYTES
 
 MAX_KEY_BYTES = 1024
@@ -21,22 +21,22 @@ _AUDITED_STEPS = {"whole": "object.upload", "finish": "object.complete_upload", 
 """The audit actions for steps that change an object or end an upload. A script can call them without `begin`."""
 
 
-class UploadView(ScriptView):
+class UploadView(BucketJsonView):
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
         try:
-            asked = json.loads(request.body)
-            key, step = str(asked.get("key", "")), str(asked["step"])
+            body = json.loads(request.body)
+            key, step = str(body.get("key", "")), str(body["step"])
             key_bytes = len(key.encode())
             upload_id, number, size = (
-                str(asked.get("upload", "")),
-                int(asked.get("number", 0)),
-                int(asked.get("size", 0)),
+                str(body.get("upload", "")),
+                int(body.get("number", 0)),
+                int(body.get("size", 0)),
             )
         except (ValueError, KeyError, TypeError, AttributeError, OverflowError):
-            return self.misunderstood()
+            return self.malformed_request()
         origin = request.headers.get("Origin") or page_origin(request)
-        uploads = Uploads(self.objects, store_endpoint(request, self.objects.access), origin)
+        uploads = BrowserUploads(self.objects, store_endpoint(request, self.objects.access), origin)
         if step == "probe":
             return JsonResponse(uploads.probe())
         if not may_write(request):
@@ -46,25 +46,25 @@ class UploadView(ScriptView):
             return JsonResponse({"error": reason}, status=400)
         match step:
             case "begin":
-                return self._begin(request, uploads, key, size, asked)
+                return self._begin(request, uploads, key, size, body)
             case "whole":
-                answer = uploads.whole(key)
+                result = uploads.whole(key)
             case "part":
-                answer = uploads.part(key, upload_id, number)
+                result = uploads.part(key, upload_id, number)
             case "parts":
-                answer = uploads.parts(key, upload_id)
+                result = uploads.parts(key, upload_id)
             case "finish":
-                answer = uploads.finish(key, upload_id)
+                result = uploads.finish(key, upload_id)
             case "cancel":
-                answer = uploads.cancel(key, upload_id)
+                result = uploads.cancel(key, upload_id)
             case _:
                 return JsonResponse({"error": f"There is no step {step!r}."}, status=400)
         if step in _AUDITED_STEPS:
-            audit_trail.note(origin_of(request), _AUDITED_STEPS[step], self.bucket, key, identity=self.acting_as)
-        return JsonResponse(answer)
+            audit_trail.record(origin_of(request), _AUDITED_STEPS[step], self.bucket, key, identity=self.acting_as)
+        return JsonResponse(result)
 
     def _begin(
-        self, request: HttpRequest, uploads: Uploads, key: str, size: int, asked: dict[str, Any]
+        self, request: HttpRequest, uploads: BrowserUploads, key: str, size: int, asked: dict[str, Any]
     ) -> HttpResponse:
         if not 0 <= size <= MAX_OBJECT_BYTES:
             reason = f"A file can have at most {MAX_OBJECT_BYTES / (1 << 40):.1f} TiB; this one has {size} bytes."
@@ -72,5 +72,5 @@ class UploadView(ScriptView):
         if not asked.get("replace") and uploads.exists(key):
             return JsonResponse({"exists": True})
         begun = uploads.begin(key, size, str(asked.get("type", "")))
-        audit_trail.note(origin_of(request), "object.upload", self.bucket, key, identity=self.acting_as, bytes=size)
+        audit_trail.record(origin_of(request), "object.upload", self.bucket, key, identity=self.acting_as, bytes=size)
         return JsonResponse(begun)

@@ -15,11 +15,11 @@ from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.views.generic import View
 
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import AdminUser, Bucket, BucketPhase
-from control.object_access.client import FOLDER_END, BucketObjects, StoreRefusal
-from control.object_access.identities import Identity, identities_of, identity_named, signing_key
-from control.object_access.port import StoreAccess, StoreSilent, endpoint_beside
+from control.object_access.client import DELIMITER, BucketClient, GatewayError
+from control.object_access.identities import ActingIdentity, get_identity, list_identities, signing_key
+from control.object_access.port import StoreAccess, StoreTimeout, browser_endpoint
 from dataplane.errors import NoSuchResource
 
 logger = logging.getLogger(__name__)
@@ -27,23 +27,23 @@ logger = logging.getLogger(__name__)
 SESSION_SECONDS = 12 * 3600
 """The lifetime of the key that signs a page's URLs. It must cover the many requests of a playing video."""
 FOLDER, SEARCH = "control_folder", "control_search"
-AS = "as"
+IDENTITY_PARAM = "as"
 """The query parameter that selects the acting identity. It is omitted for the default identity."""
 
 
-class Crumb(NamedTuple):
+class Breadcrumb(NamedTuple):
     name: str
     url: str
 
 
 def may_write(request: HttpRequest) -> bool:
     """Return whether the user's role is offered write actions. The store still authorizes each request."""
-    return isinstance(request.user, AdminUser) and request.user.changes_objects
+    return isinstance(request.user, AdminUser) and request.user.can_change_objects
 
 
 def store_endpoint(request: HttpRequest, access: StoreAccess) -> str:
     """Return the URL at which the user's browser can reach the S3 API."""
-    return endpoint_beside(request.get_host(), access)
+    return browser_endpoint(request.get_host(), access)
 
 
 def page_origin(request: HttpRequest) -> str:
@@ -55,9 +55,9 @@ class BucketView(View):
 
     admin: ModelAdmin[Any] | None = None
     bucket: Bucket
-    objects: BucketObjects
-    identity: Identity | None = None
-    identities: list[Identity] = []
+    objects: BucketClient
+    identity: ActingIdentity | None = None
+    identities: list[ActingIdentity] = []
 
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
         assert self.admin is not None
@@ -69,28 +69,28 @@ class BucketView(View):
             raise Http404("There is no such bucket.")
         self.bucket = row
         try:
-            self._act_as(request)
+            self._select_identity(request)
             return super().dispatch(request, *args, **kwargs)
         except NoSuchResource as error:
             return self.refuse(request, HTTPStatus.NOT_FOUND, str(error))
-        except StoreRefusal as error:
+        except GatewayError as error:
             return self.refuse(request, error.status, f"{error} ({error.code})" if error.code else str(error))
-        except StoreSilent as error:
+        except StoreTimeout as error:
             logger.warning("The console got no reply from the store", exc_info=True)
             return self.refuse(request, HTTPStatus.SERVICE_UNAVAILABLE, str(error))
 
-    def _act_as(self, request: HttpRequest) -> None:
-        access = installed().store
+    def _select_identity(self, request: HttpRequest) -> None:
+        access = get_deployment().store
         if access is None:
-            raise StoreSilent("This process does not serve objects.")
-        self.identities = identities_of(self.bucket.tenant_id)
-        if chosen := request.GET.get(AS):
-            self.identity = identity_named(self.bucket.tenant_id, chosen)
+            raise StoreTimeout("This process does not serve objects.")
+        self.identities = list_identities(self.bucket.tenant_id)
+        if chosen := request.GET.get(IDENTITY_PARAM):
+            self.identity = get_identity(self.bucket.tenant_id, chosen)
         elif self.identities:
             self.identity = self.identities[0]
         else:
             raise NoSuchResource("app with an enabled credential in the tenant", self.bucket.tenant.name)
-        self.objects = self.lasting_objects(request, SESSION_SECONDS)
+        self.objects = self.bucket_client(request, SESSION_SECONDS)
 
     @property
     def acting_as(self) -> str:
@@ -104,14 +104,16 @@ class BucketView(View):
             raise Http404("The address names no object.")
         return key
 
-    def lasting_objects(self, request: HttpRequest, seconds: int) -> BucketObjects:
+    def bucket_client(self, request: HttpRequest, seconds: int) -> BucketClient:
         """Return a client for the bucket whose presigned URLs are valid for at most `seconds`."""
-        access = installed().store
+        access = get_deployment().store
         assert access is not None
         assert self.identity is not None
         user = cast(AdminUser, request.user)
-        key = signing_key(self.identity, user, region=access.region, key_ring=installed().key_ring, seconds=seconds)
-        return BucketObjects(self.bucket.name, key, access, request.META.get("REMOTE_ADDR", ""))
+        key = signing_key(
+            self.identity, user, region=access.region, key_ring=get_deployment().key_ring, seconds=seconds
+        )
+        return BucketClient(self.bucket.name, key, access, request.META.get("REMOTE_ADDR", ""))
 
     def refuse(self, request: HttpRequest, status: int, text: str) -> HttpResponse:
         status = max(status, HTTPStatus.BAD_REQUEST)  # A browser cannot follow an S3 redirect to another region.
@@ -122,7 +124,7 @@ class BucketView(View):
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
     ) -> TemplateResponse:
         assert self.admin is not None
-        access = installed().store
+        access = get_deployment().store
         return TemplateResponse(
             request,
             template,
@@ -143,12 +145,12 @@ class BucketView(View):
             status=status,
         )
 
-    def crumbs(self, prefix: str) -> list[Crumb]:
+    def crumbs(self, prefix: str) -> list[Breadcrumb]:
         """Return the breadcrumbs for the bucket and for each folder in `prefix`, which may be an object key."""
-        crumbs = [Crumb(self.bucket.name, self.address(FOLDER))]
+        crumbs = [Breadcrumb(self.bucket.name, self.address(FOLDER))]
         begin = 0
-        while (end := prefix.find(FOLDER_END, begin)) >= 0:
-            crumbs.append(Crumb(prefix[begin:end], self.address(FOLDER, prefix=prefix[: end + 1])))
+        while (end := prefix.find(DELIMITER, begin)) >= 0:
+            crumbs.append(Breadcrumb(prefix[begin:end], self.address(FOLDER, prefix=prefix[: end + 1])))
             begin = end + 1
         return crumbs
 
@@ -156,18 +158,18 @@ class BucketView(View):
         """Return the URL of another page for this bucket, preserving the acting identity."""
         url = reverse(f"admin:{name}", args=[self.bucket.name])
         if self.identity is not None and self.identity not in self.identities[:1]:
-            parameters[AS] = self.identity.value
+            parameters[IDENTITY_PARAM] = self.identity.value
         given = {key: value for key, value in parameters.items() if value}
         return f"{url}?{urlencode(given)}" if given else url
 
 
-class ScriptView(BucketView):
+class BucketJsonView(BucketView):
     """The base view for JSON endpoints that the pages' scripts call."""
 
     def refuse(self, request: HttpRequest, status: int, text: str) -> HttpResponse:
         return JsonResponse({"error": text}, status=max(status, HTTPStatus.BAD_REQUEST))
 
-    def misunderstood(self) -> HttpResponse:
+    def malformed_request(self) -> HttpResponse:
         return self.refuse(
             self.request, HTTPStatus.BAD_REQUEST, "The request is not the JSON object that was expected."
         )

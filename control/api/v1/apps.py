@@ -12,9 +12,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import AppField, NamedLookup, number_or_name
-from control.api.strict_fields import StrictFields
-from control.deployment import installed
+from control.api.name_lookup import AppField, NameLookupMixin, id_or_name_regex
+from control.api.strict_fields import StrictFieldsMixin
+from control.deployment import get_deployment
 from control.models import App, Credential, Grant, Tenant
 from control.services.accounts import apps, credentials, grants
 from control.services.accounts.credentials import IssuedCredential
@@ -28,7 +28,7 @@ class IssuedCredentialSerializer(serializers.Serializer[Any]):
     client_secret = serializers.CharField(help_text="Also the S3 secret key.")
 
 
-class AppSerializer(StrictFields, serializers.ModelSerializer[App]):
+class AppSerializer(StrictFieldsMixin, serializers.ModelSerializer[App]):
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(
         max_length=64, help_text="A new one has at most 63 characters; an IAM user may have 64."
@@ -41,7 +41,7 @@ class AppSerializer(StrictFields, serializers.ModelSerializer[App]):
         validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
-class AppChangeSerializer(StrictFields, serializers.ModelSerializer[App]):
+class AppChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[App]):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
 
     class Meta:
@@ -50,14 +50,14 @@ class AppChangeSerializer(StrictFields, serializers.ModelSerializer[App]):
         read_only_fields = ["name"]
 
 
-class AppViewSet(NamedLookup, viewsets.ModelViewSet[App]):
+class AppViewSet(NameLookupMixin, viewsets.ModelViewSet[App]):
     """Apps are the identities with which programs access the store.
 
     Creating an app returns its first credential. A new app has no permissions until you grant some.
     """
 
     queryset = App.objects.select_related("tenant")
-    lookup_value_regex = number_or_name("reset-secret")
+    lookup_value_regex = id_or_name_regex("reset-secret")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact", "startswith"], "enabled": ["exact"]}
 
@@ -69,15 +69,17 @@ class AppViewSet(NamedLookup, viewsets.ModelViewSet[App]):
         serializer = self.get_serializer(data=request.data)
         serializer.is_valid(raise_exception=True)
         given = serializer.validated_data
-        issued = apps.create(given["tenant"], given["name"], key_ring=installed().key_ring, origin=origin_of(request))
-        return Response(shown_once(issued), status=status.HTTP_201_CREATED)
+        issued = apps.create(
+            given["tenant"], given["name"], key_ring=get_deployment().key_ring, origin=origin_of(request)
+        )
+        return Response(serialize_issued_credential(issued), status=status.HTTP_201_CREATED)
 
     @extend_schema(request=None, responses=IssuedCredentialSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, pk: str | None = None) -> Response:
         """Replace the secret of the app's only credential. The old secret stops working within a second."""
-        issued = apps.reset_secret(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
-        return Response(shown_once(issued))
+        issued = apps.reset_secret(self.get_object(), key_ring=get_deployment().key_ring, origin=origin_of(request))
+        return Response(serialize_issued_credential(issued))
 
     def perform_update(self, serializer: serializers.BaseSerializer[App]) -> None:
         assert serializer.instance is not None
@@ -90,7 +92,7 @@ class AppViewSet(NamedLookup, viewsets.ModelViewSet[App]):
         apps.delete(instance, origin=origin_of(self.request))
 
 
-class CredentialSerializer(StrictFields, serializers.ModelSerializer[Credential]):
+class CredentialSerializer(StrictFieldsMixin, serializers.ModelSerializer[Credential]):
     app = AppField(queryset=App.objects.select_related("tenant"))
     tenant = serializers.CharField(source="app.tenant.name", read_only=True)
     app_name = serializers.CharField(source="app.name", read_only=True)
@@ -122,17 +124,19 @@ class CredentialViewSet(viewsets.ModelViewSet[Credential]):
         serializer.is_valid(raise_exception=True)
         fields, origin = serializer.validated_data, origin_of(request)
         with transaction.atomic():
-            issued = credentials.issue(fields["app"], key_ring=installed().key_ring, origin=origin)
+            issued = credentials.issue(fields["app"], key_ring=get_deployment().key_ring, origin=origin)
             if "enabled" in request.data and not fields["enabled"]:  # DRF reads an omitted form field as false.
                 credentials.set_enabled(issued.credential, enabled=False, origin=origin)
-        return Response(shown_once(issued), status=status.HTTP_201_CREATED)
+        return Response(serialize_issued_credential(issued), status=status.HTTP_201_CREATED)
 
     @extend_schema(request=None, responses=IssuedCredentialSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, access_key: str | None = None) -> Response:
         """Replace the secret of a credential. The old secret stops working within a second."""
-        issued = credentials.reset_secret(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
-        return Response(shown_once(issued))
+        issued = credentials.reset_secret(
+            self.get_object(), key_ring=get_deployment().key_ring, origin=origin_of(request)
+        )
+        return Response(serialize_issued_credential(issued))
 
     def perform_update(self, serializer: serializers.BaseSerializer[Credential]) -> None:
         assert serializer.instance is not None
@@ -145,7 +149,7 @@ class CredentialViewSet(viewsets.ModelViewSet[Credential]):
         credentials.delete(instance, origin=origin_of(self.request))
 
 
-class GrantSerializer(StrictFields, serializers.ModelSerializer[Grant]):
+class GrantSerializer(StrictFieldsMixin, serializers.ModelSerializer[Grant]):
     app = AppField(queryset=App.objects.select_related("tenant"))
     tenant = serializers.CharField(source="app.tenant.name", read_only=True)
     app_name = serializers.CharField(source="app.name", read_only=True)
@@ -179,11 +183,11 @@ class GrantViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.R
 
 
 @extend_schema(deprecated=True)
-class OlderGrantViewSet(GrantViewSet):
+class LegacyGrantViewSet(GrantViewSet):
     """This is a deprecated alias of `/api/v1/grants/`."""
 
 
-def shown_once(issued: IssuedCredential) -> dict[str, Any]:
+def serialize_issued_credential(issued: IssuedCredential) -> dict[str, Any]:
     return IssuedCredentialSerializer(
         {
             "app_id": issued.credential.app_id,

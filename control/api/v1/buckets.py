@@ -12,7 +12,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.strict_fields import StrictFields
+from control.api.strict_fields import StrictFieldsMixin
 from control.api.v1.objects import (
     FolderSerializer,
     ObjectsQuerySerializer,
@@ -21,12 +21,12 @@ from control.api.v1.objects import (
     list_folder,
     presigned_url,
 )
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import Bucket, Region, Tenant
 from control.relations import bucket_relations
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
-from control.statistics.bucket_usage import learn_usage
+from control.statistics.bucket_usage import attach_usage
 
 _FIELDS = [
     "id", "name", "tenant", "region", "public_read", "relations", "object_lock", *QUOTA_FIELDS, "stored_bytes",
@@ -45,7 +45,7 @@ class UsageFields(serializers.Serializer[Any]):
     )
 
 
-class BucketSerializer(StrictFields, UsageFields, serializers.ModelSerializer[Bucket]):
+class BucketSerializer(StrictFieldsMixin, UsageFields, serializers.ModelSerializer[Bucket]):
     name = serializers.CharField(max_length=63)
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     region = serializers.SlugRelatedField(slug_field="name", queryset=Region.objects.all())
@@ -58,7 +58,7 @@ class BucketSerializer(StrictFields, UsageFields, serializers.ModelSerializer[Bu
         read_only_fields = ["public_read", *QUOTA_FIELDS, "profile", "state", "generation"]
 
 
-class BucketChangeSerializer(StrictFields, UsageFields, serializers.ModelSerializer[Bucket]):
+class BucketChangeSerializer(StrictFieldsMixin, UsageFields, serializers.ModelSerializer[Bucket]):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
     region = serializers.SlugRelatedField[Region](slug_field="name", read_only=True)
     public_read = serializers.BooleanField(required=False)
@@ -78,7 +78,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
     profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
     """
 
-    queryset = Bucket.objects.select_related("tenant", "region").annotate(relations=bucket_relations.IS_ON)
+    queryset = Bucket.objects.select_related("tenant", "region").annotate(relations=bucket_relations.IS_ENABLED)
     lookup_field = "name"
     lookup_value_regex = "[^/]+"
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
@@ -92,12 +92,12 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
 
     def paginate_queryset(self, queryset: Any) -> Any:
         page = super().paginate_queryset(queryset)
-        learn_usage(page or ())
+        attach_usage(page or ())
         return page
 
     def get_object(self) -> Bucket:
         found = super().get_object()
-        learn_usage([found])
+        attach_usage([found])
         return found
 
     @extend_schema(parameters=[ObjectsQuerySerializer], responses=FolderSerializer, operation_id="objects_list")
@@ -120,7 +120,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
             region=given["region"].name,
             object_lock=given["object_lock"],
             origin=origin_of(self.request),
-            regional=installed().regional,
+            regional=get_deployment().regional,
         )
 
     @transaction.atomic
@@ -128,7 +128,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
         assert serializer.instance is not None
         given, origin = serializer.validated_data, origin_of(self.request)
         if "relations" in given:
-            bucket_relations.switch(serializer.instance, on=given["relations"], origin=origin)
+            bucket_relations.set_enabled(serializer.instance, on=given["relations"], origin=origin)
         if changes := {field: given[field] for field in QUOTA_FIELDS if field in given}:
             serializer.instance = buckets.set_quota(serializer.instance, changes, origin=origin)
         if "profile" in given:
@@ -139,7 +139,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
                 serializer.instance, allowed=given["public_read"], origin=origin
             )
         serializer.instance = self.get_queryset().get(pk=serializer.instance.pk)
-        learn_usage([serializer.instance])
+        attach_usage([serializer.instance])
 
     def perform_destroy(self, instance: Bucket) -> None:
-        buckets.delete(instance, origin=origin_of(self.request), regional=installed().regional)
+        buckets.delete(instance, origin=origin_of(self.request), regional=get_deployment().regional)

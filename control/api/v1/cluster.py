@@ -11,7 +11,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from control.api.audit_origin import origin_of
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.management.cluster_rows import cluster_document, pause_row
 from control.services import cluster_status
 from control.services.repair import repair_pause
@@ -144,19 +144,19 @@ class ClusterView(APIView):
         return Response(ClusterStatusSerializer(cluster_document(cluster_status.status())).data)
 
 
-class HealingPauseView(APIView):
+class RepairPauseView(APIView):
     """Pause all repairs, drains and rebalancing in the region. This takes effect within seconds."""
 
     @extend_schema(request=None, responses=PauseSerializer, operation_id="repair_pause")
     def post(self, request: Request) -> Response:
-        pause = repair_pause.pause(installed().regional.region, origin=origin_of(request))
+        pause = repair_pause.pause(get_deployment().regional.region, origin=origin_of(request))
         return Response(PauseSerializer(pause_row(pause)).data)
 
 
-class HealingResumeView(APIView):
+class RepairResumeView(APIView):
     """Resume repairs, drains and rebalancing."""
 
     @extend_schema(request=None, responses=PauseSerializer, operation_id="repair_resume")
     def post(self, request: Request) -> Response:
-        repair_pause.resume(installed().regional.region, origin=origin_of(request))
+        repair_pause.resume(get_deployment().regional.region, origin=origin_of(request))
         return Response(PauseSerializer(pause_row(None)).data)

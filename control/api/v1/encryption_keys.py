@@ -11,14 +11,14 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import NamedLookup, number_or_name
-from control.api.strict_fields import StrictFields
-from control.deployment import installed
+from control.api.name_lookup import NameLookupMixin, id_or_name_regex
+from control.api.strict_fields import StrictFieldsMixin
+from control.deployment import get_deployment
 from control.models import EncryptionKey, Tenant
 from control.services.accounts import encryption_keys
 
 
-class EncryptionKeySerializer(StrictFields, serializers.ModelSerializer[EncryptionKey]):
+class EncryptionKeySerializer(StrictFieldsMixin, serializers.ModelSerializer[EncryptionKey]):
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(max_length=128)
 
@@ -29,7 +29,7 @@ class EncryptionKeySerializer(StrictFields, serializers.ModelSerializer[Encrypti
         validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
-class EncryptionKeyChangeSerializer(StrictFields, serializers.ModelSerializer[EncryptionKey]):
+class EncryptionKeyChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[EncryptionKey]):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
 
     class Meta:
@@ -38,14 +38,14 @@ class EncryptionKeyChangeSerializer(StrictFields, serializers.ModelSerializer[En
         read_only_fields = ["name"]
 
 
-class EncryptionKeyViewSet(NamedLookup, viewsets.ModelViewSet[EncryptionKey]):
+class EncryptionKeyViewSet(NameLookupMixin, viewsets.ModelViewSet[EncryptionKey]):
     """Encryption keys are a tenant's named keys for SSE-KMS.
 
     Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
     """
 
     queryset = EncryptionKey.objects.select_related("tenant")
-    lookup_value_regex = number_or_name("rotate", name=".+")
+    lookup_value_regex = id_or_name_regex("rotate", name=".+")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact", "startswith"], "enabled": ["exact"]}
 
@@ -55,7 +55,7 @@ class EncryptionKeyViewSet(NamedLookup, viewsets.ModelViewSet[EncryptionKey]):
     def perform_create(self, serializer: serializers.BaseSerializer[EncryptionKey]) -> None:
         given = serializer.validated_data
         serializer.instance = encryption_keys.create(
-            given["tenant"], given["name"], key_ring=installed().key_ring, origin=origin_of(self.request)
+            given["tenant"], given["name"], key_ring=get_deployment().key_ring, origin=origin_of(self.request)
         )
 
     def perform_update(self, serializer: serializers.BaseSerializer[EncryptionKey]) -> None:
@@ -72,5 +72,5 @@ class EncryptionKeyViewSet(NamedLookup, viewsets.ModelViewSet[EncryptionKey]):
     @action(detail=True, methods=["post"])
     def rotate(self, request: Request, pk: str | None = None) -> Response:
         """Rotate the key. New objects use a new key version, and existing objects remain readable."""
-        key = encryption_keys.rotate(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
+        key = encryption_keys.rotate(self.get_object(), key_ring=get_deployment().key_ring, origin=origin_of(request))
         return Response(EncryptionKeySerializer(key).data)

@@ -11,13 +11,13 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.pagination import NewestFirstPagination
-from control.api.strict_fields import StrictFields
+from control.api.strict_fields import StrictFieldsMixin
 from control.models import Role
 from control.statistics.log_lines import LEVELS, LOG_COLUMNS, level_name, log_lines
 from dataplane.metadata.models.trace import LogLineRow
 
 
-class ForSuperAdmins(BasePermission):
+class IsSuperAdmin(BasePermission):
     """Allows only super admins, because log lines contain names from all tenants."""
 
     message = "Permission denied: logs are for the role SuperAdmin."
@@ -26,7 +26,7 @@ class ForSuperAdmins(BasePermission):
         return bool(request.user.is_authenticated and request.user.role == Role.SUPER_ADMIN)
 
 
-class LogQuerySerializer(StrictFields, serializers.Serializer[Any]):
+class LogQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     node = serializers.CharField(required=False, default="", help_text="Id or host name.")
     process = serializers.CharField(required=False, default="", help_text="The beginning of its name, as `steward`.")
     level = serializers.ChoiceField(list(LEVELS), required=False, default="", help_text="And above.")
@@ -51,16 +51,16 @@ class LogLineViewSet(mixins.ListModelMixin, viewsets.GenericViewSet[LogLineRow])
     queryset = LogLineRow.objects.none()
     serializer_class = LogLineSerializer
     pagination_class = NewestFirstPagination
-    permission_classes = (ForSuperAdmins,)
+    permission_classes = (IsSuperAdmin,)
     own_parameters = tuple(LogQuerySerializer().fields)
 
     def get_queryset(self) -> Any:
         names = {
             name: self.request.query_params[name] for name in self.own_parameters if name in self.request.query_params
         }
-        asked = LogQuerySerializer(data=names)
-        asked.is_valid(raise_exception=True)
-        return log_lines(**asked.validated_data)
+        serializer = LogQuerySerializer(data=names)
+        serializer.is_valid(raise_exception=True)
+        return log_lines(**serializer.validated_data)
 
     @extend_schema(parameters=[LogQuerySerializer])
     def list(self, request: Request, *args: Any, **kwargs: Any) -> Response:

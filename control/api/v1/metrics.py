@@ -12,12 +12,12 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.strict_fields import StrictFields
-from control.deployment import installed
+from control.api.strict_fields import StrictFieldsMixin
+from control.deployment import get_deployment
 from dataplane.errors import Unavailable
 
 
-class MetricsQuerySerializer(StrictFields, serializers.Serializer[Any]):
+class MetricsQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     name = serializers.CharField(required=False, default="", help_text="Only those whose names begin so.")
 
 
@@ -41,9 +41,9 @@ class MetricsView(APIView):
         parameters=[MetricsQuerySerializer], responses=MetricSerializer(many=True), operation_id="metrics_list"
     )
     def get(self, request: Request) -> Response:
-        asked = MetricsQuerySerializer(data=request.query_params)
-        asked.is_valid(raise_exception=True)
-        render = installed().metrics
+        serializer = MetricsQuerySerializer(data=request.query_params)
+        serializer.is_valid(raise_exception=True)
+        render = get_deployment().metrics
         if render is None:
             raise Unavailable("This process has no metrics.")
         families = text_string_to_metric_families(render().decode())
@@ -54,11 +54,12 @@ class MetricsView(APIView):
                     "type": family.type,
                     "help": family.documentation,
                     "samples": [
-                        {"name": one.name, "labels": one.labels, "value": _finite(one.value)} for one in family.samples
+                        {"name": sample.name, "labels": sample.labels, "value": _finite(sample.value)}
+                        for sample in family.samples
                     ],
                 }
                 for family in families
-                if family.name.startswith(asked.validated_data["name"])
+                if family.name.startswith(serializer.validated_data["name"])
             ]
         )
 

@@ -9,17 +9,17 @@ from rest_framework import serializers
 from rest_framework.request import Request
 
 from control.api.audit_origin import origin_of
-from control.api.bucket_access import IDENTITY_HELP, identity_of, objects_of, refusals
-from control.api.strict_fields import StrictFields
+from control.api.bucket_access import IDENTITY_HELP, bucket_client, resolve_identity, translate_s3_errors
+from control.api.strict_fields import StrictFieldsMixin
 from control.models import Bucket
 from control.object_access import audit_trail
-from control.object_access.port import endpoint_beside
+from control.object_access.port import browser_endpoint
 
 PRESIGNED_LIMIT_SECONDS: Final = 7 * 86400
 """The maximum lifetime of a presigned URL, which is the same as on AWS."""
 
 
-class ObjectsQuerySerializer(StrictFields, serializers.Serializer[Any]):
+class ObjectsQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     prefix = serializers.CharField(
         required=False, default="", trim_whitespace=False, help_text="A folder, as `2026/`, or the beginning of keys."
     )
@@ -42,7 +42,7 @@ class FolderSerializer(serializers.Serializer[Any]):
     next_token = serializers.CharField(allow_null=True, help_text="Null: there are no more.")
 
 
-class PresignSerializer(StrictFields, serializers.Serializer[Any]):
+class PresignSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     key = serializers.CharField(trim_whitespace=False, max_length=1024)
     method = serializers.ChoiceField(["GET", "PUT", "DELETE"], default="GET")
     expires_seconds = serializers.IntegerField(default=3600, min_value=1, max_value=PRESIGNED_LIMIT_SECONDS)
@@ -56,12 +56,12 @@ class PresignedSerializer(serializers.Serializer[Any]):
 
 
 def list_folder(request: Request, bucket: Bucket) -> dict[str, Any]:
-    asked = ObjectsQuerySerializer(data=request.query_params)
-    asked.is_valid(raise_exception=True)
-    given = asked.validated_data
-    with refusals():
-        found = objects_of(request, bucket, given["identity"]).list_folder(
-            given["prefix"], token=given["token"], limit=given["limit"]
+    serializer = ObjectsQuerySerializer(data=request.query_params)
+    serializer.is_valid(raise_exception=True)
+    data = serializer.validated_data
+    with translate_s3_errors():
+        found = bucket_client(request, bucket, data["identity"]).list_folder(
+            data["prefix"], token=data["token"], limit=data["limit"]
         )
     return FolderSerializer(
         {"folders": found.folders, "objects": found.objects, "next_token": found.next_token or None}
@@ -69,15 +69,15 @@ def list_folder(request: Request, bucket: Bucket) -> dict[str, Any]:
 
 
 def presigned_url(request: Request, bucket: Bucket) -> dict[str, Any]:
-    asked = PresignSerializer(data=request.data)
-    asked.is_valid(raise_exception=True)
-    given = asked.validated_data
-    seconds = given["expires_seconds"]
-    identity = identity_of(bucket, given["identity"]).value
-    objects = objects_of(request, bucket, identity, seconds=seconds)
-    endpoint = endpoint_beside(request.get_host(), objects.access)
-    url = objects.url(endpoint, given["method"], given["key"], expires_seconds=seconds)
-    what = {"identity": identity, "method": given["method"], "seconds": seconds}
-    audit_trail.note(origin_of(request), "object.presign", bucket, given["key"], **what)
+    serializer = PresignSerializer(data=request.data)
+    serializer.is_valid(raise_exception=True)
+    data = serializer.validated_data
+    seconds = data["expires_seconds"]
+    identity = resolve_identity(bucket, data["identity"]).value
+    objects = bucket_client(request, bucket, identity, seconds=seconds)
+    endpoint = browser_endpoint(request.get_host(), objects.access)
+    url = objects.url(endpoint, data["method"], data["key"], expires_seconds=seconds)
+    details = {"identity": identity, "method": data["method"], "seconds": seconds}
+    audit_trail.record(origin_of(request), "object.presign", bucket, data["key"], **details)
     expires = datetime.now(UTC) + timedelta(seconds=seconds)
-    return PresignedSerializer({"url": url, "method": given["method"], "expires": expires}).data
+    return PresignedSerializer({"url": url, "method": data["method"], "expires": expires}).data

@@ -13,7 +13,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from control.api.audit_origin import origin_of
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.services.accounts import personaldb_keys
 from dataplane.metadata.models import PersonalDbKeyRow
 
@@ -49,7 +49,7 @@ class PersonalDbKeysView(APIView):
     @extend_schema(request=None, responses={201: PersonalDbKeySerializer}, operation_id="personaldb_keys_rotate")
     def post(self, request: Request) -> Response:
         """Create a new key, which signs all entries from now on."""
-        row = personaldb_keys.rotate(key_ring=installed().key_ring, origin=origin_of(request))
+        row = personaldb_keys.rotate(key_ring=get_deployment().key_ring, origin=origin_of(request))
         return Response(PersonalDbKeySerializer(row).data, status=201)
 
 
@@ -57,5 +57,5 @@ class PersonalDbKeyRevocationView(APIView):
     @extend_schema(request=None, responses=PersonalDbKeySerializer, operation_id="personaldb_keys_revoke")
     def post(self, request: Request, name: str) -> Response:
         """Revoke a compromised key. Another key takes over and vouches for the entries that this one has signed."""
-        row = personaldb_keys.revoke(name, key_ring=installed().key_ring, origin=origin_of(request))
+        row = personaldb_keys.revoke(name, key_ring=get_deployment().key_ring, origin=origin_of(request))
         return Response(PersonalDbKeySerializer(row).data)

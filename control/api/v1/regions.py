@@ -12,14 +12,14 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.strict_fields import StrictFields
+from control.api.strict_fields import StrictFieldsMixin
 from control.management.store_rows import StoreHealth
 from control.models import Cell, Node, Region, Store
 from control.services.topology import node_lifecycle, regions, stores
 from control.services.topology.lost_stores import REASONS
 
 
-class RegionSerializer(StrictFields, serializers.ModelSerializer[Region]):
+class RegionSerializer(StrictFieldsMixin, serializers.ModelSerializer[Region]):
     name = serializers.CharField(max_length=63)
 
     class Meta:
@@ -73,7 +73,7 @@ class NodeSerializer(serializers.ModelSerializer[Node]):
         ]  # fmt: skip
 
 
-class RemovalSerializer(StrictFields, serializers.Serializer[Any]):
+class RemovalSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     force = serializers.BooleanField(
         default=False, help_text="Even if too few stores or nodes are left for the shards."
     )
@@ -92,9 +92,11 @@ class NodeViewSet(viewsets.ReadOnlyModelViewSet[Node]):
     @action(detail=True, methods=["post"])
     def drain(self, request: Request, node_id: str | None = None) -> Response:
         """Drain (decommission) the node. Its shards move to other nodes while it continues to serve requests."""
-        given = RemovalSerializer(data=request.data)
-        given.is_valid(raise_exception=True)
-        node = node_lifecycle.drain(self.get_object(), force=given.validated_data["force"], origin=origin_of(request))
+        serializer = RemovalSerializer(data=request.data)
+        serializer.is_valid(raise_exception=True)
+        node = node_lifecycle.drain(
+            self.get_object(), force=serializer.validated_data["force"], origin=origin_of(request)
+        )
         return Response(NodeSerializer(node).data)
 
     @extend_schema(request=None, responses=NodeSerializer)
@@ -110,7 +112,7 @@ class NodeViewSet(viewsets.ReadOnlyModelViewSet[Node]):
         return Response(NodeSerializer(node_lifecycle.remove(self.get_object(), origin=origin_of(request))).data)
 
 
-class StoreSerializer(StrictFields, serializers.ModelSerializer[Store]):
+class StoreSerializer(StrictFieldsMixin, serializers.ModelSerializer[Store]):
     region = serializers.SlugRelatedField[Region](slug_field="name", read_only=True)
     node = serializers.SlugRelatedField[Node](slug_field="node_id", read_only=True)
     path = serializers.SerializerMethodField(help_text="Its storage path; null: its node has not reported it.")
@@ -173,9 +175,11 @@ class StoreViewSet(mixins.UpdateModelMixin, viewsets.ReadOnlyModelViewSet[Store]
     @action(detail=True, methods=["post"])
     def remove(self, request: Request, store_id: str | None = None) -> Response:
         """Remove the store. Its shards move to other stores, and its state becomes `removed` once it is empty."""
-        given = RemovalSerializer(data=request.data)
-        given.is_valid(raise_exception=True)
-        store = stores.begin_removal(self.get_object(), force=given.validated_data["force"], origin=origin_of(request))
+        serializer = RemovalSerializer(data=request.data)
+        serializer.is_valid(raise_exception=True)
+        store = stores.begin_removal(
+            self.get_object(), force=serializer.validated_data["force"], origin=origin_of(request)
+        )
         return Response(StoreSerializer(store).data)
 
     @extend_schema(request=None, responses=StoreSerializer)

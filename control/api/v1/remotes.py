@@ -7,15 +7,15 @@ from typing import Any
 from rest_framework import serializers, viewsets
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import NamedLookup, number_or_name
-from control.api.strict_fields import StrictFields
-from control.deployment import installed
+from control.api.name_lookup import NameLookupMixin, id_or_name_regex
+from control.api.strict_fields import StrictFieldsMixin
+from control.deployment import get_deployment
 from control.models import Remote, Tenant
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.services.accounts import remotes
 
 
-class RemoteSerializer(StrictFields, serializers.ModelSerializer[Remote]):
+class RemoteSerializer(StrictFieldsMixin, serializers.ModelSerializer[Remote]):
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(max_length=63)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS)
@@ -39,14 +39,14 @@ class RemoteChangeSerializer(RemoteSerializer):
         read_only_fields = ["name"]
 
 
-class RemoteViewSet(NamedLookup, viewsets.ModelViewSet[Remote]):
+class RemoteViewSet(NameLookupMixin, viewsets.ModelViewSet[Remote]):
     """Remotes are external S3 endpoints for replication.
 
     Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
     """
 
     queryset = Remote.objects.select_related("tenant")
-    lookup_value_regex = number_or_name()
+    lookup_value_regex = id_or_name_regex()
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"], "paused": ["exact"]}
 
@@ -57,7 +57,7 @@ class RemoteViewSet(NamedLookup, viewsets.ModelViewSet[Remote]):
         given = serializer.validated_data
         tenant, name = given.pop("tenant"), given.pop("name")
         serializer.instance = remotes.create(
-            tenant, name, given, key_ring=installed().key_ring, origin=origin_of(self.request)
+            tenant, name, given, key_ring=get_deployment().key_ring, origin=origin_of(self.request)
         )
 
     def perform_update(self, serializer: serializers.BaseSerializer[Remote]) -> None:
@@ -65,7 +65,11 @@ class RemoteViewSet(NamedLookup, viewsets.ModelViewSet[Remote]):
         given = dict(serializer.validated_data)
         paused = given.pop("paused", None)
         serializer.instance = remotes.update(
-            serializer.instance, given, key_ring=installed().key_ring, origin=origin_of(self.request), paused=paused
+            serializer.instance,
+            given,
+            key_ring=get_deployment().key_ring,
+            origin=origin_of(self.request),
+            paused=paused,
         )
 
     def perform_destroy(self, instance: Remote) -> None:

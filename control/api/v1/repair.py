@@ -11,8 +11,8 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from control.api.audit_origin import origin_of
-from control.api.strict_fields import StrictFields
-from control.deployment import installed
+from control.api.strict_fields import StrictFieldsMixin
+from control.deployment import get_deployment
 from control.management.repair_rows import status_document
 from control.services.repair import repair, repair_status
 
@@ -101,7 +101,7 @@ class RepairStatusSerializer(serializers.Serializer[Any]):
     concerns = ConcernSerializer(many=True)
 
 
-class RepairRunSerializer(StrictFields, serializers.Serializer[Any]):
+class RepairRunSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     stores = serializers.ListField(
         child=serializers.IntegerField(min_value=0),
         required=False,
@@ -127,7 +127,9 @@ class RepairView(APIView):
 
     @extend_schema(responses=RepairStatusSerializer, operation_id="repair_retrieve")
     def get(self, request: Request) -> Response:
-        return Response(RepairStatusSerializer(status_document(repair_status.status(installed().regional.region))).data)
+        return Response(
+            RepairStatusSerializer(status_document(repair_status.status(get_deployment().regional.region))).data
+        )
 
 
 class RepairRunView(APIView):
@@ -139,14 +141,14 @@ class RepairRunView(APIView):
         operation_id="repair_run",
     )
     def post(self, request: Request) -> Response:
-        asked = RepairRunSerializer(data=request.data)
-        asked.is_valid(raise_exception=True)
-        region, numbers = installed().regional.region, asked.validated_data["stores"]
+        serializer = RepairRunSerializer(data=request.data)
+        serializer.is_valid(raise_exception=True)
+        region, numbers = get_deployment().regional.region, serializer.validated_data["stores"]
         busy = repair.run(
             region,
             origin=origin_of(request),
             numbers=numbers,
-            remove_orphans=asked.validated_data["remove_orphans"],
+            remove_orphans=serializer.validated_data["remove_orphans"],
         )
         requested = [name for name in repair.pass_names(region, numbers) if name not in busy]
         return Response({"requested": requested, "under_way": busy}, status=status.HTTP_202_ACCEPTED)

@@ -11,13 +11,13 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.bucket_access import IDENTITY_HELP, objects_of, refusals
-from control.api.permissions import OfWholeDeployment
-from control.api.strict_fields import StrictFields
-from control.services.lookup import bucket_named
+from control.api.bucket_access import IDENTITY_HELP, bucket_client, translate_s3_errors
+from control.api.permissions import HasDeploymentRole
+from control.api.strict_fields import StrictFieldsMixin
+from control.services.lookup import get_bucket
 
 
-class SearchSerializer(StrictFields, serializers.Serializer[Any]):
+class SearchSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     bucket = serializers.CharField(max_length=63)
     identity = serializers.CharField(required=False, help_text=IDENTITY_HELP)
     prefix = serializers.CharField(required=False, default="", trim_whitespace=False, allow_blank=True)
@@ -106,15 +106,15 @@ class SearchView(APIView):
     best matches first.
     """
 
-    permission_classes = (OfWholeDeployment,)  # This view is read-only, although it uses POST.
+    permission_classes = (HasDeploymentRole,)  # This view is read-only, although it uses POST.
 
     @extend_schema(request=SearchSerializer, responses=SearchAnswerSerializer, operation_id="search")
     def post(self, request: Request) -> Response:
-        asked = SearchSerializer(data=request.data)
-        asked.is_valid(raise_exception=True)
-        query = dict(asked.validated_data)
-        objects = objects_of(request, bucket_named(query.pop("bucket")), query.pop("identity", ""))
+        serializer = SearchSerializer(data=request.data)
+        serializer.is_valid(raise_exception=True)
+        query = dict(serializer.validated_data)
+        objects = bucket_client(request, get_bucket(query.pop("bucket")), query.pop("identity", ""))
         parameters = [("search", ""), ("prefix", query.pop("prefix"))]
-        with refusals():
+        with translate_s3_errors():
             reply = objects.ask("POST", query=parameters, body=json.dumps(query).encode())
         return Response(json.loads(reply.body))

@@ -10,13 +10,13 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from control.api.strict_fields import StrictFields
-from control.deployment import installed
+from control.api.strict_fields import StrictFieldsMixin
+from control.deployment import get_deployment
 from control.statistics.history import SPANS
-from control.statistics.subjects import history_rows, subject_named
+from control.statistics.subjects import history_rows, resolve_subject
 
 
-class StatisticsQuerySerializer(StrictFields, serializers.Serializer[Any]):
+class StatisticsQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     span = serializers.ChoiceField(
         list(SPANS), default="day", help_text="In steps of ten minutes, four hours or a day, the current one last."
     )
@@ -54,9 +54,9 @@ class StatisticsView(APIView):
         operation_id="statistics_list",
     )
     def get(self, request: Request) -> Response:
-        asked = StatisticsQuerySerializer(data=request.query_params)
-        asked.is_valid(raise_exception=True)
-        given = dict(asked.validated_data)
+        serializer = StatisticsQuerySerializer(data=request.query_params)
+        serializer.is_valid(raise_exception=True)
+        given = dict(serializer.validated_data)
         span = given.pop("span")
-        rows = history_rows(subject_named(installed().regional.region, **given), span)
+        rows = history_rows(resolve_subject(get_deployment().regional.region, **given), span)
         return Response(StatisticsSerializer(rows, many=True).data)

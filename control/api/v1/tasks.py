@@ -12,9 +12,9 @@ from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
 from control.api.pagination import NamePagination
-from control.api.strict_fields import StrictFields
+from control.api.strict_fields import StrictFieldsMixin
 from control.services.repair import tasks
-from control.services.repair.tasks import State
+from control.services.repair.tasks import TaskDisplayState
 from dataplane.metadata.models import LeaseRow, TaskRow
 
 
@@ -29,12 +29,12 @@ class TaskSerializer(serializers.ModelSerializer[TaskRow]):
             "id", "kind", "key", "state", "priority", "attempts", "created", "due", "holder", "payload", "last_error",
         ]  # fmt: skip
 
-    @extend_schema_field(serializers.ChoiceField(choices=[state.value for state in State]))
+    @extend_schema_field(serializers.ChoiceField(choices=[state.value for state in TaskDisplayState]))
     def get_state(self, task: TaskRow) -> str:
         return tasks.state_of(task).value
 
 
-class KindSerializer(StrictFields, serializers.Serializer[Any]):
+class KindSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     kind = serializers.CharField(max_length=255)
 
 
@@ -42,7 +42,9 @@ class RequeuedTasksSerializer(serializers.Serializer[Any]):
     requeued = serializers.IntegerField()
 
 
-STATE = OpenApiParameter("state", str, enum=[state.value for state in State], description="Only tasks in this state.")
+STATE = OpenApiParameter(
+    "state", str, enum=[state.value for state in TaskDisplayState], description="Only tasks in this state."
+)
 FORCE = OpenApiParameter("force", bool, description="Even a task that is not dead.")
 
 
@@ -56,7 +58,7 @@ class TaskViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[TaskRo
     filterset_fields: Any = {"kind": ["exact"], "key": ["exact"], "priority": ["exact", "lte"]}
 
     def get_queryset(self) -> Any:
-        return tasks.tasks_in(self.request.query_params.get("state"))
+        return tasks.list_tasks(self.request.query_params.get("state"))
 
     @extend_schema(parameters=[STATE])
     def list(self, request: Request, *args: Any, **kwargs: Any) -> Response:
@@ -82,9 +84,9 @@ class TaskViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[TaskRo
     @action(detail=False, methods=["post"], url_path="requeue", url_name="requeue-kind")
     def requeue_kind(self, request: Request) -> Response:
         """Retry the permanently failed tasks of one kind. A request retries at most 10,000."""
-        asked = KindSerializer(data=request.data)
-        asked.is_valid(raise_exception=True)
-        count = tasks.requeue_dead(asked.validated_data["kind"], origin=origin_of(request))
+        serializer = KindSerializer(data=request.data)
+        serializer.is_valid(raise_exception=True)
+        count = tasks.requeue_dead(serializer.validated_data["kind"], origin=origin_of(request))
         return Response({"requeued": count})
 
 

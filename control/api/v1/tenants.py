@@ -8,7 +8,7 @@ from django.db import transaction
 from rest_framework import serializers, viewsets
 
 from control.api.audit_origin import origin_of
-from control.api.strict_fields import StrictFields
+from control.api.strict_fields import StrictFieldsMixin
 from control.models import Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.accounts import tenants
@@ -17,7 +17,7 @@ from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 _FIELDS = ["id", "name", "enabled", "bucket_limit", "email", *QUOTA_FIELDS, *RATE_FIELDS, "created_at"]
 
 
-class TenantSerializer(StrictFields, serializers.ModelSerializer[Tenant]):
+class TenantSerializer(StrictFieldsMixin, serializers.ModelSerializer[Tenant]):
     name = serializers.CharField(max_length=63)
     enabled = serializers.BooleanField(read_only=True)
     bucket_limit = serializers.IntegerField(default=DEFAULT_BUCKET_LIMIT)
@@ -29,7 +29,7 @@ class TenantSerializer(StrictFields, serializers.ModelSerializer[Tenant]):
         read_only_fields = [*QUOTA_FIELDS, *RATE_FIELDS]
 
 
-class TenantChangeSerializer(StrictFields, serializers.ModelSerializer[Tenant]):
+class TenantChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[Tenant]):
     """The editable fields of a tenant; its name cannot change."""
 
     enabled = serializers.BooleanField(required=False)
@@ -71,9 +71,9 @@ class TenantViewSet(viewsets.ModelViewSet[Tenant]):
     def perform_update(self, serializer: serializers.BaseSerializer[Tenant]) -> None:
         assert serializer.instance is not None
         given, origin = serializer.validated_data, origin_of(self.request)
-        for fields, set_them in ((QUOTA_FIELDS, tenants.set_quota), (RATE_FIELDS, tenants.set_rates)):
+        for fields, setter in ((QUOTA_FIELDS, tenants.set_quota), (RATE_FIELDS, tenants.set_rates)):
             if changes := {field: given[field] for field in fields if field in given}:
-                serializer.instance = set_them(serializer.instance, changes, origin=origin)
+                serializer.instance = setter(serializer.instance, changes, origin=origin)
         serializer.instance = tenants.update(
             serializer.instance,
             enabled=given.get("enabled"),

@@ -11,7 +11,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.strict_fields import StrictFields
+from control.api.strict_fields import StrictFieldsMixin
 from control.models import AdminUser, Role, Tenant
 from control.services.accounts import admin_users
 
@@ -22,7 +22,7 @@ def _tenant_field() -> serializers.Field[Any, Any, Any, Any]:
     return serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all(), **options)
 
 
-class UserSerializer(StrictFields, serializers.ModelSerializer[AdminUser]):
+class UserSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminUser]):
     username = serializers.CharField(max_length=150)
     password = serializers.CharField(write_only=True, trim_whitespace=False, max_length=1000)
     role = serializers.ChoiceField(choices=Role.choices)
@@ -35,7 +35,7 @@ class UserSerializer(StrictFields, serializers.ModelSerializer[AdminUser]):
         read_only_fields = ["is_active", "last_login", "date_joined"]
 
 
-class UserChangeSerializer(StrictFields, serializers.ModelSerializer[AdminUser]):
+class UserChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminUser]):
     # The password is changed by `set-password`, which also ends the user's sessions.
     ignored = frozenset(("password",))
     tenant = _tenant_field()
@@ -46,7 +46,7 @@ class UserChangeSerializer(StrictFields, serializers.ModelSerializer[AdminUser])
         read_only_fields = ["username", "last_login", "date_joined"]
 
 
-class PasswordSerializer(StrictFields, serializers.Serializer[Any]):
+class PasswordSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     password = serializers.CharField(trim_whitespace=False, max_length=1000)
 
 

@@ -11,9 +11,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import NamedLookup, number_or_name
-from control.api.strict_fields import StrictFields
-from control.deployment import installed
+from control.api.name_lookup import NameLookupMixin, id_or_name_regex
+from control.api.strict_fields import StrictFieldsMixin
+from control.deployment import get_deployment
 from control.models import Tenant, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.services.accounts import webhooks
@@ -27,7 +27,7 @@ class IssuedWebhookSerializer(serializers.Serializer[Any]):
     secret = serializers.CharField(help_text="Key of the signature in X-Anvil-Signature.")
 
 
-class WebhookSerializer(StrictFields, serializers.ModelSerializer[Webhook]):
+class WebhookSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook]):
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(max_length=63)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS)
@@ -39,7 +39,7 @@ class WebhookSerializer(StrictFields, serializers.ModelSerializer[Webhook]):
         validators: list[Any] = []  # The service reports a duplicate name as 409.
 
 
-class WebhookChangeSerializer(StrictFields, serializers.ModelSerializer[Webhook]):
+class WebhookChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook]):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS, required=False)
     paused = serializers.BooleanField(required=False, help_text="Nothing is sent, and events are queued.")
@@ -50,11 +50,11 @@ class WebhookChangeSerializer(StrictFields, serializers.ModelSerializer[Webhook]
         read_only_fields = ["name"]
 
 
-class WebhookViewSet(NamedLookup, viewsets.ModelViewSet[Webhook]):
+class WebhookViewSet(NameLookupMixin, viewsets.ModelViewSet[Webhook]):
     """Webhooks receive bucket events. Notification configurations refer to them as `arn:aws:sns:REGION:TENANT:NAME`."""
 
     queryset = Webhook.objects.select_related("tenant")
-    lookup_value_regex = number_or_name("reset-secret")
+    lookup_value_regex = id_or_name_regex("reset-secret")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"], "enabled": ["exact"], "paused": ["exact"]}
 
@@ -70,17 +70,17 @@ class WebhookViewSet(NamedLookup, viewsets.ModelViewSet[Webhook]):
             given["tenant"],
             given["name"],
             given["url"],
-            key_ring=installed().key_ring,
+            key_ring=get_deployment().key_ring,
             origin=origin_of(request),
         )
-        return Response(_shown_once(issued), status=status.HTTP_201_CREATED)
+        return Response(_serialize_issued(issued), status=status.HTTP_201_CREATED)
 
     @extend_schema(request=None, responses=IssuedWebhookSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, pk: str | None = None) -> Response:
         """Replace the webhook's secret. Later messages are signed with the new one."""
-        issued = webhooks.reset_secret(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
-        return Response(_shown_once(issued))
+        issued = webhooks.reset_secret(self.get_object(), key_ring=get_deployment().key_ring, origin=origin_of(request))
+        return Response(_serialize_issued(issued))
 
     def perform_update(self, serializer: serializers.BaseSerializer[Webhook]) -> None:
         assert serializer.instance is not None
@@ -97,5 +97,5 @@ class WebhookViewSet(NamedLookup, viewsets.ModelViewSet[Webhook]):
         webhooks.delete(instance, origin=origin_of(self.request))
 
 
-def _shown_once(issued: IssuedWebhook) -> dict[str, Any]:
+def _serialize_issued(issued: IssuedWebhook) -> dict[str, Any]:
     return IssuedWebhookSerializer({"id": issued.webhook.pk, "secret": issued.secret}).data

@@ -10,21 +10,21 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Create an app; prints its client id (S3 access key) and client secret (S3 secret key) once."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", required=True)
         parser.add_argument("--app-name", required=True)
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.services.accounts import apps
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         issued = apps.create(
-            tenant_named(options["tenant_name"]),
+            get_tenant(options["tenant_name"]),
             options["app_name"],
-            key_ring=installed().key_ring,
+            key_ring=get_deployment().key_ring,
             origin=self.origin(options),
         )
         self.show({"client_id": issued.access_key, "client_secret": issued.secret_key})

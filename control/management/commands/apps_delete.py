@@ -11,7 +11,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Delete an app with its credentials and grants."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_app(parser)

@@ -19,9 +19,9 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import APP_COLUMNS, app_row
         from control.models import App
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         found = App.objects.select_related("tenant").prefetch_related("credentials").order_by("tenant__name", "name")
         if options["tenant_name"] is not None:
-            found = found.filter(tenant=tenant_named(options["tenant_name"]))
-        self.list_first(options["limit"], found, app_row, columns=APP_COLUMNS)
+            found = found.filter(tenant=get_tenant(options["tenant_name"]))
+        self.list_page(options["limit"], found, app_row, columns=APP_COLUMNS)

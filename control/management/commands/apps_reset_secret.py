@@ -11,20 +11,20 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Replace the client secret of an app; prints the new one once."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_app(parser)
         parser.add_argument("--client-id", help="which credential, where the app has several")
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.services.accounts import apps
 
         issued = apps.reset_secret(
             app_of(options),
             access_key=options["client_id"],
-            key_ring=installed().key_ring,
+            key_ring=get_deployment().key_ring,
             origin=self.origin(options),
         )
         self.show({"client_id": issued.access_key, "client_secret": issued.secret_key})

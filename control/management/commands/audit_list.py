@@ -29,4 +29,4 @@ class Command(ControlCommand):
                 found = found.filter(**{field: options[option]})
         if options["before"] is not None:
             found = found.filter(pk__lt=options["before"])
-        self.list_first(options["limit"], found, audit_row, columns=AUDIT_COLUMNS, following=("--before", "id"))
+        self.list_page(options["limit"], found, audit_row, columns=AUDIT_COLUMNS, following=("--before", "id"))

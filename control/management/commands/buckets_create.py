@@ -10,7 +10,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Create a bucket."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
@@ -21,15 +21,15 @@ class Command(ControlCommand):
         )
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.rows import bucket_row
         from control.services.buckets import buckets
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
-        regional = installed().regional
+        regional = get_deployment().regional
         bucket = buckets.create(
             options["bucket"],
-            tenant_id=tenant_named(options["tenant_name"]).pk,
+            tenant_id=get_tenant(options["tenant_name"]).pk,
             region=options["region"] or regional.region,
             object_lock=options["object_lock"],
             origin=self.origin(options),

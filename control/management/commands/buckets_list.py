@@ -21,13 +21,13 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import BUCKET_COLUMNS, bucket_row
         from control.models import Bucket
-        from control.services.lookup import region_named, tenant_named
+        from control.services.lookup import get_region, get_tenant
 
         found = Bucket.objects.select_related("tenant", "region").order_by("name")
         if options["tenant_name"] is not None:
-            found = found.filter(tenant=tenant_named(options["tenant_name"]))
+            found = found.filter(tenant=get_tenant(options["tenant_name"]))
         if options["region"] is not None:
-            found = found.filter(region=region_named(options["region"]))
+            found = found.filter(region=get_region(options["region"]))
         if options["after"]:
             found = found.filter(name__gt=options["after"])
-        self.list_first(options["limit"], found, bucket_row, columns=BUCKET_COLUMNS, following=("--after", "name"))
+        self.list_page(options["limit"], found, bucket_row, columns=BUCKET_COLUMNS, following=("--after", "name"))

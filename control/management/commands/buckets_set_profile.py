@@ -10,7 +10,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Set a bucket's erasure coding profile: data+parity shards. Existing objects are re-encoded."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", "--bucket-name", required=True)
@@ -24,7 +24,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
         from control.services.buckets import buckets
-        from control.services.lookup import bucket_named
+        from control.services.lookup import get_bucket
 
-        bucket = bucket_named(options["bucket"])
+        bucket = get_bucket(options["bucket"])
         self.show(bucket_row(buckets.set_profile(bucket, options["profile"], origin=self.origin(options))))

@@ -10,7 +10,7 @@ from control.management.output import ControlCommand, true_or_false
 
 class Command(ControlCommand):
     help = "Allow or forbid anonymous reads of a bucket's objects."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
@@ -21,9 +21,9 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
         from control.services.buckets import buckets
-        from control.services.lookup import bucket_named
+        from control.services.lookup import get_bucket
 
         bucket = buckets.set_public_access(
-            bucket_named(options["bucket"]), allowed=options["allow"], origin=self.origin(options)
+            get_bucket(options["bucket"]), allowed=options["allow"], origin=self.origin(options)
         )
         self.show(bucket_row(bucket))

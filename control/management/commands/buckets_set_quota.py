@@ -5,23 +5,23 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from control.management.arguments import QUOTA_OPTIONS, add_allowances, allowances_of
+from control.management.arguments import QUOTA_OPTIONS, add_limit_options, limit_changes
 from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
     help = "Limit the bytes and objects of a bucket."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
-        add_allowances(parser, QUOTA_OPTIONS)
+        add_limit_options(parser, QUOTA_OPTIONS)
 
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
         from control.services.buckets import buckets
-        from control.services.lookup import bucket_named
+        from control.services.lookup import get_bucket
 
-        bucket = bucket_named(options["bucket"])
-        changed = buckets.set_quota(bucket, allowances_of(options, QUOTA_OPTIONS), origin=self.origin(options))
+        bucket = get_bucket(options["bucket"])
+        changed = buckets.set_quota(bucket, limit_changes(options, QUOTA_OPTIONS), origin=self.origin(options))
         self.show(bucket_row(changed))

@@ -13,7 +13,7 @@ from control.management.output import ControlCommand, true_or_false
 
 class Command(ControlCommand):
     help = "Let relationships allow access to a bucket, or not."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
@@ -24,12 +24,12 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
         from control.relations import bucket_relations
-        from control.services.lookup import bucket_named
+        from control.services.lookup import get_bucket
 
         allow = options["allow"]
-        bucket = bucket_relations.switch(bucket_named(options["bucket"]), on=allow, origin=self.origin(options))
+        bucket = bucket_relations.set_enabled(get_bucket(options["bucket"]), on=allow, origin=self.origin(options))
         self.show({**bucket_row(bucket), "relations": allow})
-        if allow and not bucket_relations.is_defined(bucket.tenant_id):
+        if allow and not bucket_relations.defines_s3_permissions(bucket.tenant_id):
             self.stderr.write(
                 f"Nothing is allowed yet: the schema of {bucket.tenant.name!r} has no permission to read, write, "
                 "delete or list a bucket, folder or object. Add the definitions that "

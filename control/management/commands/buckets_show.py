@@ -17,7 +17,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
         from control.relations import bucket_relations
-        from control.services.lookup import bucket_named
+        from control.services.lookup import get_bucket
 
-        bucket = bucket_named(options["bucket"])
-        self.show({**bucket_row(bucket), "relations": bucket_relations.is_on(bucket)})
+        bucket = get_bucket(options["bucket"])
+        self.show({**bucket_row(bucket), "relations": bucket_relations.is_enabled(bucket)})

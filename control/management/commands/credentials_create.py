@@ -11,14 +11,14 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Add a credential to an app; prints its client id and client secret once."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_app(parser)
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.services.accounts import credentials
 
-        issued = credentials.issue(app_of(options), key_ring=installed().key_ring, origin=self.origin(options))
+        issued = credentials.issue(app_of(options), key_ring=get_deployment().key_ring, origin=self.origin(options))
         self.show({"client_id": issued.access_key, "client_secret": issued.secret_key})

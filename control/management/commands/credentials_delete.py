@@ -10,15 +10,15 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Delete a credential."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--client-id", required=True)
 
     def run(self, **options: Any) -> None:
         from control.services.accounts import credentials
-        from control.services.lookup import credential_of
+        from control.services.lookup import get_credential
 
-        credential = credential_of(options["client_id"])
+        credential = get_credential(options["client_id"])
         credentials.delete(credential, origin=self.origin(options))
         self.show({"deleted": credential.access_key})

@@ -10,7 +10,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Disable a credential."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--client-id", required=True)
@@ -18,7 +18,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import credential_row
         from control.services.accounts import credentials
-        from control.services.lookup import credential_of
+        from control.services.lookup import get_credential
 
-        credential = credential_of(options["client_id"])
+        credential = get_credential(options["client_id"])
         self.show(credential_row(credentials.set_enabled(credential, enabled=False, origin=self.origin(options))))

@@ -19,11 +19,11 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import CREDENTIAL_COLUMNS, credential_row
         from control.models import Credential
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         found = Credential.objects.select_related("app__tenant").order_by("app__tenant__name", "app__name", "pk")
         if options["app_name"] is not None:
             found = found.filter(app=app_of(options))
         elif options["tenant_name"] is not None:
-            found = found.filter(app__tenant=tenant_named(options["tenant_name"]))
-        self.list_first(options["limit"], found, credential_row, columns=CREDENTIAL_COLUMNS)
+            found = found.filter(app__tenant=get_tenant(options["tenant_name"]))
+        self.list_page(options["limit"], found, credential_row, columns=CREDENTIAL_COLUMNS)

@@ -16,6 +16,6 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import credential_row
-        from control.services.lookup import credential_of
+        from control.services.lookup import get_credential
 
-        self.show(credential_row(credential_of(options["client_id"])))
+        self.show(credential_row(get_credential(options["client_id"])))

@@ -10,19 +10,19 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Create an encryption key. `aws/s3`, for requests that name none, is made by the first of them."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", help="its tenant; may be left out while there is only one")
         parser.add_argument("--name", required=True)
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.rows import key_row
         from control.services.accounts import encryption_keys
-        from control.services.lookup import tenant_named_or_only
+        from control.services.lookup import get_tenant_or_only
 
-        tenant = tenant_named_or_only(options["tenant_name"])
-        key_ring = installed().key_ring
+        tenant = get_tenant_or_only(options["tenant_name"])
+        key_ring = get_deployment().key_ring
         key = encryption_keys.create(tenant, options["name"], key_ring=key_ring, origin=self.origin(options))
         self.show(key_row(key))

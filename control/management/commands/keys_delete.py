@@ -11,7 +11,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Delete a disabled encryption key for good; the objects it encrypted are lost."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_key(parser)

@@ -19,9 +19,9 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import KEY_COLUMNS, key_row
         from control.models import EncryptionKey
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         found = EncryptionKey.objects.select_related("tenant").prefetch_related("versions")
         if options["tenant_name"] is not None:
-            found = found.filter(tenant=tenant_named(options["tenant_name"]))
-        self.list_first(options["limit"], found.order_by("tenant__name", "name"), key_row, columns=KEY_COLUMNS)
+            found = found.filter(tenant=get_tenant(options["tenant_name"]))
+        self.list_page(options["limit"], found.order_by("tenant__name", "name"), key_row, columns=KEY_COLUMNS)

@@ -11,15 +11,15 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Rotate an encryption key."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_key(parser)
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.rows import key_row
         from control.services.accounts import encryption_keys
 
-        key_ring = installed().key_ring
+        key_ring = get_deployment().key_ring
         self.show(key_row(encryption_keys.rotate(key_of(options), key_ring=key_ring, origin=self.origin(options))))

@@ -25,6 +25,6 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.statistics.log_lines import LOG_COLUMNS, log_lines, log_row
 
-        asked = {name: options[name] for name in ("node", "process", "level", "text", "before")}
-        found = log_lines(**asked)
-        self.list_first(options["limit"], found, log_row, columns=LOG_COLUMNS, following=("--before", "id"))
+        filters = {name: options[name] for name in ("node", "process", "level", "text", "before")}
+        found = log_lines(**filters)
+        self.list_page(options["limit"], found, log_row, columns=LOG_COLUMNS, following=("--before", "id"))

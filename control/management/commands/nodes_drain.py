@@ -11,7 +11,7 @@ from django.core.management.base import CommandError
 from django.db import InterfaceError, OperationalError, close_old_connections
 
 from control.management.arguments import add_node, node_of
-from control.management.output import FAILED, ControlCommand
+from control.management.output import EXIT_FAILURE, ControlCommand
 
 if TYPE_CHECKING:
     from control.models import Node
@@ -24,7 +24,7 @@ class Command(ControlCommand):
         "Drain (decommission) a node: its shards move to other nodes while it keeps serving. Its state is draining "
         "until it has no shards, then drained; then it can be removed."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_node(parser)
@@ -53,18 +53,18 @@ class Command(ControlCommand):
         from control.services.topology import node_lifecycle
 
         node, origin = node_of(options), self.origin(options)
-        if not self._leaves(options):
+        if not self._should_drain(options):
             self.stderr.write(f"{options['node']} only restarts: nothing to do.")
             return
         if options["cancel"]:
             node_lifecycle.cancel_drain(node, origin=origin)
         else:
             node_lifecycle.drain(node, force=options["force"], origin=origin)
-            while options["wait"] and not self._is_over(node, options):
+            while options["wait"] and not self._drain_finished(node, options):
                 time.sleep(POLL_SECONDS)
         self.show(node_row(cluster_status.node(node_of(options))))
 
-    def _is_over(self, node: Node, options: dict[str, Any]) -> bool:
+    def _drain_finished(self, node: Node, options: dict[str, Any]) -> bool:
         """Return whether the drain has finished or been cancelled.
 
         If the database or the Kubernetes API is unavailable, return False so that the wait continues.
@@ -73,7 +73,7 @@ class Command(ControlCommand):
         from control.services.topology import node_lifecycle as topology_node_lifecycle
 
         try:
-            if not self._leaves(options):
+            if not self._should_drain(options):
                 topology_node_lifecycle.cancel_drain(node, origin=self.origin(options))
             node.refresh_from_db()
             return cluster_status.node(node).state != "draining"
@@ -82,14 +82,14 @@ class Command(ControlCommand):
             close_old_connections()
             return False
 
-    def _leaves(self, options: dict[str, Any]) -> bool:
+    def _should_drain(self, options: dict[str, Any]) -> bool:
         """Return whether the node should be drained, taking `--if-scaled-down` into account."""
         from control.services.topology.stateful_sets import is_scaled_down
-        from gossip.discovery.kubernetes_api import CannotAsk, KubernetesApi
+        from gossip.discovery.kubernetes_api import KubernetesApi, KubernetesApiError
 
         if options["if_scaled_down"] is None:
             return True
         try:
             return is_scaled_down(KubernetesApi(os.environ), options["if_scaled_down"], options["node"])
-        except CannotAsk as error:
-            raise CommandError(f"Cannot see whether the node is needed: {error}", returncode=FAILED) from error
+        except KubernetesApiError as error:
+            raise CommandError(f"Cannot see whether the node is needed: {error}", returncode=EXIT_FAILURE) from error

@@ -20,8 +20,8 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.cluster_rows import NODE_COLUMNS, node_row
         from control.services import cluster_status
-        from control.services.lookup import region_named
+        from control.services.lookup import get_region
 
         if options["region"] is not None:
-            region_named(options["region"])
+            get_region(options["region"])
         self.list([node_row(node) for node in cluster_status.nodes(options["region"])], columns=NODE_COLUMNS)

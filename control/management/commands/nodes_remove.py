@@ -14,7 +14,7 @@ class Command(ControlCommand):
         "Remove a drained node from the cluster: it refuses to start again. Fails while it still has shards. Stop "
         "its process afterwards, if it still runs."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_node(parser)

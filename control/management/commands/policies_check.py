@@ -6,7 +6,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from control.management.output import FAILED, ControlCommand
+from control.management.output import EXIT_FAILURE, ControlCommand
 
 
 class Command(ControlCommand):
@@ -21,4 +21,6 @@ class Command(ControlCommand):
         problems = [problem._asdict() for problem in all_problems()]
         self.list(problems, columns=PolicyProblem._fields)
         if problems:
-            raise CommandError("These policies do not work as written. Correct or delete them.", returncode=FAILED)
+            raise CommandError(
+                "These policies do not work as written. Correct or delete them.", returncode=EXIT_FAILURE
+            )

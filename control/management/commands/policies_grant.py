@@ -11,7 +11,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Grant an app an action on a resource of its tenant."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_app(parser)

@@ -19,12 +19,12 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import GRANT_COLUMNS, grant_row
         from control.models import Grant
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         found = Grant.objects.select_related("app__tenant")
         found = found.order_by("app__tenant__name", "app__name", "action", "resource")
         if options["app_name"] is not None:
             found = found.filter(app=app_of(options))
         elif options["tenant_name"] is not None:
-            found = found.filter(app__tenant=tenant_named(options["tenant_name"]))
-        self.list_first(options["limit"], found, grant_row, columns=GRANT_COLUMNS)
+            found = found.filter(app__tenant=get_tenant(options["tenant_name"]))
+        self.list_page(options["limit"], found, grant_row, columns=GRANT_COLUMNS)

@@ -10,7 +10,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Create a region (does nothing if it exists)."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--name", required=True, help="the value of REGION on its nodes, e.g. eu-west-1")

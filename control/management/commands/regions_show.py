@@ -16,6 +16,6 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import region_row
-        from control.services.lookup import region_named
+        from control.services.lookup import get_region
 
-        self.show(region_row(region_named(options["name"])))
+        self.show(region_row(get_region(options["name"])))

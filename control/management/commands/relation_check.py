@@ -6,8 +6,8 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
-from control.management.output import FAILED, ControlCommand
-from control.management.relation_arguments import add_context, add_tenant, answer_row, question_of, tenant_of
+from control.management.output import EXIT_FAILURE, ControlCommand
+from control.management.relation_arguments import add_context, add_tenant, parse_check, result_row, tenant_of
 
 
 class Command(ControlCommand):
@@ -21,7 +21,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.relations import checks
 
-        answer = checks.check(tenant_of(options).pk, question_of(options["question"], options["context"]))
-        self.show(answer_row(answer))
+        answer = checks.check(tenant_of(options).pk, parse_check(options["question"], options["context"]))
+        self.show(result_row(answer))
         if not answer.holds:
-            sys.exit(FAILED)
+            sys.exit(EXIT_FAILURE)

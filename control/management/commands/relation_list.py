@@ -6,7 +6,7 @@ from argparse import ArgumentParser
 from typing import Any
 
 from control.management.arguments import add_limit
-from control.management.output import LIST_LIMIT_CEILING, ControlCommand
+from control.management.output import MAX_LIST_LIMIT, ControlCommand
 from control.management.relation_arguments import add_tenant, tenant_of
 
 
@@ -22,11 +22,11 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.relations import relationships
-        from dataplane.relations.api_types import Filter
+        from dataplane.relations.api_types import RelationshipFilter
 
         object_type, _, object_id = (options["object"] or "").partition(":")
         subject_type, _, subject_id = (options["subject"] or "").partition(":")
-        which = Filter(
+        relation_filter = RelationshipFilter(
             object_type=object_type or None,
             object_id=object_id or None,
             relation=options["relation"],
@@ -34,7 +34,7 @@ class Command(ControlCommand):
             subject_id=subject_id or None,
         )
         limit = options["limit"]
-        found = relationships.read(tenant_of(options).pk, which, limit=limit + 1)
+        found = relationships.read(tenant_of(options).pk, relation_filter, limit=limit + 1)
         rows = [
             {
                 "object": str(each.resource),
@@ -48,5 +48,5 @@ class Command(ControlCommand):
         self.list(rows, columns=("object", "relation", "subject", "caveat", "expires"))
         if len(found) > limit:
             self.stderr.write(
-                f"These are the first {limit}, and there are others: --limit shows more, up to {LIST_LIMIT_CEILING}."
+                f"These are the first {limit}, and there are others: --limit shows more, up to {MAX_LIST_LIMIT}."
             )

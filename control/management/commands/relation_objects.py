@@ -7,8 +7,8 @@ from itertools import islice
 from typing import Any
 
 from control.management.arguments import add_limit
-from control.management.output import LIST_LIMIT_CEILING, ControlCommand
-from control.management.relation_arguments import add_context, add_tenant, answer_row, question_of, tenant_of
+from control.management.output import MAX_LIST_LIMIT, ControlCommand
+from control.management.relation_arguments import add_context, add_tenant, parse_check, result_row, tenant_of
 
 
 class Command(ControlCommand):
@@ -25,12 +25,12 @@ class Command(ControlCommand):
         from control.relations import checks
 
         kind, _, permission = options["permission"].partition("#")
-        question = question_of(f"{kind}:-#{permission}@{options['subject']}", options["context"])
+        question = parse_check(f"{kind}:-#{permission}@{options['subject']}", options["context"])
         limit = options["limit"]
-        found = list(islice(checks.resources(tenant_of(options).pk, kind, question), limit + 1))
-        rows = [{"object": f"{kind}:{identity}", **answer_row(answer)} for identity, answer in found[:limit]]
+        found = list(islice(checks.lookup_resources(tenant_of(options).pk, kind, question), limit + 1))
+        rows = [{"object": f"{kind}:{identity}", **result_row(answer)} for identity, answer in found[:limit]]
         self.list(rows, columns=("object", "allowed"))
         if len(found) > limit:
             self.stderr.write(
-                f"These are the first {limit}, and there are others: --limit shows more, up to {LIST_LIMIT_CEILING}."
+                f"These are the first {limit}, and there are others: --limit shows more, up to {MAX_LIST_LIMIT}."
             )

@@ -9,13 +9,13 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from control.management.output import USAGE, ControlCommand
+from control.management.output import EXIT_USAGE, ControlCommand
 from control.management.relation_arguments import add_tenant, tenant_of
 
 
 class Command(ControlCommand):
     help = "Show the schema of a tenant's relationships, or replace it by that of a file."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_tenant(parser)
@@ -28,11 +28,11 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.relations import schemas
-        from dataplane.relations.bucket_schema import READY_SCHEMA
+        from dataplane.relations.bucket_schema import DEFAULT_SCHEMA
 
         tenant = tenant_of(options)
         if options["file"] is None or options["for_buckets"]:
-            text = READY_SCHEMA if options["for_buckets"] else schemas.read(tenant.pk)
+            text = DEFAULT_SCHEMA if options["for_buckets"] else schemas.read(tenant.pk)
             if options["format"] == "table":
                 self.stdout.write(text.rstrip("\n"))
             else:
@@ -46,4 +46,4 @@ def _text_of(name: str) -> str:
     try:
         return sys.stdin.read() if name == "-" else Path(name).read_text(encoding="utf-8-sig")
     except (OSError, UnicodeDecodeError) as error:
-        raise CommandError(f"The schema {name!r} cannot be read: {error}", returncode=USAGE) from error
+        raise CommandError(f"The schema {name!r} cannot be read: {error}", returncode=EXIT_USAGE) from error

@@ -6,7 +6,7 @@ from argparse import ArgumentParser
 from typing import Any
 
 from control.management.output import ControlCommand
-from control.management.relation_arguments import add_context, add_tenant, answer_row, question_of, tenant_of
+from control.management.relation_arguments import add_context, add_tenant, parse_check, result_row, tenant_of
 
 
 class Command(ControlCommand):
@@ -22,7 +22,7 @@ class Command(ControlCommand):
         from control.relations import checks
 
         kind, _, relation = options["type"].partition("#")
-        asked = f"{options['permission']}@{kind}:-" + (f"#{relation}" if relation else "")
-        found = checks.subjects(tenant_of(options).pk, question_of(asked, options["context"]))
-        rows = [{"subject": f"{kind}:{each.id}", **answer_row(each.answer), "except": each.excluded} for each in found]
+        query = f"{options['permission']}@{kind}:-" + (f"#{relation}" if relation else "")
+        found = checks.lookup_subjects(tenant_of(options).pk, parse_check(query, options["context"]))
+        rows = [{"subject": f"{kind}:{each.id}", **result_row(each.answer), "except": each.excluded} for each in found]
         self.list(rows, columns=("subject", "allowed", "except"))

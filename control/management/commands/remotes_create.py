@@ -11,7 +11,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Create a remote: an S3 endpoint to which the tenant's buckets can be replicated."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", required=True)
@@ -24,10 +24,10 @@ class Command(ControlCommand):
         )
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.rows import remote_row
         from control.services.accounts import remotes
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         given = {
             "url": options["url"],
@@ -35,8 +35,8 @@ class Command(ControlCommand):
             "access_key": options["access_key"],
             "secret_key": options["secret_key_file"].read_text().strip(),
         }
-        tenant = tenant_named(options["tenant_name"])
+        tenant = get_tenant(options["tenant_name"])
         remote = remotes.create(
-            tenant, options["name"], given, key_ring=installed().key_ring, origin=self.origin(options)
+            tenant, options["name"], given, key_ring=get_deployment().key_ring, origin=self.origin(options)
         )
         self.show(remote_row(remote))

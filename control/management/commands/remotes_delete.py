@@ -10,7 +10,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Delete a remote; rules that name it fail from then on."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", required=True)
@@ -18,9 +18,9 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.services.accounts import remotes
-        from control.services.lookup import remote_named
+        from control.services.lookup import get_remote
 
-        remote = remote_named(options["name"], tenant_name=options["tenant_name"])
+        remote = get_remote(options["name"], tenant_name=options["tenant_name"])
         name = str(remote)
         remotes.delete(remote, origin=self.origin(options))
         self.show({"deleted": name})

@@ -19,9 +19,9 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import REMOTE_COLUMNS, remote_row
         from control.models import Remote
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         found = Remote.objects.select_related("tenant").order_by("tenant__name", "name")
         if options["tenant_name"] is not None:
-            found = found.filter(tenant=tenant_named(options["tenant_name"]))
-        self.list_first(options["limit"], found, remote_row, columns=REMOTE_COLUMNS)
+            found = found.filter(tenant=get_tenant(options["tenant_name"]))
+        self.list_page(options["limit"], found, remote_row, columns=REMOTE_COLUMNS)

@@ -10,18 +10,20 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Resume a paused remote and send the changes that wait for it."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", required=True)
         parser.add_argument("--name", required=True)
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.rows import remote_row
         from control.services.accounts import remotes
-        from control.services.lookup import remote_named
+        from control.services.lookup import get_remote
 
-        remote = remote_named(options["name"], tenant_name=options["tenant_name"])
-        changed = remotes.update(remote, {}, key_ring=installed().key_ring, origin=self.origin(options), paused=False)
+        remote = get_remote(options["name"], tenant_name=options["tenant_name"])
+        changed = remotes.update(
+            remote, {}, key_ring=get_deployment().key_ring, origin=self.origin(options), paused=False
+        )
         self.show(remote_row(changed))

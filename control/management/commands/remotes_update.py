@@ -11,7 +11,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Change the URL, region or keys of a remote; what waits for it is sent with them."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", required=True)
@@ -22,10 +22,10 @@ class Command(ControlCommand):
         parser.add_argument("--secret-key-file", type=Path, help="holds the secret key; /dev/stdin reads it")
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.rows import remote_row
         from control.services.accounts import remotes
-        from control.services.lookup import remote_named
+        from control.services.lookup import get_remote
 
         file = options["secret_key_file"]
         given = {
@@ -35,9 +35,9 @@ class Command(ControlCommand):
             "secret_key": None if file is None else file.read_text().strip(),
         }
         remote = remotes.update(
-            remote_named(options["name"], tenant_name=options["tenant_name"]),
+            get_remote(options["name"], tenant_name=options["tenant_name"]),
             {name: value for name, value in given.items() if value is not None},
-            key_ring=installed().key_ring,
+            key_ring=get_deployment().key_ring,
             origin=self.origin(options),
         )
         self.show(remote_row(remote))

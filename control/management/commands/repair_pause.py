@@ -13,11 +13,11 @@ class Command(ControlCommand):
         "`anvil repair resume`. Objects that lose shards meanwhile stay degraded. The --reason is shown to all "
         "operators."
     )
-    changes_things = True
+    modifies_state = True
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.cluster_rows import pause_row
         from control.services.repair import repair_pause
 
-        self.show(pause_row(repair_pause.pause(installed().regional.region, origin=self.origin(options))))
+        self.show(pause_row(repair_pause.pause(get_deployment().regional.region, origin=self.origin(options))))

@@ -14,17 +14,17 @@ class Command(ControlCommand):
     )
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.management.repair_rows import (
-            CONCERN_COLUMNS,
             FAILING_COLUMNS,
+            ISSUE_COLUMNS,
             QUEUE_COLUMNS,
             STORE_COLUMNS,
             status_document,
         )
         from control.services.repair.repair_status import status
 
-        document = status_document(status(installed().regional.region))
+        document = status_document(status(get_deployment().regional.region))
         if options["format"] != "table":
             self.show(document)
             return
@@ -33,7 +33,7 @@ class Command(ControlCommand):
             ("stores", STORE_COLUMNS),
             ("queue", QUEUE_COLUMNS),
             ("failing", FAILING_COLUMNS),
-            ("concerns", CONCERN_COLUMNS),
+            ("concerns", ISSUE_COLUMNS),
         ):
             if document[title]:
                 self.stdout.write("")

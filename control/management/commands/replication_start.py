@@ -13,7 +13,7 @@ class Command(ControlCommand):
         "Replicate what a bucket has already: existing objects, where its rules have ExistingObjectReplication, and "
         "versions that are pending or have failed."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
@@ -23,8 +23,8 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.services.buckets import replication
-        from control.services.lookup import bucket_named
+        from control.services.lookup import get_bucket
 
-        bucket = bucket_named(options["bucket"])
+        bucket = get_bucket(options["bucket"])
         replication.start(bucket, again=options["again"], origin=self.origin(options))
         self.show(replication.progress(bucket))

@@ -21,11 +21,11 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.services.buckets import replication
-        from control.services.lookup import bucket_named
+        from control.services.lookup import get_bucket
 
-        bucket = bucket_named(options["bucket"])
+        bucket = get_bucket(options["bucket"])
         if options["problems"]:
             columns = ("key", "version_id", "status", "reason")
-            self.list_first(options["limit"], replication.problems(bucket), replication.problem_row, columns=columns)
+            self.list_page(options["limit"], replication.problems(bucket), replication.problem_row, columns=columns)
         else:
             self.show(replication.status(bucket))

@@ -23,11 +23,11 @@ class Command(ControlCommand):
         parser.add_argument("--node", default="", help="its id, a prefix of the id, or its host name")
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
-        from control.statistics.subjects import COLUMNS, history_rows, subject_named
+        from control.deployment import get_deployment
+        from control.statistics.subjects import COLUMNS, history_rows, resolve_subject
 
-        subject = subject_named(
-            installed().regional.region,
+        subject = resolve_subject(
+            get_deployment().regional.region,
             bucket=options["bucket"],
             tenant=options["tenant_name"],
             node=options["node"],

@@ -21,11 +21,11 @@ class Command(ControlCommand):
         from control.management.rows import STORE_COLUMNS, store_row
         from control.management.store_rows import StoreHealth
         from control.models import Store
-        from control.services.lookup import region_named
+        from control.services.lookup import get_region
 
         stores = Store.objects.select_related("region", "node").order_by("region__name", "number")
         if options["region"] is not None:
-            stores = stores.filter(region=region_named(options["region"]))
+            stores = stores.filter(region=get_region(options["region"]))
         health = StoreHealth()
         rows = [store_row(store, health) for store in stores]
         self.list(rows, columns=STORE_COLUMNS)

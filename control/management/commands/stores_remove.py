@@ -14,7 +14,7 @@ class Command(ControlCommand):
         "Remove (decommission) a store: its shards move to other stores. Its state is leaving until none is left, "
         "then removed; only then take out its drive."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_store(parser)

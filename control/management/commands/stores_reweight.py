@@ -14,7 +14,7 @@ class Command(ControlCommand):
         "Set the weight of a store: twice the weight, twice the shards. Default: its capacity in TiB. Only the "
         "shards that the change implies move."
     )
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_store(parser)

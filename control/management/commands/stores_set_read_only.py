@@ -11,7 +11,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Set a store read-only: it takes no new shards; reads and deletes continue. Nodes follow within seconds."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_store(parser)

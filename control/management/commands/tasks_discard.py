@@ -10,12 +10,12 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Discard a dead task: its work is never done. With --kind: all dead tasks of that kind."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
-        which = parser.add_mutually_exclusive_group(required=True)
-        which.add_argument("--id", type=int)
-        which.add_argument("--kind", help="all dead tasks of this kind")
+        target = parser.add_mutually_exclusive_group(required=True)
+        target.add_argument("--id", type=int)
+        target.add_argument("--kind", help="all dead tasks of this kind")
         parser.add_argument("--force", action="store_true", help="with --id: even a task that is not dead")
 
     def run(self, **options: Any) -> None:

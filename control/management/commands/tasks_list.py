@@ -24,7 +24,7 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.task_rows import TASK_COLUMNS, task_row
-        from control.services.repair.tasks import tasks_in
+        from control.services.repair.tasks import list_tasks
 
-        found = tasks_in(options["state"], kind=options["kind"]).filter(pk__gt=options["after"])
-        self.list_first(options["limit"], found, task_row, columns=TASK_COLUMNS, following=("--after", "id"))
+        found = list_tasks(options["state"], kind=options["kind"]).filter(pk__gt=options["after"])
+        self.list_page(options["limit"], found, task_row, columns=TASK_COLUMNS, following=("--after", "id"))

@@ -10,12 +10,12 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Retry a task now, with all attempts. With --kind: all dead tasks of that kind."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
-        which = parser.add_mutually_exclusive_group(required=True)
-        which.add_argument("--id", type=int, help="a task that is dead or waiting for its next attempt")
-        which.add_argument("--kind", help="all dead tasks of this kind, e.g. RepairBlob")
+        target = parser.add_mutually_exclusive_group(required=True)
+        target.add_argument("--id", type=int, help="a task that is dead or waiting for its next attempt")
+        target.add_argument("--kind", help="all dead tasks of this kind, e.g. RepairBlob")
         parser.add_argument("--waiting", action="store_true", help="with --kind: those too that wait after a failure")
 
     def run(self, **options: Any) -> None:
@@ -26,5 +26,5 @@ class Command(ControlCommand):
         if options["kind"] is None:
             self.show(task_row(tasks.requeue(options["id"], origin=origin)))
         else:
-            count = tasks.requeue_dead(options["kind"], origin=origin, even_waiting=options["waiting"])
+            count = tasks.requeue_dead(options["kind"], origin=origin, include_waiting=options["waiting"])
             self.show({"kind": options["kind"], "requeued": count})

@@ -16,6 +16,6 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.task_rows import task_row
-        from control.services.repair.tasks import task_numbered
+        from control.services.repair.tasks import get_task
 
-        self.show(task_row(task_numbered(options["id"])))
+        self.show(task_row(get_task(options["id"])))

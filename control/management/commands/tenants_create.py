@@ -12,7 +12,7 @@ BUCKET_LIMIT = 10_000
 
 class Command(ControlCommand):
     help = "Create a tenant."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--name", required=True)

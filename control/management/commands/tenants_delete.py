@@ -10,15 +10,15 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Delete a tenant; refused while it has apps or buckets."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--name", required=True)
 
     def run(self, **options: Any) -> None:
         from control.services.accounts import tenants
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
-        tenant = tenant_named(options["name"])
+        tenant = get_tenant(options["name"])
         tenants.delete(tenant, origin=self.origin(options))
         self.show({"deleted": tenant.name})

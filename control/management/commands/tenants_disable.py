@@ -10,7 +10,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Disable a tenant."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--name", required=True)
@@ -18,7 +18,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import tenant_row
         from control.services.accounts import tenants
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
-        tenant = tenants.update(tenant_named(options["name"]), enabled=False, origin=self.origin(options))
+        tenant = tenants.update(get_tenant(options["name"]), enabled=False, origin=self.origin(options))
         self.show(tenant_row(tenant))

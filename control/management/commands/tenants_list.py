@@ -19,4 +19,4 @@ class Command(ControlCommand):
         from control.management.rows import TENANT_COLUMNS, tenant_row
         from control.models import Tenant
 
-        self.list_first(options["limit"], Tenant.objects.order_by("name"), tenant_row, columns=TENANT_COLUMNS)
+        self.list_page(options["limit"], Tenant.objects.order_by("name"), tenant_row, columns=TENANT_COLUMNS)

@@ -5,23 +5,23 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from control.management.arguments import QUOTA_OPTIONS, add_allowances, allowances_of
+from control.management.arguments import QUOTA_OPTIONS, add_limit_options, limit_changes
 from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
     help = "Limit the bytes and objects of all buckets of a tenant together."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--name", required=True)
-        add_allowances(parser, QUOTA_OPTIONS)
+        add_limit_options(parser, QUOTA_OPTIONS)
 
     def run(self, **options: Any) -> None:
         from control.management.rows import tenant_row
         from control.services.accounts import tenants
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
-        tenant = tenant_named(options["name"])
-        changed = tenants.set_quota(tenant, allowances_of(options, QUOTA_OPTIONS), origin=self.origin(options))
+        tenant = get_tenant(options["name"])
+        changed = tenants.set_quota(tenant, limit_changes(options, QUOTA_OPTIONS), origin=self.origin(options))
         self.show(tenant_row(changed))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any, Final
 
-from control.management.arguments import add_allowances, allowances_of
+from control.management.arguments import add_limit_options, limit_changes
 from control.management.output import ControlCommand
 
 FIELDS: Final = {
@@ -19,17 +19,17 @@ FIELDS: Final = {
 
 class Command(ControlCommand):
     help = "Limit the requests and bytes a second of a tenant."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--name", required=True)
-        add_allowances(parser, FIELDS)
+        add_limit_options(parser, FIELDS)
 
     def run(self, **options: Any) -> None:
         from control.management.rows import tenant_row
         from control.services.accounts import tenants
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
-        tenant = tenant_named(options["name"])
-        changed = tenants.set_rates(tenant, allowances_of(options, FIELDS), origin=self.origin(options))
+        tenant = get_tenant(options["name"])
+        changed = tenants.set_rates(tenant, limit_changes(options, FIELDS), origin=self.origin(options))
         self.show(tenant_row(changed))

@@ -16,6 +16,6 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import tenant_row
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
-        self.show(tenant_row(tenant_named(options["name"])))
+        self.show(tenant_row(get_tenant(options["name"])))

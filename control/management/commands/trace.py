@@ -10,7 +10,7 @@ from typing import Any
 
 from control.management.output import ControlCommand, printable
 
-ASK_EVERY_SECONDS = 0.5
+POLL_SECONDS = 0.5
 
 
 class Command(ControlCommand):
@@ -25,25 +25,25 @@ class Command(ControlCommand):
         parser.add_argument("--seconds", type=float, default=0, help="end after so long; default: never")
 
     def run(self, **options: Any) -> None:
-        from control.statistics.tracing import end, traced, wanted_of, watch
+        from control.statistics.tracing import parse_filter, poll_trace, start_trace, stop_trace
 
-        watcher, after = watch(wanted_of(options)), 0
-        ends = time.monotonic() + options["seconds"] if options["seconds"] else float("inf")
+        watcher, after = start_trace(parse_filter(options)), 0
+        deadline = time.monotonic() + options["seconds"] if options["seconds"] else float("inf")
         self.stderr.write("Watching requests; Ctrl+C ends it.")
         try:
-            while time.monotonic() < ends:
-                time.sleep(ASK_EVERY_SECONDS)
-                after, lines, left_out = traced(watcher, after)
+            while time.monotonic() < deadline:
+                time.sleep(POLL_SECONDS)
+                after, lines, dropped = poll_trace(watcher, after)
                 for line in lines:
-                    self._say(line)
-                if left_out:
-                    self.stderr.write(f"{left_out} more were too many to show: narrow what you watch.")
+                    self._print_line(line)
+                if dropped:
+                    self.stderr.write(f"{dropped} more were too many to show: narrow what you watch.")
         except KeyboardInterrupt:
             pass
         finally:
-            end(watcher)
+            stop_trace(watcher)
 
-    def _say(self, line: Mapping[str, Any]) -> None:
+    def _print_line(self, line: Mapping[str, Any]) -> None:
         if self._format != "table":
             self.stdout.write(json.dumps(line, ensure_ascii=False))
         else:

@@ -16,7 +16,7 @@ PASSWORD_LIMIT_CHARACTERS = 1_024
 
 class Command(ControlCommand):
     help = "Create a console user. Without a password one is generated and printed once."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--username", required=True)
@@ -31,7 +31,7 @@ class Command(ControlCommand):
         from control.management.rows import user_row
         from control.models import Role
         from control.services.accounts import admin_users
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         generated = None
         if options["password_stdin"]:
@@ -45,7 +45,7 @@ class Command(ControlCommand):
             email=options["email"],
             password=password,
             role=Role(options["role"]),
-            tenant=tenant_named(options["tenant_name"]) if options["tenant_name"] else None,
+            tenant=get_tenant(options["tenant_name"]) if options["tenant_name"] else None,
             origin=self.origin(options),
         )
         self.show(user_row(user) if generated is None else {**user_row(user), "password": generated})

@@ -10,15 +10,15 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Delete a console user."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--username", required=True)
 
     def run(self, **options: Any) -> None:
         from control.services.accounts import admin_users
-        from control.services.lookup import user_named
+        from control.services.lookup import get_user
 
-        user = user_named(options["username"])
+        user = get_user(options["username"])
         admin_users.delete(user, origin=self.origin(options))
         self.show({"deleted": user.username})

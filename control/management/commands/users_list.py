@@ -20,4 +20,4 @@ class Command(ControlCommand):
         from control.models import AdminUser
 
         rows = AdminUser.objects.select_related("tenant").order_by("username")
-        self.list_first(options["limit"], rows, user_row, columns=USER_COLUMNS)
+        self.list_page(options["limit"], rows, user_row, columns=USER_COLUMNS)

@@ -16,6 +16,6 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import user_row
-        from control.services.lookup import user_named
+        from control.services.lookup import get_user
 
-        self.show(user_row(user_named(options["username"])))
+        self.show(user_row(get_user(options["username"])))

@@ -11,22 +11,22 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Create a webhook for event notifications; prints its signing secret once."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_webhook(parser)
         parser.add_argument("--url", required=True, help="where messages are posted to: http:// or https://")
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.services.accounts import webhooks
-        from control.services.lookup import tenant_named
+        from control.services.lookup import get_tenant
 
         issued = webhooks.create(
-            tenant_named(options["tenant_name"]),
+            get_tenant(options["tenant_name"]),
             options["webhook_name"],
             options["url"],
-            key_ring=installed().key_ring,
+            key_ring=get_deployment().key_ring,
             origin=self.origin(options),
         )
         self.show({"name": issued.webhook.name, "url": issued.webhook.url, "secret": issued.secret})

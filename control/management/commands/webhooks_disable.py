@@ -11,7 +11,7 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Disable a webhook; events are dropped while it is disabled."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_webhook(parser)

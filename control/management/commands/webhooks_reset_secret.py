@@ -11,14 +11,16 @@ from control.management.output import ControlCommand
 
 class Command(ControlCommand):
     help = "Replace the signing secret of a webhook; prints the new one once."
-    changes_things = True
+    modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_webhook(parser)
 
     def run(self, **options: Any) -> None:
-        from control.deployment import installed
+        from control.deployment import get_deployment
         from control.services.accounts import webhooks
 
-        issued = webhooks.reset_secret(webhook_of(options), key_ring=installed().key_ring, origin=self.origin(options))
+        issued = webhooks.reset_secret(
+            webhook_of(options), key_ring=get_deployment().key_ring, origin=self.origin(options)
+        )
         self.show({"name": issued.webhook.name, "url": issued.webhook.url, "secret": issued.secret})

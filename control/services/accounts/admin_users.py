@@ -11,15 +11,15 @@ from django.db import IntegrityError, models, transaction
 
 from control.models import AdminUser, Role, Tenant
 from control.services import audit
-from control.services.constraints import broken_constraint
-from control.services.origin import Origin
+from control.services.constraints import violated_constraint
+from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource
 
 _AUDITED = ("username", "email", "role", "is_active")
 
 
 def create(
-    username: str, *, password: str, role: Role, origin: Origin, email: str = "", tenant: Tenant | None = None
+    username: str, *, password: str, role: Role, origin: AuditOrigin, email: str = "", tenant: Tenant | None = None
 ) -> AdminUser:
     """Create a console user. `tenant` is required for a tenant admin and not allowed for other roles."""
     user = AdminUser(username=username, email=email, role=role, tenant=tenant)
@@ -31,7 +31,7 @@ def create(
             user.save()
             audit.record(origin, "user.create", username, after=_snapshot(user))
     except IntegrityError as error:
-        if "username" in (broken_constraint(error) or ""):
+        if "username" in (violated_constraint(error) or ""):
             raise AlreadyExists("user", username) from error
         raise
     return user
@@ -40,7 +40,7 @@ def create(
 def update(
     user: AdminUser,
     *,
-    origin: Origin,
+    origin: AuditOrigin,
     role: Role | None = None,
     email: str | None = None,
     is_active: bool | None = None,
@@ -64,7 +64,7 @@ def update(
         if is_active is not None:
             row.is_active = is_active
         if is_last and not _is_active_super_admin(row):
-            _refuse_last(row)
+            _raise_last_admin(row)
         _validate_fields(row)
         after = _snapshot(row)
         if after != before:
@@ -73,7 +73,7 @@ def update(
     return row
 
 
-def set_password(user: AdminUser, *, password: str, origin: Origin) -> AdminUser:
+def set_password(user: AdminUser, *, password: str, origin: AuditOrigin) -> AdminUser:
     """Change a user's password, which invalidates their sessions and REST token."""
     with transaction.atomic():
         row, _ = _locked(user)
@@ -84,11 +84,11 @@ def set_password(user: AdminUser, *, password: str, origin: Origin) -> AdminUser
     return row
 
 
-def delete(user: AdminUser, *, origin: Origin) -> None:
+def delete(user: AdminUser, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row, is_last = _locked(user)
         if is_last:
-            _refuse_last(row)
+            _raise_last_admin(row)
         before = _snapshot(row)
         row.delete()
         audit.record(origin, "user.delete", user.username, before=before)
@@ -116,7 +116,7 @@ def _is_active_super_admin(user: AdminUser) -> bool:
     return user.role == Role.SUPER_ADMIN and user.is_active
 
 
-def _refuse_last(user: AdminUser) -> NoReturn:
+def _raise_last_admin(user: AdminUser) -> NoReturn:
     raise InvalidArgument("user", user.username, "the only active super admin; make another one first.")
 
 

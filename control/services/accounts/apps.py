@@ -9,9 +9,9 @@ from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import credentials
 from control.services.accounts.credentials import IssuedCredential
-from control.services.constraints import broken_constraint
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.constraints import violated_constraint
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource
 
@@ -23,7 +23,7 @@ def create(
     name: str,
     *,
     key_ring: KeyRing,
-    origin: Origin,
+    origin: AuditOrigin,
     access_key: str | None = None,
     secret_key: str | None = None,
 ) -> IssuedCredential:
@@ -41,12 +41,12 @@ def create(
                 app, key_ring=key_ring, origin=origin, access_key=access_key, secret_key=secret_key
             )
     except IntegrityError as error:
-        if broken_constraint(error) == "app_tenant_name_unique":
+        if violated_constraint(error) == "app_tenant_name_unique":
             raise AlreadyExists("app", f"{tenant.name}/{name}") from error
         raise
 
 
-def set_enabled(app: App, *, enabled: bool, origin: Origin) -> App:
+def set_enabled(app: App, *, enabled: bool, origin: AuditOrigin) -> App:
     with transaction.atomic():
         row = _locked(app)
         if row.enabled != enabled:
@@ -54,11 +54,13 @@ def set_enabled(app: App, *, enabled: bool, origin: Origin) -> App:
             row.enabled = enabled
             row.save(update_fields=["enabled"])
             _record(origin, "app.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
-            announce(Changed.APP, row.pk)
+            publish_invalidation(InvalidationKind.APP, row.pk)
     return row
 
 
-def reset_secret(app: App, *, key_ring: KeyRing, origin: Origin, access_key: str | None = None) -> IssuedCredential:
+def reset_secret(
+    app: App, *, key_ring: KeyRing, origin: AuditOrigin, access_key: str | None = None
+) -> IssuedCredential:
     """Replace the secret of an app's credential. `access_key` is required if the app has several."""
     found = list(app.credentials.select_related("app__tenant").order_by("pk"))
     if access_key is not None:
@@ -71,7 +73,7 @@ def reset_secret(app: App, *, key_ring: KeyRing, origin: Origin, access_key: str
     return credentials.reset_secret(found[0], key_ring=key_ring, origin=origin)
 
 
-def delete(app: App, *, origin: Origin) -> None:
+def delete(app: App, *, origin: AuditOrigin) -> None:
     """Delete an app with its credentials and grants, which stop working on all nodes within a second."""
     with transaction.atomic():
         row = _locked(app)
@@ -79,7 +81,7 @@ def delete(app: App, *, origin: Origin) -> None:
         access_keys = [credential.access_key for credential in row.credentials.all()]
         before = {**audit.snapshot(row, *_AUDITED), "access_keys": access_keys, "grants": grants}
         _record(origin, "app.delete", row, before=before)
-        announce(Changed.APP, row.pk)
+        publish_invalidation(InvalidationKind.APP, row.pk)
         row.delete()
 
 
@@ -90,5 +92,5 @@ def _locked(app: App) -> App:
     return row
 
 
-def _record(origin: Origin, action: str, app: App, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, app: App, **states: dict[str, object]) -> None:
     audit.record(origin, action, f"{app.tenant.name}/{app.name}", tenant=app.tenant.name, **states)

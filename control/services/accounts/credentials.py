@@ -13,8 +13,8 @@ from django.db.models.functions import Now
 
 from control.models import App, Credential
 from control.services import audit
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource, QuotaExceeded
 
@@ -46,7 +46,7 @@ def issue(
     app: App,
     *,
     key_ring: KeyRing,
-    origin: Origin,
+    origin: AuditOrigin,
     access_key: str | None = None,
     secret_key: str | None = None,
 ) -> IssuedCredential:
@@ -62,11 +62,11 @@ def issue(
             raise QuotaExceeded("The number of credentials of an app", CREDENTIALS_PER_APP_LIMIT)
         credential = Credential.objects.create(app=owner, access_key=access_key, key_id=key_id, sealed_secret=sealed)
         _record(origin, "credential.create", credential, after=audit.snapshot(credential, *_AUDITED))
-        announce(Changed.CREDENTIAL, access_key)
+        publish_invalidation(InvalidationKind.CREDENTIAL, access_key)
     return IssuedCredential(credential, access_key, secret_key)
 
 
-def reset_secret(credential: Credential, *, key_ring: KeyRing, origin: Origin) -> IssuedCredential:
+def reset_secret(credential: Credential, *, key_ring: KeyRing, origin: AuditOrigin) -> IssuedCredential:
     """Replace a credential's secret, keeping its access key. The old secret stops working within a second."""
     secret_key = new_secret_key()
     with transaction.atomic():
@@ -77,11 +77,11 @@ def reset_secret(credential: Credential, *, key_ring: KeyRing, origin: Origin) -
         row.save(update_fields=["key_id", "sealed_secret", "rotated_at"])
         row.refresh_from_db(fields=["rotated_at"])
         _record(origin, "credential.reset_secret", row, before=before, after=audit.snapshot(row, *_AUDITED))
-        announce(Changed.CREDENTIAL, row.access_key)
+        publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return IssuedCredential(row, row.access_key, secret_key)
 
 
-def set_enabled(credential: Credential, *, enabled: bool, origin: Origin) -> Credential:
+def set_enabled(credential: Credential, *, enabled: bool, origin: AuditOrigin) -> Credential:
     with transaction.atomic():
         row = _locked(credential)
         if row.enabled != enabled:
@@ -89,20 +89,20 @@ def set_enabled(credential: Credential, *, enabled: bool, origin: Origin) -> Cre
             row.enabled = enabled
             row.save(update_fields=["enabled"])
             _record(origin, "credential.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
-            announce(Changed.CREDENTIAL, row.access_key)
+            publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return row
 
 
-def delete(credential: Credential, *, origin: Origin) -> None:
+def delete(credential: Credential, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(credential)
         _record(origin, "credential.delete", row, before=audit.snapshot(row, *_AUDITED))
-        announce(Changed.CREDENTIAL, row.access_key)
+        publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
         row.delete()
 
 
-def open_secret(credential: Credential, *, key_ring: KeyRing) -> str:
-    """Decrypt a credential's secret for signature verification. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+def decrypt_secret(credential: Credential, *, key_ring: KeyRing) -> str:
+    """Decrypt a credential's secret for signature verification. Raises `EncryptionKeyMissing` or `DecryptionError`."""
     sealed = bytes(credential.sealed_secret)
     return key_ring.open(credential.key_id, sealed, _context(credential.access_key)).decode()
 
@@ -124,7 +124,7 @@ def _locked(credential: Credential) -> Credential:
     return row
 
 
-def _record(origin: Origin, action: str, credential: Credential, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, credential: Credential, **states: dict[str, object]) -> None:
     app = credential.app
     target = f"{app.tenant.name}/{app.name}/{credential.access_key}"
     audit.record(origin, action, target, tenant=app.tenant.name, **states)

@@ -9,7 +9,7 @@ from django.db.models.functions import Now
 
 from control.models import Remote, Webhook
 from dataplane.metadata.models import TaskRow
-from dataplane.tasks.registry import Postponed
+from dataplane.tasks.registry import TaskPostponed
 
 RECHECK_SECONDS: Final = 300.0
 """How often a waiting task checks the flag. Resuming wakes only the tasks of the region in which it is done."""
@@ -21,9 +21,9 @@ def resume_command(destination: Remote | Webhook) -> str:
 
 
 def postpone_if_paused(destination: Remote | Webhook) -> None:
-    """Raise `Postponed` if the destination is paused."""
+    """Raise `TaskPostponed` if the destination is paused."""
     if destination.paused:
-        raise Postponed(_reason(destination), RECHECK_SECONDS)
+        raise TaskPostponed(_reason(destination), RECHECK_SECONDS)
 
 
 def wake_on_commit(destination: Remote | Webhook) -> None:

@@ -13,9 +13,9 @@ from django.db import IntegrityError, transaction
 from control.models import EncryptionKey, EncryptionKeyVersion, Tenant
 from control.naming import is_key_id, validate_key_name
 from control.services import audit
-from control.services.constraints import broken_constraint
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.constraints import violated_constraint
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KEY_BYTES, KeyRing
 from dataplane.errors import AlreadyExists, InUse, NoSuchResource, QuotaExceeded
@@ -30,7 +30,7 @@ KEYS_PER_TENANT_LIMIT = 10_000
 _AUDITED = ("name", "enabled")
 
 
-def create(tenant: Tenant, name: str, *, key_ring: KeyRing, origin: Origin) -> EncryptionKey:
+def create(tenant: Tenant, name: str, *, key_ring: KeyRing, origin: AuditOrigin) -> EncryptionKey:
     """Create a key with its first version. Raises `AlreadyExists`, `InvalidArgument` or `QuotaExceeded`."""
     validate_key_name(name)
     try:
@@ -44,13 +44,13 @@ def create(tenant: Tenant, name: str, *, key_ring: KeyRing, origin: Origin) -> E
             _add_version(key, 1, key_ring)
             _record(origin, "encryption_key.create", key, after=audit.snapshot(key, *_AUDITED))
     except IntegrityError as error:
-        if broken_constraint(error) == "encryption_key_name_unique":
+        if violated_constraint(error) == "encryption_key_name_unique":
             raise AlreadyExists("encryption key", f"{tenant.name}/{name}") from error
         raise
     return key
 
 
-def ensure(tenant_id: int, name: str, *, key_ring: KeyRing, origin: Origin) -> None:
+def ensure(tenant_id: int, name: str, *, key_ring: KeyRing, origin: AuditOrigin) -> None:
     """Create the key if it does not exist. Raises `InvalidArgument` or `QuotaExceeded`."""
     tenant = Tenant.objects.filter(pk=tenant_id).first()
     if tenant is not None and not EncryptionKey.objects.filter(tenant=tenant, name=name).exists():
@@ -58,7 +58,7 @@ def ensure(tenant_id: int, name: str, *, key_ring: KeyRing, origin: Origin) -> N
             create(tenant, name, key_ring=key_ring, origin=origin)
 
 
-def rotate(key: EncryptionKey, *, key_ring: KeyRing, origin: Origin) -> EncryptionKey:
+def rotate(key: EncryptionKey, *, key_ring: KeyRing, origin: AuditOrigin) -> EncryptionKey:
     """Add a key version for new objects. Objects encrypted with older versions remain readable."""
     with transaction.atomic():
         row = _locked(key)
@@ -71,7 +71,7 @@ def rotate(key: EncryptionKey, *, key_ring: KeyRing, origin: Origin) -> Encrypti
     return row
 
 
-def set_enabled(key: EncryptionKey, *, enabled: bool, origin: Origin) -> EncryptionKey:
+def set_enabled(key: EncryptionKey, *, enabled: bool, origin: AuditOrigin) -> EncryptionKey:
     """Enable or disable a key on all nodes within a second. Objects cannot be read or written with a disabled key."""
     with transaction.atomic():
         row = _locked(key)
@@ -83,7 +83,7 @@ def set_enabled(key: EncryptionKey, *, enabled: bool, origin: Origin) -> Encrypt
     return row
 
 
-def delete(key: EncryptionKey, *, origin: Origin) -> None:
+def delete(key: EncryptionKey, *, origin: AuditOrigin) -> None:
     """Delete a key, making its objects permanently unreadable. Raises `InUse` unless the key is disabled."""
     with transaction.atomic():
         row = _locked(key)
@@ -96,7 +96,10 @@ def delete(key: EncryptionKey, *, origin: Origin) -> None:
 
 
 def find(tenant_id: int, reference: str, *, key_ring: KeyRing) -> NamedKey | None:
-    """Return the decrypted key with the given ID or name, or None. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+    """Return the decrypted key with the given ID or name, or None.
+
+    Raises `EncryptionKeyMissing` or `DecryptionError`.
+    """
     rows = EncryptionKey.objects.filter(tenant_id=tenant_id)
     key = rows.filter(pk=reference).first() if is_key_id(reference) else rows.filter(name=reference).first()
     if key is None:
@@ -126,6 +129,6 @@ def _locked(key: EncryptionKey) -> EncryptionKey:
     return row
 
 
-def _record(origin: Origin, action: str, key: EncryptionKey, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, key: EncryptionKey, **states: dict[str, object]) -> None:
     audit.record(origin, action, str(key), tenant=key.tenant.name, **states)
-    announce(Changed.ENCRYPTION_KEY, key.tenant_id)
+    publish_invalidation(InvalidationKind.ENCRYPTION_KEY, key.tenant_id)

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from control.models import Bucket, Tenant
-from control.sizes import spell_size
-from dataplane.contracts.tenant_limits import MOST_BURST_SECONDS, Quota, Quotas, Rates
+from control.sizes import format_exact_size
+from dataplane.contracts.tenant_limits import MAX_BURST_SECONDS, Quota, Quotas, RateLimits
 from dataplane.errors import InvalidArgument
 
 QUOTA_FIELDS: Final = ("quota_bytes", "quota_objects")
@@ -19,32 +19,34 @@ RATE_FIELDS: Final = (
     "download_bytes_per_second",
 )
 
-Changes = Mapping[str, int | None]
+LimitChanges = Mapping[str, int | None]
 """New limits by field name. None removes a limit, and omitted fields are left unchanged."""
 
-_MOST: Final = 1 << 60
-_LEAST_BYTES_PER_SECOND: Final = 1 << 20
+_MAX_VALUE: Final = 1 << 60
+_MIN_BYTES_PER_SECOND: Final = 1 << 20
 """The lowest allowed bandwidth limit. Below it, clients would time out between the chunks of a large object."""
 
-_LEAST: Final = {
+_MINIMUMS: Final = {
     "quota_bytes": 0,
     "quota_objects": 0,
     "requests_per_second": 1,
     "request_burst": 1,
     "parallel_requests": 1,
-    "upload_bytes_per_second": _LEAST_BYTES_PER_SECOND,
-    "download_bytes_per_second": _LEAST_BYTES_PER_SECOND,
+    "upload_bytes_per_second": _MIN_BYTES_PER_SECOND,
+    "download_bytes_per_second": _MIN_BYTES_PER_SECOND,
 }
 
 
-def check(changes: Changes) -> None:
+def check(changes: LimitChanges) -> None:
     """Raise `InvalidArgument` if a limit is out of range."""
     for field, value in changes.items():
-        least = _LEAST[field]
-        if value is not None and not least <= value <= _MOST:
-            spelled = spell_size if "bytes" in field else str
+        minimum = _MINIMUMS[field]
+        if value is not None and not minimum <= value <= _MAX_VALUE:
+            format_value = format_exact_size if "bytes" in field else str
             raise InvalidArgument(
-                field.replace("_", " "), value, f"{spelled(least)} to {spelled(_MOST)} are allowed, or none."
+                field.replace("_", " "),
+                value,
+                f"{format_value(minimum)} to {format_value(_MAX_VALUE)} are allowed, or none.",
             )
 
 
@@ -55,8 +57,8 @@ def check_burst(tenant: Tenant) -> None:
         return
     if rate is None:
         raise InvalidArgument("request burst", burst, "it needs requests per second beside it.")
-    if burst > rate * MOST_BURST_SECONDS:
-        raise InvalidArgument("request burst", burst, f"at most the requests of {MOST_BURST_SECONDS} s are allowed.")
+    if burst > rate * MAX_BURST_SECONDS:
+        raise InvalidArgument("request burst", burst, f"at most the requests of {MAX_BURST_SECONDS} s are allowed.")
 
 
 def quotas_of(bucket: Bucket) -> Quotas | None:
@@ -66,10 +68,10 @@ def quotas_of(bucket: Bucket) -> Quotas | None:
     return None if quotas == _NO_QUOTAS else quotas
 
 
-def rates_of(tenant: Tenant) -> Rates | None:
-    rates = Rates(*(getattr(tenant, field) for field in RATE_FIELDS))
+def rates_of(tenant: Tenant) -> RateLimits | None:
+    rates = RateLimits(*(getattr(tenant, field) for field in RATE_FIELDS))
     return None if rates == _NO_RATES else rates
 
 
 _NO_QUOTAS: Final = Quotas()
-_NO_RATES: Final = Rates()
+_NO_RATES: Final = RateLimits()

@@ -6,14 +6,14 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from control.services import audit
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource
 from dataplane.metadata.models import PersonalDbKeyRow
 from dataplane.personaldb.signing import new_key
 
 
-def rotate(*, key_ring: KeyRing, origin: Origin) -> PersonalDbKeyRow:
+def rotate(*, key_ring: KeyRing, origin: AuditOrigin) -> PersonalDbKeyRow:
     """Create a new signing key. Entries signed by older keys remain valid."""
     new = new_key(key_ring)
     with transaction.atomic():
@@ -25,7 +25,7 @@ def rotate(*, key_ring: KeyRing, origin: Origin) -> PersonalDbKeyRow:
     return row
 
 
-def revoke(name: str, *, key_ring: KeyRing, origin: Origin) -> PersonalDbKeyRow:
+def revoke(name: str, *, key_ring: KeyRing, origin: AuditOrigin) -> PersonalDbKeyRow:
     """Revoke a compromised key. Another key takes over within seconds, and vouches for what this one has signed."""
     with transaction.atomic(), transaction.atomic(using="regional"):
         row = PersonalDbKeyRow.objects.select_for_update().filter(name=name).first()

@@ -11,8 +11,8 @@ from control.naming import validate_name
 from control.services import audit
 from control.services.accounts.destination_pause import wake_on_commit
 from control.services.accounts.webhooks import validate_url
-from control.services.constraints import broken_constraint
-from control.services.origin import Origin
+from control.services.constraints import violated_constraint
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
 
@@ -23,14 +23,14 @@ FIELDS = ("url", "region", "access_key", "secret_key")
 _AUDITED = ("name", "url", "region", "access_key", "key_id", "paused")
 
 
-def create(tenant: Tenant, name: str, given: Mapping[str, str], *, key_ring: KeyRing, origin: Origin) -> Remote:
+def create(tenant: Tenant, name: str, given: Mapping[str, str], *, key_ring: KeyRing, origin: AuditOrigin) -> Remote:
     """Create a remote from `given`, which must contain all `FIELDS`.
 
     Raises `InvalidArgument`, `AlreadyExists` or `QuotaExceeded`.
     """
     validate_name(name, argument="remote name")
     remote = Remote(tenant=tenant, name=name)
-    _take(remote, given, key_ring)
+    _apply_fields(remote, given, key_ring)
     try:
         with transaction.atomic():
             if (
@@ -41,14 +41,14 @@ def create(tenant: Tenant, name: str, given: Mapping[str, str], *, key_ring: Key
             remote.save()
             _record(origin, "remote.create", remote, after=audit.snapshot(remote, *_AUDITED))
     except IntegrityError as error:
-        if broken_constraint(error) == "remote_tenant_name_unique":
+        if violated_constraint(error) == "remote_tenant_name_unique":
             raise AlreadyExists("remote", str(remote)) from error
         raise
     return remote
 
 
 def update(
-    remote: Remote, given: Mapping[str, str], *, key_ring: KeyRing, origin: Origin, paused: bool | None = None
+    remote: Remote, given: Mapping[str, str], *, key_ring: KeyRing, origin: AuditOrigin, paused: bool | None = None
 ) -> Remote:
     """Set the given `FIELDS`, and `paused` unless it is None.
 
@@ -59,7 +59,7 @@ def update(
         if row is None:
             raise NoSuchResource("remote", str(remote))
         before = audit.snapshot(row, *_AUDITED)
-        _take(row, given, key_ring)
+        _apply_fields(row, given, key_ring)
         if row.paused and paused is False:
             wake_on_commit(row)
         row.paused = row.paused if paused is None else paused
@@ -68,34 +68,34 @@ def update(
     return row
 
 
-def delete(remote: Remote, *, origin: Origin) -> None:
+def delete(remote: Remote, *, origin: AuditOrigin) -> None:
     """Delete a remote. Replication rules that refer to it fail until a remote with the same name is created."""
     with transaction.atomic():
         _record(origin, "remote.delete", remote, before=audit.snapshot(remote, *_AUDITED))
         remote.delete()
 
 
-def open_secret(remote: Remote, *, key_ring: KeyRing) -> str:
-    """Decrypt the remote's secret key. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+def decrypt_secret(remote: Remote, *, key_ring: KeyRing) -> str:
+    """Decrypt the remote's secret key. Raises `EncryptionKeyMissing` or `DecryptionError`."""
     return key_ring.open(remote.key_id, bytes(remote.sealed_secret), _context(remote)).decode()
 
 
-def _take(remote: Remote, given: Mapping[str, str], key_ring: KeyRing) -> None:
-    for name, value in given.items():
+def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) -> None:
+    for name, value in values.items():
         if not value or not value.isprintable() or " " in value:
             shown = "" if name == "secret_key" else value
             raise InvalidArgument(
                 name.replace("_", " "), shown, "it is needed, and has no spaces or control characters."
             )
-    if "url" in given:
-        validate_url(given["url"])
-        if "?" in given["url"]:
-            raise InvalidArgument("url", given["url"][:200], "an S3 endpoint has no query; write http://HOST:PORT.")
-        remote.url = given["url"].rstrip("/")
-    remote.region = given.get("region", remote.region)
-    remote.access_key = given.get("access_key", remote.access_key)
-    if "secret_key" in given:
-        remote.key_id, remote.sealed_secret = key_ring.seal(given["secret_key"].encode(), _context(remote))
+    if "url" in values:
+        validate_url(values["url"])
+        if "?" in values["url"]:
+            raise InvalidArgument("url", values["url"][:200], "an S3 endpoint has no query; write http://HOST:PORT.")
+        remote.url = values["url"].rstrip("/")
+    remote.region = values.get("region", remote.region)
+    remote.access_key = values.get("access_key", remote.access_key)
+    if "secret_key" in values:
+        remote.key_id, remote.sealed_secret = key_ring.seal(values["secret_key"].encode(), _context(remote))
 
 
 def _context(remote: Remote) -> str:
@@ -103,5 +103,5 @@ def _context(remote: Remote) -> str:
     return f"remote:{remote.tenant_id}/{remote.name}"
 
 
-def _record(origin: Origin, action: str, remote: Remote, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, remote: Remote, **states: dict[str, object]) -> None:
     audit.record(origin, action, str(remote), tenant=remote.tenant.name, **states)

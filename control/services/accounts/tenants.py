@@ -15,16 +15,16 @@ from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import limits
-from control.services.accounts.limits import Changes
-from control.services.constraints import broken_constraint
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.accounts.limits import LimitChanges
+from control.services.constraints import violated_constraint
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource
 
 BUCKET_LIMIT_CEILING = 1_000_000
 """The highest allowed bucket limit. Above it, counting a tenant's buckets would noticeably slow each creation."""
 
-_MOST_NAMED = 5
+_MAX_NAMED = 5
 """The maximum number of console users listed in the error when they block a tenant's deletion."""
 _AUDITED = ("name", "enabled", "bucket_limit", "email")
 
@@ -42,11 +42,11 @@ def find(names: Collection[str]) -> dict[str, str]:
     return found
 
 
-def create(name: str, *, origin: Origin, bucket_limit: int = DEFAULT_BUCKET_LIMIT, email: str = "") -> Tenant:
+def create(name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET_LIMIT, email: str = "") -> Tenant:
     validate_name(name, argument="tenant name")
     _validate_bucket_limit(bucket_limit)
     email = _checked_email(email)
-    with _names_are_taken(name, email), transaction.atomic():
+    with _translate_duplicates(name, email), transaction.atomic():
         tenant = Tenant.objects.create(name=name, bucket_limit=bucket_limit, email=email)
         audit.record(origin, "tenant.create", name, tenant=name, after=audit.snapshot(tenant, *_AUDITED))
     return tenant
@@ -55,7 +55,7 @@ def create(name: str, *, origin: Origin, bucket_limit: int = DEFAULT_BUCKET_LIMI
 def update(
     tenant: Tenant,
     *,
-    origin: Origin,
+    origin: AuditOrigin,
     enabled: bool | None = None,
     bucket_limit: int | None = None,
     email: str | None = None,
@@ -65,7 +65,7 @@ def update(
         _validate_bucket_limit(bucket_limit)
     if email is not None:
         email = _checked_email(email)
-    with _names_are_taken(tenant.name, email or ""), transaction.atomic():
+    with _translate_duplicates(tenant.name, email or ""), transaction.atomic():
         row = _locked(tenant)
         before = audit.snapshot(row, *_AUDITED)
         if enabled is not None:
@@ -78,21 +78,21 @@ def update(
         if after != before:
             row.save(update_fields=["enabled", "bucket_limit", "email"])
             audit.record(origin, "tenant.update", row.name, tenant=row.name, before=before, after=after)
-            announce(Changed.TENANT, row.pk)
+            publish_invalidation(InvalidationKind.TENANT, row.pk)
     return row
 
 
-def set_quota(tenant: Tenant, changes: Changes, *, origin: Origin) -> Tenant:
+def set_quota(tenant: Tenant, changes: LimitChanges, *, origin: AuditOrigin) -> Tenant:
     """Update the tenant's quota (`allowances.QUOTA_FIELDS`). The change takes effect within a second."""
-    return _allow(tenant, changes, action="tenant.set_quota", origin=origin)
+    return _set_limits(tenant, changes, action="tenant.set_quota", origin=origin)
 
 
-def set_rates(tenant: Tenant, changes: Changes, *, origin: Origin) -> Tenant:
+def set_rates(tenant: Tenant, changes: LimitChanges, *, origin: AuditOrigin) -> Tenant:
     """Update the tenant's rate limits (`allowances.RATE_FIELDS`). The change takes effect within a second."""
-    return _allow(tenant, changes, action="tenant.set_rates", origin=origin)
+    return _set_limits(tenant, changes, action="tenant.set_rates", origin=origin)
 
 
-def _allow(tenant: Tenant, changes: Changes, *, action: str, origin: Origin) -> Tenant:
+def _set_limits(tenant: Tenant, changes: LimitChanges, *, action: str, origin: AuditOrigin) -> Tenant:
     limits.check(changes)
     with transaction.atomic():
         row = _locked(tenant)
@@ -103,24 +103,24 @@ def _allow(tenant: Tenant, changes: Changes, *, action: str, origin: Origin) -> 
             limits.check_burst(row)
             row.save(update_fields=list(changes))
             audit.record(origin, action, row.name, tenant=row.name, before=before, after=dict(changes))
-            announce(Changed.TENANT, row.pk)
+            publish_invalidation(InvalidationKind.TENANT, row.pk)
     return row
 
 
-def delete(tenant: Tenant, *, origin: Origin) -> None:
+def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
     """Delete a tenant. To prevent accidents, raise `InUse` if it still has apps, buckets or administrators."""
     with transaction.atomic():
         row = _locked(tenant)
         apps, buckets = row.apps.count(), row.buckets.count()
         if apps or buckets:
             raise InUse("tenant", row.name, f"{apps} apps and {buckets} buckets")
-        if admins := ", ".join(row.admins.values_list("username", flat=True)[:_MOST_NAMED]):
+        if admins := ", ".join(row.admins.values_list("username", flat=True)[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the console users {admins}")
         before = audit.snapshot(row, *_AUDITED)
         tenant_id = row.pk
         row.delete()
         audit.record(origin, "tenant.delete", tenant.name, tenant=tenant.name, before=before)
-        announce(Changed.TENANT, tenant_id)
+        publish_invalidation(InvalidationKind.TENANT, tenant_id)
 
 
 _LATEST = """
@@ -128,7 +128,7 @@ _LATEST = """
     """
 
 
-def deleted_among(ids: Collection[int]) -> list[int]:
+def find_deleted(ids: Collection[int]) -> list[int]:
     """Return those of `ids` that belong to deleted tenants.
 
     A standby database may lack the newest tenants, so it reports none. IDs that the sequence has not yet issued are
@@ -137,17 +137,17 @@ def deleted_among(ids: Collection[int]) -> list[int]:
     with connection.cursor() as cursor:
         cursor.execute(_LATEST, [Tenant._meta.db_table])
         [latest] = cursor.fetchone() or (None,)
-    there = set(Tenant.objects.filter(pk__in=ids).values_list("pk", flat=True))
-    return sorted(number for number in ids if number not in there and number <= (latest or 0))
+    existing = set(Tenant.objects.filter(pk__in=ids).values_list("pk", flat=True))
+    return sorted(number for number in ids if number not in existing and number <= (latest or 0))
 
 
 @contextmanager
-def _names_are_taken(name: str, email: str) -> Iterator[None]:
+def _translate_duplicates(name: str, email: str) -> Iterator[None]:
     """Translate a unique violation on a tenant's name or email address into `AlreadyExists`."""
     try:
         yield
     except IntegrityError as error:
-        match broken_constraint(error):
+        match violated_constraint(error):
             case "tenant_name_unique":
                 raise AlreadyExists("tenant", name) from error
             case "tenant_email_unique":

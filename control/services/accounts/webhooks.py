@@ -17,15 +17,15 @@ from control.naming import validate_name
 from control.services import audit
 from control.services.accounts.credentials import new_secret_key
 from control.services.accounts.destination_pause import wake_on_commit
-from control.services.constraints import broken_constraint
-from control.services.origin import Origin
+from control.services.constraints import violated_constraint
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
 
 WEBHOOKS_PER_TENANT_LIMIT = 100
 
 _AUDITED = ("name", "url", "enabled", "paused", "key_id")
-_UNFIT = re.compile(r"[^\x21-\x7e]")
+_INVALID_URL_CHARACTER = re.compile(r"[^\x21-\x7e]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class IssuedWebhook:
     secret: str = field(repr=False)
 
 
-def create(tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: Origin) -> IssuedWebhook:
+def create(tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: AuditOrigin) -> IssuedWebhook:
     """Create a webhook with a new signing secret.
 
     Raises `InvalidArgument`, `AlreadyExists`, `QuotaExceeded` or `NoSuchResource`.
@@ -56,14 +56,19 @@ def create(tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: Or
             webhook.save()
             _record(origin, "webhook.create", webhook, after=audit.snapshot(webhook, *_AUDITED))
     except IntegrityError as error:
-        if broken_constraint(error) == "webhook_tenant_name_unique":
+        if violated_constraint(error) == "webhook_tenant_name_unique":
             raise AlreadyExists("webhook", f"{tenant.name}/{name}") from error
         raise
     return IssuedWebhook(webhook, secret)
 
 
 def update(
-    webhook: Webhook, *, origin: Origin, url: str | None = None, enabled: bool | None = None, paused: bool | None = None
+    webhook: Webhook,
+    *,
+    origin: AuditOrigin,
+    url: str | None = None,
+    enabled: bool | None = None,
+    paused: bool | None = None,
 ) -> Webhook:
     """Set the given fields. Waiting messages go to the new URL; disabling discards them, and pausing keeps them."""
     if url is not None:
@@ -83,7 +88,7 @@ def update(
     return row
 
 
-def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: Origin) -> IssuedWebhook:
+def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: AuditOrigin) -> IssuedWebhook:
     """Replace the webhook's signing secret. Queued messages will be signed with the new one."""
     secret = new_secret_key()
     with transaction.atomic():
@@ -95,7 +100,7 @@ def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: Origin) -> Issu
     return IssuedWebhook(row, secret)
 
 
-def delete(webhook: Webhook, *, origin: Origin) -> None:
+def delete(webhook: Webhook, *, origin: AuditOrigin) -> None:
     """Delete a webhook, discarding its queued messages.
 
     Notification configurations that refer to it send nothing until a webhook with the same name is created.
@@ -106,8 +111,8 @@ def delete(webhook: Webhook, *, origin: Origin) -> None:
         row.delete()
 
 
-def open_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:
-    """Decrypt the webhook's signing secret. Raises `EncryptionKeyMissing` or `BrokenSeal`."""
+def decrypt_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:
+    """Decrypt the webhook's signing secret. Raises `EncryptionKeyMissing` or `DecryptionError`."""
     return key_ring.open(webhook.key_id, bytes(webhook.sealed_secret), _context(webhook)).decode()
 
 
@@ -122,7 +127,7 @@ def validate_url(url: str) -> None:
 
     if len(url) > URL_LIMIT_CHARACTERS:
         raise refuse(f"at most {URL_LIMIT_CHARACTERS} characters are allowed.")
-    if _UNFIT.search(url):
+    if _INVALID_URL_CHARACTER.search(url):
         raise refuse("only printable ASCII is allowed; write other characters as %XX, and names of hosts as xn--...")
     try:
         parts = urlsplit(url)
@@ -146,5 +151,5 @@ def _locked(webhook: Webhook) -> Webhook:
     return row
 
 
-def _record(origin: Origin, action: str, webhook: Webhook, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, webhook: Webhook, **states: dict[str, object]) -> None:
     audit.record(origin, action, str(webhook), tenant=webhook.tenant.name, **states)

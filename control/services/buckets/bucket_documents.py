@@ -10,29 +10,34 @@ from django.db.models.functions import Now
 from control.models import Bucket, BucketDocument
 from control.services import audit
 from control.services.buckets import bucket_phases
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import DocumentKind
 from dataplane.errors import TooManyDocuments
 
-MAX_OF_A_KIND = 1000
+MAX_PER_KIND = 1000
 """The maximum number of documents of one kind per bucket, matching S3's limit for inventories and metrics."""
 
 
-def put(bucket: Bucket, kind: DocumentKind, text: str | None, *, name: str = "", origin: Origin) -> Bucket:
+def put(bucket: Bucket, kind: DocumentKind, text: str | None, *, name: str = "", origin: AuditOrigin) -> Bucket:
     """Store a document, or delete it if `text` is None. Raises `NoSuchBucket` or `TooManyDocuments`."""
     return change(bucket, kind, lambda _: text, name=name, origin=origin)
 
 
 def change(
-    bucket: Bucket, kind: DocumentKind, new_text: Callable[[str | None], str | None], *, name: str = "", origin: Origin
+    bucket: Bucket,
+    kind: DocumentKind,
+    new_text: Callable[[str | None], str | None],
+    *,
+    name: str = "",
+    origin: AuditOrigin,
 ) -> Bucket:
     """Replace a document with the result of `new_text(current_text)` while the bucket is locked.
 
     None stands for no document. Raises the same errors as `put`, and any from `new_text`.
     """
     with transaction.atomic():
-        row = bucket_phases.locked(bucket)
+        row = bucket_phases.lock_bucket(bucket)
         of_kind = BucketDocument.objects.filter(bucket=row, kind=kind)
         existing = of_kind.filter(name=name).first()
         before = None if existing is None else existing.text
@@ -42,8 +47,8 @@ def change(
         if text is None:
             of_kind.filter(name=name).delete()
         else:
-            if existing is None and of_kind.count() >= MAX_OF_A_KIND:
-                raise TooManyDocuments(kind, MAX_OF_A_KIND)
+            if existing is None and of_kind.count() >= MAX_PER_KIND:
+                raise TooManyDocuments(kind, MAX_PER_KIND)
             BucketDocument.objects.update_or_create(
                 bucket=row, kind=kind, name=name, defaults={"text": text, "changed_at": Now()}
             )
@@ -58,7 +63,7 @@ def change(
             before={label: before},
             after={label: text},
         )
-        announce(Changed.BUCKET, row.name)
+        publish_invalidation(InvalidationKind.BUCKET, row.name)
     return row
 
 

@@ -19,12 +19,12 @@ from datetime import timedelta
 from django.db import transaction
 from django.db.models.functions import Now
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.models import Bucket, BucketDocument, BucketPhase, OutboxEntry, OutboxKind, Region, Tenant
 from control.services import audit
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
-from dataplane.contracts.values import NOTHING_SAID, DocumentKind, Versioning
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
+from dataplane.contracts.values import EMPTY_DOCUMENTS, DocumentKind, Versioning
 from dataplane.errors import (
     InvalidArgument,
     NoSuchBucket,
@@ -49,8 +49,8 @@ def claim(
     tenant_id: int,
     region: str,
     object_lock: bool,
-    documents: Mapping[DocumentKind, str] = NOTHING_SAID,
-    origin: Origin,
+    documents: Mapping[DocumentKind, str] = EMPTY_DOCUMENTS,
+    origin: AuditOrigin,
 ) -> Bucket:
     """Reserve a bucket name globally.
 
@@ -60,23 +60,23 @@ def claim(
         tenant = Tenant.objects.select_for_update(no_key=True).filter(pk=tenant_id).first()
         if tenant is None:
             raise NoSuchResource("tenant", str(tenant_id))
-        home = Region.objects.filter(name=region).first()
-        if home is None:
+        region_row = Region.objects.filter(name=region).first()
+        if region_row is None:
             raise InvalidArgument("region", region, "there is no such region; create it first.")
         if tenant.buckets.count() >= tenant.bucket_limit:
             raise TooManyBuckets(tenant.bucket_limit)
-        bucket = Bucket.objects.create(name=name, tenant=tenant, region=home, object_lock=object_lock)
+        bucket = Bucket.objects.create(name=name, tenant=tenant, region=region_row, object_lock=object_lock)
         BucketDocument.objects.bulk_create(
             BucketDocument(bucket=bucket, kind=kind, text=text) for kind, text in documents.items()
         )
-        _promise(OutboxKind.ENSURE_BUCKET, bucket, origin)
+        _add_outbox_entry(OutboxKind.ENSURE_BUCKET, bucket, origin)
         after = audit.snapshot(bucket, *AUDITED) | {kind.value: text for kind, text in documents.items()}
         _record(origin, "bucket.create", bucket, after=after)
     hit("control.bucket_claimed")
     return bucket
 
 
-def make_ready(bucket: Bucket, *, regional: RegionalSide) -> Bucket:
+def make_ready(bucket: Bucket, *, regional: RegionalServices) -> Bucket:
     """Create the bucket's regional state, then make the bucket visible. The call is idempotent."""
     regional.buckets.ensure(
         bucket.pk,
@@ -91,7 +91,7 @@ def make_ready(bucket: Bucket, *, regional: RegionalSide) -> Bucket:
             if row.state == BucketPhase.CREATING:
                 row.state = BucketPhase.READY
                 row.save(update_fields=["state"])
-                announce(Changed.BUCKET, row.name)
+                publish_invalidation(InvalidationKind.BUCKET, row.name)
     if row is None:
         # Other requests completed and deleted the bucket meanwhile, so the state created above is orphaned.
         regional.buckets.retire(bucket.pk)
@@ -99,7 +99,7 @@ def make_ready(bucket: Bucket, *, regional: RegionalSide) -> Bucket:
     return row
 
 
-def begin_delete(bucket: Bucket, *, origin: Origin) -> OutboxEntry:
+def begin_delete(bucket: Bucket, *, origin: AuditOrigin) -> OutboxEntry:
     with transaction.atomic():
         row = _locked(bucket.pk)
         if row is None:
@@ -107,12 +107,12 @@ def begin_delete(bucket: Bucket, *, origin: Origin) -> OutboxEntry:
         if row.state != BucketPhase.DELETING:
             row.state = BucketPhase.DELETING
             row.save(update_fields=["state"])
-        entry = _promise(OutboxKind.RETIRE_BUCKET, row, origin)
+        entry = _add_outbox_entry(OutboxKind.RETIRE_BUCKET, row, origin)
     hit("control.bucket_deletion_begun")
     return entry
 
 
-def finish_delete(entry: OutboxEntry, *, regional: RegionalSide) -> bool:
+def finish_delete(entry: OutboxEntry, *, regional: RegionalServices) -> bool:
     """Delete the bucket if it is empty, and return whether it is gone.
 
     Otherwise remove `entry`, leaving the outbox entries of other deletions in place.
@@ -124,9 +124,9 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalSide) -> bool:
         if row is None:
             return True
         if is_empty:
-            origin = Origin(entry.actor, entry.reason, entry.request_id)
+            origin = AuditOrigin(entry.actor, entry.reason, entry.request_id)
             _record(origin, "bucket.delete", row, before=audit.snapshot(row, *AUDITED))
-            announce(Changed.BUCKET, row.name)
+            publish_invalidation(InvalidationKind.BUCKET, row.name)
             row.delete()
             return True
         OutboxEntry.objects.filter(pk=entry.pk).delete()
@@ -136,7 +136,7 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalSide) -> bool:
     return False
 
 
-def locked(bucket: Bucket) -> Bucket:
+def lock_bucket(bucket: Bucket) -> Bucket:
     """Lock and return the bucket's row for a configuration change. Raises `NoSuchBucket`."""
     row = _locked(bucket.pk)
     if row is None or row.state == BucketPhase.CREATING:
@@ -149,7 +149,7 @@ def _locked(bucket_id: int) -> Bucket | None:
     return rows.filter(pk=bucket_id).first()
 
 
-def _promise(kind: OutboxKind, bucket: Bucket, origin: Origin) -> OutboxEntry:
+def _add_outbox_entry(kind: OutboxKind, bucket: Bucket, origin: AuditOrigin) -> OutboxEntry:
     return OutboxEntry.objects.create(
         kind=kind,
         bucket=bucket,
@@ -160,7 +160,7 @@ def _promise(kind: OutboxKind, bucket: Bucket, origin: Origin) -> OutboxEntry:
     )
 
 
-def _record(origin: Origin, action: str, bucket: Bucket, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, bucket: Bucket, **states: dict[str, object]) -> None:
     for state in states.values():
         state["region"] = bucket.region.name
     audit.record(origin, action, bucket.name, tenant=bucket.tenant.name, **states)

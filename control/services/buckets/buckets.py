@@ -7,18 +7,18 @@ from typing import Any
 
 from django.db import IntegrityError, transaction
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.models import Bucket, BucketPhase
 from control.naming import validate_bucket_name
 from control.services import audit
 from control.services.accounts import limits
-from control.services.accounts.limits import Changes
+from control.services.accounts.limits import LimitChanges
 from control.services.buckets import bucket_phases
-from control.services.constraints import broken_constraint
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.constraints import violated_constraint
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from control.services.topology import erasure_profiles
-from dataplane.contracts.values import NOTHING_SAID, DocumentKind
+from dataplane.contracts.values import EMPTY_DOCUMENTS, DocumentKind
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -41,9 +41,9 @@ def create(
     tenant_id: int,
     region: str,
     object_lock: bool,
-    documents: Mapping[DocumentKind, str] = NOTHING_SAID,
-    origin: Origin,
-    regional: RegionalSide,
+    documents: Mapping[DocumentKind, str] = EMPTY_DOCUMENTS,
+    origin: AuditOrigin,
+    regional: RegionalServices,
 ) -> Bucket:
     """Create a bucket by claiming its name and setting up its regional state.
 
@@ -67,7 +67,7 @@ def create(
                     origin=origin,
                 )
             except IntegrityError as error:
-                if broken_constraint(error) == "bucket_name_unique":
+                if violated_constraint(error) == "bucket_name_unique":
                     continue
                 raise
             return bucket_phases.make_ready(bucket, regional=regional)
@@ -83,7 +83,7 @@ def create(
     raise OperationAborted(f"the bucket {name!r}")
 
 
-def delete(bucket: Bucket, *, origin: Origin, regional: RegionalSide) -> None:
+def delete(bucket: Bucket, *, origin: AuditOrigin, regional: RegionalServices) -> None:
     """Delete an empty bucket. Concurrent deletions both succeed. Raises `BucketNotEmpty` or `NoSuchBucket`."""
     row = Bucket.objects.select_related("tenant", "region").filter(pk=bucket.pk).first()
     if row is None:
@@ -96,36 +96,36 @@ def delete(bucket: Bucket, *, origin: Origin, regional: RegionalSide) -> None:
         raise BucketNotEmpty(row.name)
 
 
-def set_public_access(bucket: Bucket, *, allowed: bool, origin: Origin) -> Bucket:
+def set_public_access(bucket: Bucket, *, allowed: bool, origin: AuditOrigin) -> Bucket:
     """Allow or forbid anonymous reads of the bucket's objects."""
     return _set(bucket, {"public_read": allowed}, action="bucket.set_public_access", origin=origin)
 
 
-def enable_object_lock(bucket: Bucket, *, origin: Origin) -> Bucket:
+def enable_object_lock(bucket: Bucket, *, origin: AuditOrigin) -> Bucket:
     """Record globally that Object Lock is enabled, after the region has enabled it. This cannot be undone."""
     return _set(bucket, {"object_lock": True}, action="bucket.enable_object_lock", origin=origin)
 
 
-def set_quota(bucket: Bucket, changes: Changes, *, origin: Origin) -> Bucket:
+def set_quota(bucket: Bucket, changes: LimitChanges, *, origin: AuditOrigin) -> Bucket:
     """Update the bucket's quota (`allowances.QUOTA_FIELDS`). The change takes effect within a second."""
     limits.check(changes)
     return _set(bucket, changes, action="bucket.set_quota", origin=origin)
 
 
-def set_profile(bucket: Bucket, text: str, *, origin: Origin) -> Bucket:
+def set_profile(bucket: Bucket, text: str, *, origin: AuditOrigin) -> Bucket:
     """Set the bucket's erasure coding profile, such as `4+2` or `default`.
 
     It applies to new objects within a second, and to existing objects when they are re-encoded.
     """
     if text == (bucket.profile or DEFAULT_PROFILE):
         return bucket
-    profile = "" if text == DEFAULT_PROFILE else str(erasure_profiles.fitting(text, region=bucket.region.name))
+    profile = "" if text == DEFAULT_PROFILE else str(erasure_profiles.validate_profile(text, region=bucket.region.name))
     return _set(bucket, {"profile": profile}, action="bucket.set_profile", origin=origin)
 
 
-def _set(bucket: Bucket, changes: Mapping[str, Any], *, action: str, origin: Origin) -> Bucket:
+def _set(bucket: Bucket, changes: Mapping[str, Any], *, action: str, origin: AuditOrigin) -> Bucket:
     with transaction.atomic():
-        row = bucket_phases.locked(bucket)
+        row = bucket_phases.lock_bucket(bucket)
         before = audit.snapshot(row, *changes)
         if before != changes:
             for field, value in changes.items():
@@ -134,5 +134,5 @@ def _set(bucket: Bucket, changes: Mapping[str, Any], *, action: str, origin: Ori
             row.save(update_fields=[*changes, "generation"])
             after = audit.snapshot(row, *changes)
             audit.record(origin, action, row.name, tenant=row.tenant.name, before=before, after=after)
-            announce(Changed.BUCKET, row.name)
+            publish_invalidation(InvalidationKind.BUCKET, row.name)
     return row

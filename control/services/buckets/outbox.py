@@ -9,7 +9,7 @@ from datetime import timedelta
 from django.db import transaction
 from django.db.models.functions import Now
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.models import OutboxEntry, OutboxKind
 from control.services.buckets import bucket_phases
 from dataplane.errors import OperationAborted
@@ -19,24 +19,24 @@ logger = logging.getLogger(__name__)
 
 BATCH_LIMIT = 100
 _RETRY_BACKOFF = Backoff(first_seconds=2.0, factor=2.0, max_seconds=300.0)
-CLAIM = timedelta(seconds=60)
+CLAIM_DURATION = timedelta(seconds=60)
 """The time for which other background processes skip a claimed entry."""
 
 
 @dataclass(frozen=True, slots=True)
-class Drained:
+class OutboxDrainResult:
     done: int
     failed: int
 
 
-def drain(*, regional: RegionalSide, limit: int = BATCH_LIMIT) -> Drained:
+def drain(*, regional: RegionalServices, limit: int = BATCH_LIMIT) -> OutboxDrainResult:
     """Process up to `limit` due entries for this region.
 
     Failed entries are retried indefinitely with exponential backoff, because giving up would leave a bucket half
     created or half deleted.
     """
     done = failed = 0
-    for entry in _claimed(regional.region, limit):
+    for entry in _claim_due(regional.region, limit):
         try:
             _finish(entry, regional)
         except Exception as error:
@@ -44,10 +44,10 @@ def drain(*, regional: RegionalSide, limit: int = BATCH_LIMIT) -> Drained:
             _postpone(entry, error)
         else:
             done += 1
-    return Drained(done, failed)
+    return OutboxDrainResult(done, failed)
 
 
-def _claimed(region: str, limit: int) -> list[OutboxEntry]:
+def _claim_due(region: str, limit: int) -> list[OutboxEntry]:
     with transaction.atomic():
         due = list(
             OutboxEntry.objects.select_for_update(of=("self",), skip_locked=True)
@@ -55,11 +55,11 @@ def _claimed(region: str, limit: int) -> list[OutboxEntry]:
             .filter(available_at__lte=Now(), bucket__region__name=region)
             .order_by("available_at", "pk")[:limit]
         )
-        OutboxEntry.objects.filter(pk__in=[entry.pk for entry in due]).update(available_at=Now() + CLAIM)
+        OutboxEntry.objects.filter(pk__in=[entry.pk for entry in due]).update(available_at=Now() + CLAIM_DURATION)
     return due
 
 
-def _finish(entry: OutboxEntry, regional: RegionalSide) -> None:
+def _finish(entry: OutboxEntry, regional: RegionalServices) -> None:
     if entry.kind == OutboxKind.ENSURE_BUCKET:
         try:
             bucket_phases.make_ready(entry.bucket, regional=regional)

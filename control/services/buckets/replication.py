@@ -7,10 +7,10 @@ from typing import Any, Final
 from django.db import transaction
 from django.db.models import Count, Q, QuerySet
 
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import Bucket, BucketDocument, Remote
 from control.services import audit
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.access.mandates import read_mandate
 from dataplane.contracts.values import DocumentKind
 from dataplane.errors import InvalidArgument
@@ -18,17 +18,17 @@ from dataplane.metadata.models import ObjectVersionRow, TaskRow
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.task_admin import RegionalTasks
 from dataplane.replication.backfill import bucket_task
-from dataplane.replication.rules import Replication, read_replication
+from dataplane.replication.rules import ReplicationConfig, read_replication
 
 _NOT_APPLIED: Final = "its replication rules were stored by version 0.1.0 and are not applied; put them again."
 
 
-def start(bucket: Bucket, *, again: bool, origin: Origin) -> None:
+def start(bucket: Bucket, *, again: bool, origin: AuditOrigin) -> None:
     """Start a replication scan from the first key, even if one is in progress.
 
     Raises `InvalidArgument` if the bucket has no applicable rules.
     """
-    _require_here(bucket)
+    _require_local_region(bucket)
     text = _document(bucket)
     if text is None:
         raise InvalidArgument("bucket", bucket.name, "it has no replication rules; put some first.")
@@ -42,7 +42,7 @@ def start(bucket: Bucket, *, again: bool, origin: Origin) -> None:
 
 def progress(bucket: Bucket) -> dict[str, Any]:
     """Return the state of the bucket's rules and tasks."""
-    _require_here(bucket)
+    _require_local_region(bucket)
     tasks = TaskRow.objects.filter(kind=TaskKind.REPLICATE_OBJECT, key__startswith=f"{bucket.pk}/")
     scan = TaskRow.objects.filter(kind=TaskKind.REPLICATE_BUCKET, key=str(bucket.pk), dead=False).first()
     waiting = tasks.filter(dead=False)
@@ -78,7 +78,7 @@ def status(bucket: Bucket) -> dict[str, Any]:
 
 def problems(bucket: Bucket) -> QuerySet[ObjectVersionRow]:
     """Return the versions that have failed, or whose replicas lack an attribute, in the order of their keys."""
-    _require_here(bucket)
+    _require_local_region(bucket)
     # Current and noncurrent versions are in two partial indexes, which the planner uses only if both are named.
     versions = ObjectVersionRow.objects.filter(
         Q(bucket_id=bucket.pk, is_current=True) | Q(bucket_id=bucket.pk, is_current=False)
@@ -105,7 +105,7 @@ def _document(bucket: Bucket) -> str | None:
     return documents.values_list("text", flat=True).first()
 
 
-def _describe(replication: Replication | None) -> str:
+def _describe(replication: ReplicationConfig | None) -> str:
     if replication is None:
         return "stored by version 0.1.0 and not applied; put them again"
     if replication.mandate is None:
@@ -113,5 +113,5 @@ def _describe(replication: Replication | None) -> str:
     return f"run as {read_mandate(replication.mandate).actor}"
 
 
-def _require_here(bucket: Bucket) -> None:
-    installed().regional.require(bucket.region.name)
+def _require_local_region(bucket: Bucket) -> None:
+    get_deployment().regional.require(bucket.region.name)

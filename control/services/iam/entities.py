@@ -15,12 +15,12 @@ from django.db.models import QuerySet
 
 from control.models import App, IamGroup, IamRole, Tenant
 from control.services import audit
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource, QuotaExceeded
 
 Row = TypeVar("Row", bound=models.Model)
-Owner = App | IamGroup | IamRole
+PolicyOwner = App | IamGroup | IamRole
 """An entity that can have inline and attached policies."""
 
 _NAME = re.compile(r"[\w+=,.@-]+", re.ASCII)
@@ -29,7 +29,7 @@ MAX_PATH = 512
 MAX_TAGS = 50
 
 
-def locked_tenant(tenant_id: int) -> Tenant:
+def lock_tenant(tenant_id: int) -> Tenant:
     """Lock and return the tenant, so that others cannot create or rename its IAM entities during the transaction."""
     tenant = Tenant.objects.select_for_update(no_key=True).filter(pk=tenant_id).first()
     if tenant is None:
@@ -37,7 +37,7 @@ def locked_tenant(tenant_id: int) -> Tenant:
     return tenant
 
 
-def named(rows: QuerySet[Row], kind: str, name: str) -> Row:
+def get_by_name(rows: QuerySet[Row], kind: str, name: str) -> Row:
     """Return the row with the given name, falling back to a case-insensitive match. Raises `NoSuchResource`."""
     found = rows.filter(name=name).first() or rows.filter(name__iexact=name).first()
     if found is None:
@@ -45,12 +45,12 @@ def named(rows: QuerySet[Row], kind: str, name: str) -> Row:
     return found
 
 
-def check_free(rows: QuerySet[Row], kind: str, name: str) -> None:
+def check_name_available(rows: QuerySet[Row], kind: str, name: str) -> None:
     if rows.filter(name__iexact=name).exists():
         raise AlreadyExists(kind, name)
 
 
-def check_room(rows: QuerySet[Row], what: str, limit: int) -> None:
+def check_quota(rows: QuerySet[Row], what: str, limit: int) -> None:
     if rows.count() >= limit:
         raise QuotaExceeded(f"The number of {what}", limit)
 
@@ -82,22 +82,22 @@ def label(row: Any) -> str:
     return f"{'aws' if row.tenant is None else row.tenant.name}/{row.name}"
 
 
-def record(origin: Origin, action: str, row: Any, **states: Mapping[str, object]) -> None:
+def record(origin: AuditOrigin, action: str, row: Any, **states: Mapping[str, object]) -> None:
     audit.record(origin, action, label(row), tenant=row.tenant.name, **states)
 
 
-def tell(owner: Owner) -> None:
+def invalidate(owner: PolicyOwner) -> None:
     """Invalidate the cached principals affected by a change to `owner`.
 
     For a group or role, this invalidates the whole tenant.
     """
     if isinstance(owner, App):
-        announce(Changed.APP, owner.pk)
+        publish_invalidation(InvalidationKind.APP, owner.pk)
     else:
-        announce(Changed.TENANT, owner.tenant_id)
+        publish_invalidation(InvalidationKind.TENANT, owner.tenant_id)
 
 
-def move(
+def rename(
     row: App | IamGroup,
     siblings: QuerySet[Any],
     kind: str,
@@ -106,24 +106,24 @@ def move(
     path: str | None,
     limit: int,
     action: str,
-    origin: Origin,
+    origin: AuditOrigin,
 ) -> None:
     """Change the name or path of a user or group, preserving its ID."""
     with transaction.atomic():
-        locked_tenant(row.tenant_id)
+        lock_tenant(row.tenant_id)
         before = {"name": row.name, "path": row.path}
         if name is not None:
             check_name(name, f"new {kind} name", limit)
-            check_free(siblings.exclude(pk=row.pk), kind, name)
+            check_name_available(siblings.exclude(pk=row.pk), kind, name)
             row.name = name
         if path is not None:
             row.path = check_path(path)
         row.save(update_fields=["name", "path"])
         record(origin, action, row, before=before, after={"name": row.name, "path": row.path})
-        tell(row)
+        invalidate(row)
 
 
-def check_bare(owner: Owner, **others: Any) -> None:
+def check_no_dependents(owner: PolicyOwner, **others: Any) -> None:
     """Raise `InUse` if the owner has policies, or if any related manager in `others` has rows."""
     dependents = {"inline policies": owner.inline_policies, "attached policies": owner.policies, **others}
     counts = [f"{manager.count()} {what}" for what, manager in dependents.items() if manager.exists()]

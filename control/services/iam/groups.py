@@ -6,8 +6,8 @@ from django.db import transaction
 
 from control.models import App, IamGroup
 from control.services.iam import entities
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.errors import QuotaExceeded
 
 MAX_GROUPS = 300
@@ -15,46 +15,46 @@ MAX_GROUPS_PER_USER = 10
 MAX_NAME = 128
 
 
-def create(tenant_id: int, name: str, *, path: str, origin: Origin) -> IamGroup:
+def create(tenant_id: int, name: str, *, path: str, origin: AuditOrigin) -> IamGroup:
     entities.check_name(name, "groupName", MAX_NAME)
     with transaction.atomic():
-        tenant = entities.locked_tenant(tenant_id)
-        entities.check_free(tenant.iam_groups.all(), "group", name)
-        entities.check_room(tenant.iam_groups.all(), "groups", MAX_GROUPS)
+        tenant = entities.lock_tenant(tenant_id)
+        entities.check_name_available(tenant.iam_groups.all(), "group", name)
+        entities.check_quota(tenant.iam_groups.all(), "groups", MAX_GROUPS)
         group = IamGroup.objects.create(tenant=tenant, name=name, path=entities.check_path(path))
         entities.record(origin, "iam_group.create", group, after={"name": name, "path": path})
     return group
 
 
-def update(group: IamGroup, *, name: str | None, path: str | None, origin: Origin) -> None:
+def update(group: IamGroup, *, name: str | None, path: str | None, origin: AuditOrigin) -> None:
     siblings, changes = group.tenant.iam_groups.all(), {"name": name, "path": path}
-    entities.move(group, siblings, "group", **changes, limit=MAX_NAME, action="iam_group.update", origin=origin)
+    entities.rename(group, siblings, "group", **changes, limit=MAX_NAME, action="iam_group.update", origin=origin)
 
 
-def delete(group: IamGroup, *, origin: Origin) -> None:
+def delete(group: IamGroup, *, origin: AuditOrigin) -> None:
     """Delete a group. Raises `InUse` if it has members or policies."""
     with transaction.atomic():
-        entities.locked_tenant(group.tenant_id)
-        entities.check_bare(group, users=group.apps)
+        entities.lock_tenant(group.tenant_id)
+        entities.check_no_dependents(group, users=group.apps)
         entities.record(origin, "iam_group.delete", group, before={"name": group.name, "path": group.path})
         group.delete()
 
 
-def add(group: IamGroup, app: App, *, origin: Origin) -> None:
+def add(group: IamGroup, app: App, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
-        entities.locked_tenant(group.tenant_id)
+        entities.lock_tenant(group.tenant_id)
         if group.apps.filter(pk=app.pk).exists():
             return
         if app.iam_groups.count() >= MAX_GROUPS_PER_USER:
             raise QuotaExceeded("The number of groups of a user", MAX_GROUPS_PER_USER)
         group.apps.add(app)
         entities.record(origin, "iam_group.add", group, after={"user": app.name})
-        announce(Changed.APP, app.pk)
+        publish_invalidation(InvalidationKind.APP, app.pk)
 
 
-def remove(group: IamGroup, app: App, *, origin: Origin) -> None:
+def remove(group: IamGroup, app: App, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
-        entities.locked_tenant(group.tenant_id)
+        entities.lock_tenant(group.tenant_id)
         group.apps.remove(app)
         entities.record(origin, "iam_group.remove", group, before={"user": app.name})
-        announce(Changed.APP, app.pk)
+        publish_invalidation(InvalidationKind.APP, app.pk)

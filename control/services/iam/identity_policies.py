@@ -6,8 +6,8 @@ from django.db import transaction
 
 from control.models import App, IamGroup, IamInlinePolicy, IamPolicy, IamRole
 from control.services.iam import entities
-from control.services.iam.entities import Owner
-from control.services.origin import Origin
+from control.services.iam.entities import PolicyOwner
+from control.services.origin import AuditOrigin
 from dataplane.access.policy.identity import parse_identity_policy
 from dataplane.errors import NoSuchResource, QuotaExceeded
 
@@ -26,11 +26,11 @@ def _length(text: str) -> int:
     return len("".join(text.split()))
 
 
-def put_inline(owner: Owner, name: str, text: str, *, origin: Origin) -> None:
+def put_inline(owner: PolicyOwner, name: str, text: str, *, origin: AuditOrigin) -> None:
     entities.check_name(name, "policyName", MAX_NAME)
     parse_identity_policy(text)
     with transaction.atomic():
-        entities.locked_tenant(owner.tenant_id)
+        entities.lock_tenant(owner.tenant_id)
         others = sum(_length(other.text) for other in owner.inline_policies.exclude(name=name))
         limit = _INLINE_CHARACTERS[type(owner)]
         check_length(text, "The length of all inline policies together", limit, others=others)
@@ -43,48 +43,48 @@ def put_inline(owner: Owner, name: str, text: str, *, origin: Origin) -> None:
             before={name: None if before is None else before.text},
             after={name: text},
         )
-        entities.tell(owner)
+        entities.invalidate(owner)
 
 
-def inline(owner: Owner, name: str) -> IamInlinePolicy:
+def get_inline(owner: PolicyOwner, name: str) -> IamInlinePolicy:
     found: IamInlinePolicy | None = owner.inline_policies.filter(name=name).first()
     if found is None:
         raise NoSuchResource(f"policy of {owner.name}", name)
     return found
 
 
-def delete_inline(owner: Owner, name: str, *, origin: Origin) -> None:
+def delete_inline(owner: PolicyOwner, name: str, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
-        row = inline(owner, name)
+        row = get_inline(owner, name)
         entities.record(origin, "iam_policy.delete_inline", owner, before={name: row.text})
-        entities.tell(owner)
+        entities.invalidate(owner)
         row.delete()
 
 
-def attach(owner: Owner, policy: IamPolicy, *, origin: Origin) -> None:
+def attach(owner: PolicyOwner, policy: IamPolicy, *, origin: AuditOrigin) -> None:
     """Attach a managed policy to a user, group or role. The call is idempotent."""
     with transaction.atomic():
-        entities.locked_tenant(owner.tenant_id)
+        entities.lock_tenant(owner.tenant_id)
         if owner.policies.filter(pk=policy.pk).exists():
             return
         if owner.policies.count() >= MAX_ATTACHED:
             raise QuotaExceeded("The number of attached policies", MAX_ATTACHED)
         owner.policies.add(policy)
         entities.record(origin, "iam_policy.attach", owner, after={"policy": entities.label(policy)})
-        entities.tell(owner)
+        entities.invalidate(owner)
 
 
-def detach(owner: Owner, policy: IamPolicy, *, origin: Origin) -> None:
+def detach(owner: PolicyOwner, policy: IamPolicy, *, origin: AuditOrigin) -> None:
     """Detach a managed policy. Raises `NoSuchResource` if it is not attached."""
     with transaction.atomic():
         if not owner.policies.filter(pk=policy.pk).exists():
             raise NoSuchResource(f"policy attached to {owner.name}", policy.name)
         owner.policies.remove(policy)
         entities.record(origin, "iam_policy.detach", owner, before={"policy": entities.label(policy)})
-        entities.tell(owner)
+        entities.invalidate(owner)
 
 
-def set_boundary(owner: App | IamRole, policy: IamPolicy | None, *, origin: Origin) -> None:
+def set_boundary(owner: App | IamRole, policy: IamPolicy | None, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         before = None if owner.boundary is None else entities.label(owner.boundary)
         owner.boundary = policy
@@ -93,4 +93,4 @@ def set_boundary(owner: App | IamRole, policy: IamPolicy | None, *, origin: Orig
         entities.record(
             origin, "iam_policy.set_boundary", owner, before={"boundary": before}, after={"boundary": after}
         )
-        entities.tell(owner)
+        entities.invalidate(owner)

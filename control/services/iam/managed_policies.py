@@ -11,8 +11,8 @@ from control.models import IamPolicy, IamPolicyVersion, Tenant
 from control.services.iam import entities
 from control.services.iam.aws_policies import AWS_POLICIES
 from control.services.iam.identity_policies import check_length
-from control.services.invalidations import Changed, announce
-from control.services.origin import Origin
+from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.origin import AuditOrigin
 from dataplane.access.policy.identity import parse_identity_policy
 from dataplane.errors import InUse, NoSuchResource, QuotaExceeded
 
@@ -24,18 +24,18 @@ MAX_CHARACTERS = 6_144
 MAX_NAME = 128
 
 
-def of_aws(name: str) -> IamPolicy:
+def get_aws_policy(name: str) -> IamPolicy:
     """Return the row for an AWS managed policy, creating it on first use. Raises `NoSuchResource`."""
     if name not in AWS_POLICIES:
         raise NoSuchResource("policy", f"arn:aws:iam::aws:policy/{name}")
     return IamPolicy.objects.get_or_create(tenant=None, name=name)[0]
 
 
-def called(tenant: Tenant, label: str) -> IamPolicy:
+def get_by_label(tenant: Tenant, label: str) -> IamPolicy:
     """Return the policy labelled `TENANT/NAME` or `aws/NAME`. Raises `NoSuchResource`."""
     owner, _, name = label.rpartition("/")
     if owner == AWS and name in AWS_POLICIES:
-        return of_aws(name)
+        return get_aws_policy(name)
     found = tenant.iam_policies.filter(name=name).first() if owner in ("", tenant.name) else None
     if found is None:
         raise NoSuchResource(f"policy of the tenant {tenant.name} or of aws", label)
@@ -57,14 +57,14 @@ def version(policy: IamPolicy, number: int) -> IamPolicyVersion:
 
 
 def create(
-    tenant_id: int, name: str, text: str, *, path: str, description: str, tags: Mapping[str, str], origin: Origin
+    tenant_id: int, name: str, text: str, *, path: str, description: str, tags: Mapping[str, str], origin: AuditOrigin
 ) -> IamPolicy:
     entities.check_name(name, "policyName", MAX_NAME)
     _check(text)
     with transaction.atomic():
-        tenant = entities.locked_tenant(tenant_id)
-        entities.check_free(tenant.iam_policies.all(), "policy", name)
-        entities.check_room(tenant.iam_policies.all(), "managed policies", MAX_POLICIES)
+        tenant = entities.lock_tenant(tenant_id)
+        entities.check_name_available(tenant.iam_policies.all(), "policy", name)
+        entities.check_quota(tenant.iam_policies.all(), "managed policies", MAX_POLICIES)
         policy = IamPolicy.objects.create(
             tenant=tenant,
             name=name,
@@ -77,7 +77,7 @@ def create(
     return policy
 
 
-def add_version(policy: IamPolicy, text: str, *, as_default: bool, origin: Origin) -> IamPolicyVersion:
+def add_version(policy: IamPolicy, text: str, *, as_default: bool, origin: AuditOrigin) -> IamPolicyVersion:
     _check(text)
     with transaction.atomic():
         row = _locked(policy)
@@ -94,7 +94,7 @@ def add_version(policy: IamPolicy, text: str, *, as_default: bool, origin: Origi
     return created
 
 
-def set_default(policy: IamPolicy, number: int, *, origin: Origin) -> None:
+def set_default(policy: IamPolicy, number: int, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(policy)
         chosen = version(row, number)
@@ -104,7 +104,7 @@ def set_default(policy: IamPolicy, number: int, *, origin: Origin) -> None:
         entities.record(origin, "iam_policy.set_default", row, before={"version": before}, after={"version": number})
 
 
-def delete_version(policy: IamPolicy, number: int, *, origin: Origin) -> None:
+def delete_version(policy: IamPolicy, number: int, *, origin: AuditOrigin) -> None:
     """Delete a policy version. Raises `InUse` for the default version."""
     with transaction.atomic():
         row = _locked(policy)
@@ -115,7 +115,7 @@ def delete_version(policy: IamPolicy, number: int, *, origin: Origin) -> None:
         found.delete()
 
 
-def set_tags(policy: IamPolicy, tags: Mapping[str, str], *, origin: Origin) -> None:
+def set_tags(policy: IamPolicy, tags: Mapping[str, str], *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(policy)
         before, row.tags = row.tags, entities.check_tags(tags)
@@ -123,12 +123,12 @@ def set_tags(policy: IamPolicy, tags: Mapping[str, str], *, origin: Origin) -> N
         entities.record(origin, "iam_policy.update", row, before={"tags": before}, after={"tags": row.tags})
 
 
-def delete(policy: IamPolicy, *, origin: Origin) -> None:
+def delete(policy: IamPolicy, *, origin: AuditOrigin) -> None:
     """Delete a policy. Raises `InUse` if it is attached, is a permissions boundary, or has non-default versions."""
     with transaction.atomic():
         row = _locked(policy)
         assert row.tenant_id is not None, "an AWS managed policy cannot be locked"
-        users = attachments(row, row.tenant_id) + boundaries(row, row.tenant_id)
+        users = count_attachments(row, row.tenant_id) + count_boundaries(row, row.tenant_id)
         if users or row.versions.count() > 1:
             versions = row.versions.count() - 1
             raise InUse("policy", row.name, f"{users} users, groups and roles, and {versions} other versions")
@@ -136,12 +136,12 @@ def delete(policy: IamPolicy, *, origin: Origin) -> None:
         row.delete()
 
 
-def attachments(policy: IamPolicy, tenant_id: int) -> int:
+def count_attachments(policy: IamPolicy, tenant_id: int) -> int:
     """Count the tenant's users, groups and roles that have the policy. AWS's policies are shared by all tenants."""
     return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.apps, policy.groups, policy.roles))
 
 
-def boundaries(policy: IamPolicy, tenant_id: int) -> int:
+def count_boundaries(policy: IamPolicy, tenant_id: int) -> int:
     """Count the tenant's users and roles that have the policy as their permissions boundary."""
     return sum(rows.filter(tenant_id=tenant_id).count() for rows in (policy.bounded_apps, policy.bounded_roles))
 
@@ -157,7 +157,7 @@ def _locked(policy: IamPolicy) -> IamPolicy:
     Raises `NoSuchResource` if it is missing or is an AWS managed policy, which cannot be modified.
     """
     if policy.tenant_id is not None:
-        entities.locked_tenant(policy.tenant_id)
+        entities.lock_tenant(policy.tenant_id)
         row = IamPolicy.objects.select_related("tenant").filter(pk=policy.pk).first()
         if row is not None:
             return row
@@ -167,4 +167,4 @@ def _locked(policy: IamPolicy) -> IamPolicy:
 def _save(policy: IamPolicy) -> None:
     policy.updated_at = Now()
     policy.save(update_fields=["default_version", "last_version", "updated_at"])
-    announce(Changed.TENANT, policy.tenant_id or 0)
+    publish_invalidation(InvalidationKind.TENANT, policy.tenant_id or 0)

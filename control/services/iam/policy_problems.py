@@ -18,7 +18,7 @@ from dataplane.contracts.values import DocumentKind
 from dataplane.errors import MalformedPolicy
 from dataplane.metadata.models import VectorBucketRow
 
-_ROWS_AT_ONCE = 200
+_CHUNK_SIZE = 200
 _CONSEQUENCES = {
     Effect.DENY: "The key has no value in any request, so this Deny may not protect anything.",
     Effect.ALLOW: "The key has no value in any request, so this Allow may allow too much or nothing.",
@@ -37,47 +37,47 @@ class PolicyProblem(NamedTuple):
 
 def all_problems() -> Iterator[PolicyProblem]:
     """Yield the problems of every policy in force. Vector buckets are checked only in this region."""
-    yield from of_managed_policies(IamPolicy.objects.all())
-    yield from of_inline_policies(IamInlinePolicy.objects.all())
-    yield from of_trust_policies(IamRole.objects.all())
-    yield from _of_buckets()
-    yield from _of_vector_buckets()
+    yield from check_managed_policies(IamPolicy.objects.all())
+    yield from check_inline_policies(IamInlinePolicy.objects.all())
+    yield from check_trust_policies(IamRole.objects.all())
+    yield from _check_bucket_policies()
+    yield from _check_vector_bucket_policies()
 
 
-def of_managed_policies(policies: QuerySet[IamPolicy]) -> Iterator[PolicyProblem]:
+def check_managed_policies(policies: QuerySet[IamPolicy]) -> Iterator[PolicyProblem]:
     """Yield the problems of each policy's default version, which applies to both attachments and boundaries."""
     versions = IamPolicyVersion.objects.filter(policy__in=policies, number=F("policy__default_version"))
     for tenant, name, text in versions.values_list("policy__tenant__name", "policy__name", "text").iterator(
-        _ROWS_AT_ONCE
+        _CHUNK_SIZE
     ):
         yield from _problems(tenant, f"policy {name}", text, _parse_identity)
 
 
-def of_inline_policies(policies: QuerySet[IamInlinePolicy]) -> Iterator[PolicyProblem]:
-    for row in policies.select_related("app__tenant", "group__tenant", "role__tenant").iterator(_ROWS_AT_ONCE):
+def check_inline_policies(policies: QuerySet[IamInlinePolicy]) -> Iterator[PolicyProblem]:
+    for row in policies.select_related("app__tenant", "group__tenant", "role__tenant").iterator(_CHUNK_SIZE):
         for kind, owner in (("app", row.app), ("group", row.group), ("role", row.role)):
             if owner is not None:
                 name = f"inline policy {row.name} of the {kind} {owner.name}"
                 yield from _problems(owner.tenant.name, name, row.text, _parse_identity)
 
 
-def of_trust_policies(roles: QuerySet[IamRole]) -> Iterator[PolicyProblem]:
+def check_trust_policies(roles: QuerySet[IamRole]) -> Iterator[PolicyProblem]:
     parse = partial(parse_trust_policy, accountless=True, stored=True)
-    for tenant, name, text in roles.values_list("tenant__name", "name", "trust_policy").iterator(_ROWS_AT_ONCE):
+    for tenant, name, text in roles.values_list("tenant__name", "name", "trust_policy").iterator(_CHUNK_SIZE):
         yield from _problems(tenant, f"trust policy of the role {name}", text, parse, trust=True)
 
 
-def _of_buckets() -> Iterator[PolicyProblem]:
+def _check_bucket_policies() -> Iterator[PolicyProblem]:
     rows = BucketDocument.objects.filter(kind=DocumentKind.POLICY)
-    for tenant, name, text in rows.values_list("bucket__tenant__name", "bucket__name", "text").iterator(_ROWS_AT_ONCE):
+    for tenant, name, text in rows.values_list("bucket__tenant__name", "bucket__name", "text").iterator(_CHUNK_SIZE):
         parse = partial(parse_policy, bucket=name, accountless=True)
         yield from _problems(tenant, f"policy of the bucket {name}", text, parse)
 
 
-def _of_vector_buckets() -> Iterator[PolicyProblem]:
+def _check_vector_bucket_policies() -> Iterator[PolicyProblem]:
     parse = partial(parse_service_policy, service="s3vectors", stored=True)
     rows = VectorBucketRow.objects.exclude(policy=None).order_by("tenant_id", "name")
-    for tenant_id, name, text in rows.values_list("tenant_id", "name", "policy").iterator(_ROWS_AT_ONCE):
+    for tenant_id, name, text in rows.values_list("tenant_id", "name", "policy").iterator(_CHUNK_SIZE):
         for problem in _problems("", f"policy of the vector bucket {name}", text or "", parse):
             tenant = Tenant.objects.filter(pk=tenant_id).values_list("name", flat=True).first()
             yield problem._replace(tenant=tenant or f"#{tenant_id}")

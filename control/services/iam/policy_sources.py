@@ -10,12 +10,12 @@ from control.models import App, IamInlinePolicy, IamPolicy, IamPolicyVersion, Ia
 from control.services.iam.aws_policies import AWS_POLICIES
 
 
-class Source(NamedTuple):
+class PolicySource(NamedTuple):
     name: str
     text: str
 
 
-def policies_of(owner: App | IamRole) -> list[Source]:
+def policies_of(owner: App | IamRole) -> list[PolicySource]:
     """Return all policies that apply to the owner, including those of its groups, using three queries."""
     if isinstance(owner, App):
         inline = IamInlinePolicy.objects.filter(Q(app=owner) | Q(group__apps=owner))
@@ -23,15 +23,15 @@ def policies_of(owner: App | IamRole) -> list[Source]:
     else:
         inline, attached = owner.inline_policies.all(), owner.policies.all()
     found = [
-        Source(f"inline policy {name}" + (f" of the group {group}" if group else ""), text)
+        PolicySource(f"inline policy {name}" + (f" of the group {group}" if group else ""), text)
         for name, group, text in inline.values_list("name", "group__name", "text")
     ]
     return found + _managed(attached)
 
 
-def _managed(attached: QuerySet[IamPolicy]) -> list[Source]:
+def _managed(attached: QuerySet[IamPolicy]) -> list[PolicySource]:
     """Return the default version of each managed policy, or the built-in text for an AWS managed policy."""
     rows = IamPolicyVersion.objects.filter(number=F("policy__default_version"), policy__in=attached)
-    own = [Source(f"policy {name}", text) for name, text in rows.values_list("policy__name", "text")]
+    own = [PolicySource(f"policy {name}", text) for name, text in rows.values_list("policy__name", "text")]
     names = attached.filter(tenant=None).values_list("name", flat=True)
-    return own + [Source(f"policy {name} of AWS", AWS_POLICIES[name]) for name in names]
+    return own + [PolicySource(f"policy {name} of AWS", AWS_POLICIES[name]) for name in names]

@@ -10,7 +10,7 @@ from django.db import transaction
 from control.models import OpenIdProvider
 from control.services import audit
 from control.services.iam import entities
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, InvalidArgument, QuotaExceeded
 
 MAX_PROVIDERS = 100
@@ -28,15 +28,15 @@ def create(
     client_ids: Sequence[str],
     thumbprints: Sequence[str],
     tags: Mapping[str, str],
-    origin: Origin,
+    origin: AuditOrigin,
 ) -> OpenIdProvider:
     if _URL.fullmatch(url) is None or len(url) > 255:
         raise InvalidArgument("url", url[:255], "it is the issuer's https:// address, without query and credentials.")
     with transaction.atomic():
-        tenant = entities.locked_tenant(tenant_id)
+        tenant = entities.lock_tenant(tenant_id)
         if tenant.open_id_providers.filter(url__endswith=url[url.index("://") :]).exists():
             raise AlreadyExists("provider", url)
-        entities.check_room(tenant.open_id_providers.all(), "OpenID Connect providers", MAX_PROVIDERS)
+        entities.check_quota(tenant.open_id_providers.all(), "OpenID Connect providers", MAX_PROVIDERS)
         provider = OpenIdProvider.objects.create(
             tenant=tenant,
             url=url,
@@ -51,7 +51,7 @@ def create(
 def update(
     provider: OpenIdProvider,
     *,
-    origin: Origin,
+    origin: AuditOrigin,
     client_ids: Sequence[str] | None = None,
     thumbprints: Sequence[str] | None = None,
     tags: Mapping[str, str] | None = None,
@@ -69,7 +69,7 @@ def update(
         _record(origin, "open_id_provider.update", provider, before=before, after=audit.snapshot(provider, *_AUDITED))
 
 
-def delete(provider: OpenIdProvider, *, origin: Origin) -> None:
+def delete(provider: OpenIdProvider, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         _record(origin, "open_id_provider.delete", provider, before=audit.snapshot(provider, *_AUDITED))
         provider.delete()
@@ -93,5 +93,5 @@ def _check_thumbprints(thumbprints: Sequence[str]) -> list[str]:
     return list(thumbprints)
 
 
-def _record(origin: Origin, action: str, provider: OpenIdProvider, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, provider: OpenIdProvider, **states: dict[str, object]) -> None:
     audit.record(origin, action, provider.url, tenant=provider.tenant.name, **states)

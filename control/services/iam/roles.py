@@ -10,7 +10,7 @@ from control.models import IamPolicy, IamRole
 from control.services import audit
 from control.services.iam import entities
 from control.services.iam.identity_policies import check_length
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.access.policy.identity import parse_trust_policy
 from dataplane.errors import InvalidArgument
 
@@ -33,15 +33,15 @@ def create(
     tags: Mapping[str, str],
     boundary: IamPolicy | None,
     accountless: bool,
-    origin: Origin,
+    origin: AuditOrigin,
 ) -> IamRole:
     """Create a role. With `accountless`, the trust policy may name principals without an account."""
     entities.check_name(name, "roleName", MAX_NAME)
     _check_trust(trust_policy, accountless=accountless)
     with transaction.atomic():
-        tenant = entities.locked_tenant(tenant_id)
-        entities.check_free(tenant.iam_roles.all(), "role", name)
-        entities.check_room(tenant.iam_roles.all(), "roles", MAX_ROLES)
+        tenant = entities.lock_tenant(tenant_id)
+        entities.check_name_available(tenant.iam_roles.all(), "role", name)
+        entities.check_quota(tenant.iam_roles.all(), "roles", MAX_ROLES)
         role = IamRole.objects.create(
             tenant=tenant,
             name=name,
@@ -59,7 +59,7 @@ def create(
 def update(
     role: IamRole,
     *,
-    origin: Origin,
+    origin: AuditOrigin,
     description: str | None = None,
     max_session_seconds: int | None = None,
     tags: Mapping[str, str] | None = None,
@@ -80,17 +80,17 @@ def update(
             role.trust_policy = trust_policy
         role.save(update_fields=["description", "max_session_seconds", "tags", "trust_policy"])
         entities.record(origin, "iam_role.update", role, before=before, after=audit.snapshot(role, *_AUDITED))
-        entities.tell(role)
+        entities.invalidate(role)
     return role
 
 
-def delete(role: IamRole, *, origin: Origin) -> None:
+def delete(role: IamRole, *, origin: AuditOrigin) -> None:
     """Delete a role, ending its sessions within a second. Raises `InUse` if it has policies."""
     with transaction.atomic():
-        entities.locked_tenant(role.tenant_id)
-        entities.check_bare(role)
+        entities.lock_tenant(role.tenant_id)
+        entities.check_no_dependents(role)
         entities.record(origin, "iam_role.delete", role, before=audit.snapshot(role, *_AUDITED))
-        entities.tell(role)
+        entities.invalidate(role)
         role.delete()
 
 

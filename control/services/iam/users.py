@@ -8,7 +8,7 @@ from django.db import transaction
 
 from control.models import App, IamPolicy
 from control.services.iam import entities
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.errors import AlreadyExists
 
@@ -17,45 +17,45 @@ MAX_NAME = 64
 
 
 def create(
-    tenant_id: int, name: str, *, path: str, tags: Mapping[str, str], boundary: IamPolicy | None, origin: Origin
+    tenant_id: int, name: str, *, path: str, tags: Mapping[str, str], boundary: IamPolicy | None, origin: AuditOrigin
 ) -> App:
     entities.check_name(name, "userName", MAX_NAME)
     _check_reserved(name)
     with transaction.atomic():
-        tenant = entities.locked_tenant(tenant_id)
-        entities.check_free(tenant.apps.all(), "user", name)
-        entities.check_room(tenant.apps.all(), "users", MAX_USERS)
+        tenant = entities.lock_tenant(tenant_id)
+        entities.check_name_available(tenant.apps.all(), "user", name)
+        entities.check_quota(tenant.apps.all(), "users", MAX_USERS)
         checked = {"path": entities.check_path(path), "tags": entities.check_tags(tags)}
         app = App.objects.create(tenant=tenant, name=name, boundary=boundary, **checked)
         entities.record(origin, "app.create", app, after={"name": name, **checked, "boundary": _name_of(boundary)})
     return app
 
 
-def update(app: App, *, name: str | None, path: str | None, origin: Origin) -> None:
+def update(app: App, *, name: str | None, path: str | None, origin: AuditOrigin) -> None:
     if name is not None:
         _check_reserved(name)
     siblings, changes = app.tenant.apps.all(), {"name": name, "path": path}
-    entities.move(app, siblings, "user", **changes, limit=MAX_NAME, action="app.update", origin=origin)
+    entities.rename(app, siblings, "user", **changes, limit=MAX_NAME, action="app.update", origin=origin)
 
 
-def set_tags(app: App, tags: Mapping[str, str], *, origin: Origin) -> None:
+def set_tags(app: App, tags: Mapping[str, str], *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         before, app.tags = app.tags, entities.check_tags(tags)
         app.save(update_fields=["tags"])
         entities.record(origin, "app.update", app, before={"tags": before}, after={"tags": app.tags})
-        entities.tell(app)
+        entities.invalidate(app)
 
 
-def delete(app: App, *, origin: Origin) -> None:
+def delete(app: App, *, origin: AuditOrigin) -> None:
     """Delete an IAM user.
 
     As in AWS, this raises `InUse` if the user has keys, groups or policies, whereas `apps.delete` cascades.
     """
     with transaction.atomic():
-        entities.locked_tenant(app.tenant_id)
-        entities.check_bare(app, credentials=app.credentials, groups=app.iam_groups)
+        entities.lock_tenant(app.tenant_id)
+        entities.check_no_dependents(app, credentials=app.credentials, groups=app.iam_groups)
         entities.record(origin, "app.delete", app, before={"name": app.name, "path": app.path})
-        entities.tell(app)
+        entities.invalidate(app)
         app.delete()
 
 

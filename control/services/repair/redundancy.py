@@ -12,15 +12,15 @@ from dataclasses import dataclass
 
 from control.services.topology import shard_counts
 from control.services.topology.lost_stores import lost_stores
-from control.services.topology.shard_counts import Count
+from control.services.topology.shard_counts import ShardCount
 from dataplane.metadata.redundancy import shard_counts as counting
-from dataplane.metadata.redundancy.shard_counts import NOTHING_SHORT, Shortage
+from dataplane.metadata.redundancy.shard_counts import NONE_DEGRADED, DegradedCounts
 from dataplane.telemetry import metrics
 
 
 @dataclass(frozen=True, slots=True)
 class Redundancy:
-    short: Shortage = NOTHING_SHORT
+    short: DegradedCounts = NONE_DEGRADED
     is_exact: bool = True
     """Whether the counts are exact rather than upper bounds."""
 
@@ -28,49 +28,51 @@ class Redundancy:
         """Describe the degraded objects, or return "" if there are none."""
         if not self.short.degraded:
             return ""
-        most = "" if self.is_exact else "up to "
-        one = self.short.degraded == 1
-        text = f"{most}{self.short.degraded:,} {'object or part is' if one else 'objects or parts are'} degraded"
+        qualifier = "" if self.is_exact else "up to "
+        singular = self.short.degraded == 1
+        text = (
+            f"{qualifier}{self.short.degraded:,} {'object or part is' if singular else 'objects or parts are'} degraded"
+        )
         if self.short.unreadable:
-            return f"{text}; {most}{self.short.unreadable:,} of them cannot be read now"
+            return f"{text}; {qualifier}{self.short.unreadable:,} of them cannot be read now"
         if self.short.no_redundancy:
-            return f"{text}; {most}{self.short.no_redundancy:,} of them have no redundancy left"
+            return f"{text}; {qualifier}{self.short.no_redundancy:,} of them have no redundancy left"
         return f"{text}; all have redundancy left"
 
 
-def redundancy(lost: Collection[int], count: Count | None) -> Redundancy:
+def redundancy(lost: Collection[int], count: ShardCount | None) -> Redundancy:
     """Return the current redundancy, given the numbers of the unreachable stores. Raises django.db.Error."""
-    waiting = counting.short_by_repairs(lost)
+    waiting = counting.degraded_by_repairs(lost)
     if not lost or count is None:
         return Redundancy(waiting, is_exact=not lost)
     if count.lost == frozenset(lost):
         return Redundancy(waiting + count.short)
-    most = waiting + _at_most(lost, count)
-    no_redundancy = min(most.degraded, most.no_redundancy)
+    bound = waiting + _upper_bound(lost, count)
+    no_redundancy = min(bound.degraded, bound.no_redundancy)
     return Redundancy(
-        Shortage(most.degraded, no_redundancy, min(no_redundancy, most.unreadable)), is_exact=len(lost) == 1
+        DegradedCounts(bound.degraded, no_redundancy, min(no_redundancy, bound.unreadable)), is_exact=len(lost) == 1
     )
 
 
-def watch(region: str) -> None:
+def refresh_metrics(region: str) -> None:
     """Refresh the shard count and redundancy metrics.
 
     Each node's background process calls this every `held_shards.EVERY_SECONDS`.
     """
     lost = lost_stores(region)
-    short = redundancy(lost, shard_counts.look(lost)).short
+    short = redundancy(lost, shard_counts.refresh(lost)).short
     metrics.DEGRADED_OBJECTS.labels("some").set(short.degraded - short.no_redundancy)
     metrics.DEGRADED_OBJECTS.labels("none").set(short.no_redundancy - short.unreadable)
     metrics.DEGRADED_OBJECTS.labels("unreadable").set(short.unreadable)
 
 
-def _at_most(lost: Collection[int], count: Count) -> Shortage:
+def _upper_bound(lost: Collection[int], count: ShardCount) -> DegradedCounts:
     """Return an upper bound on the objects affected by the lost stores.
 
     It is exact for one lost store, because an object has one shard on each of its stores.
     """
     held = [(parity, shards) for number in lost for parity, shards in count.parity.get(number, {}).items()]
-    return Shortage(
+    return DegradedCounts(
         degraded=sum(shards for _, shards in held),
         no_redundancy=sum(shards for parity, shards in held if parity <= len(lost)),
         unreadable=sum(shards for parity, shards in held if parity < len(lost)),

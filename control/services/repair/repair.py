@@ -13,7 +13,7 @@ from django.db import transaction
 
 from control.models import Store
 from control.services import audit
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.repair import tasks
 from dataplane.contracts.values import StoreState
 from dataplane.errors import NoSuchResource
@@ -30,20 +30,20 @@ def pass_names(region: str, numbers: Sequence[int] = ()) -> list[str]:
 
     The pass that finds lost shards is always included. Raises `NoSuchResource` for an unknown store.
     """
-    there = set(
+    existing = set(
         Store.objects.filter(region__name=region).exclude(state=StoreState.REMOVED).values_list("number", flat=True)
     )
     for number in numbers:
-        if number not in there:
+        if number not in existing:
             raise NoSuchResource("store", str(number))
-    chosen = sorted(set(numbers) or there)
+    chosen = sorted(set(numbers) or existing)
     return [*(scrub_name(number) for number in chosen), LOSSES, *(orphans_name(number) for number in chosen)]
 
 
 def request(names: Sequence[str], *, holder: str, remove_orphans: bool = False) -> list[str]:
     """Request the named passes immediately, and return those that could not be requested because they are running."""
 
-    async def ask() -> list[str]:
+    async def request_all() -> list[str]:
         rows = LeaseRows(lock_mode=LeaseLockMode.XACT)
         try:
             return [
@@ -54,33 +54,33 @@ def request(names: Sequence[str], *, holder: str, remove_orphans: bool = False) 
         finally:
             await rows.close()
 
-    return async_to_sync(ask)()
+    return async_to_sync(request_all)()
 
 
-def run(region: str, *, origin: Origin, numbers: Sequence[int] = (), remove_orphans: bool = False) -> list[str]:
+def run(region: str, *, origin: AuditOrigin, numbers: Sequence[int] = (), remove_orphans: bool = False) -> list[str]:
     """Request all scan passes and retry failed repairs. Return the names of the passes that are already running.
 
     Raises `NoSuchResource` for an unknown store.
     """
     names = pass_names(region, numbers)
     record_run(region, origin=origin, numbers=numbers, remove_orphans=remove_orphans)
-    hasten()
+    retry_now()
     return request(names, holder=origin.actor, remove_orphans=remove_orphans)
 
 
-def record_run(region: str, *, origin: Origin, numbers: Sequence[int], remove_orphans: bool) -> None:
+def record_run(region: str, *, origin: AuditOrigin, numbers: Sequence[int], remove_orphans: bool) -> None:
     after = {"stores": sorted(numbers) or "all", "remove_orphans": remove_orphans}
     with transaction.atomic():
         audit.record(origin, "repair.run", region, after=after)
 
 
-def requeue(*, origin: Origin) -> int:
+def requeue(*, origin: AuditOrigin) -> int:
     """Requeue the region's dead tasks of all kinds with their attempts reset, and return their number."""
     kinds = TaskRow.objects.filter(dead=True).order_by("kind").values_list("kind", flat=True).distinct()
     return sum(tasks.requeue_dead(kind, origin=origin) for kind in list(kinds))
 
 
-def passes(names: Sequence[str]) -> dict[str, tuple[PassState, bool]]:
+def pass_states(names: Sequence[str]) -> dict[str, tuple[PassState, bool]]:
     """Return the state of each pass and whether a process currently holds its lease."""
     now = datetime.now(UTC)
     rows = LeaseRow.objects.in_bulk(list(names))
@@ -90,14 +90,14 @@ def passes(names: Sequence[str]) -> dict[str, tuple[PassState, bool]]:
     }
 
 
-def waiting() -> tuple[int, int]:
+def count_waiting() -> tuple[int, int]:
     """Return the number of repairs that have not failed yet and the number that have failed at least once."""
-    living = TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB, dead=False)
-    failed = living.filter(last_error__isnull=False).count()
-    return living.count() - failed, failed
+    live = TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB, dead=False)
+    failed = live.filter(last_error__isnull=False).count()
+    return live.count() - failed, failed
 
 
-def hasten() -> int:
+def retry_now() -> int:
     """Make all repairs that are waiting for a retry due now, and return their number."""
     return TaskRow.objects.filter(
         kind=TaskKind.REPAIR_BLOB, dead=False, holder__isnull=True, last_error__isnull=False, due__gt=ClockTimestamp()

@@ -12,15 +12,15 @@ from django.db import transaction
 
 from control.models import Region
 from control.services import audit
-from control.services.lookup import region_named
-from control.services.origin import Origin
+from control.services.lookup import get_region
+from control.services.origin import AuditOrigin
 from dataplane.errors import NoSuchResource
 
 _AUDITED = ("healing_paused_by", "healing_pause_reason")
 
 
 @dataclass(frozen=True, slots=True)
-class Pause:
+class RepairPauseInfo:
     since: datetime
     by: str
     reason: str
@@ -32,14 +32,14 @@ class Pause:
         return f"Repairs are paused since {since} by {self.by}{why}: no shards are rebuilt or moved"
 
 
-def current(region: str) -> Pause | None:
+def current(region: str) -> RepairPauseInfo | None:
     row = Region.objects.filter(name=region, healing_paused_at__isnull=False).first()
     if row is None or row.healing_paused_at is None:
         return None
-    return Pause(row.healing_paused_at, row.healing_paused_by, row.healing_pause_reason)
+    return RepairPauseInfo(row.healing_paused_at, row.healing_paused_by, row.healing_pause_reason)
 
 
-def pause(region: str, *, origin: Origin) -> Pause:
+def pause(region: str, *, origin: AuditOrigin) -> RepairPauseInfo:
     """Pause healing in the region and return the pause. An existing pause is left unchanged."""
     with transaction.atomic():
         row = _locked(region)
@@ -48,10 +48,10 @@ def pause(region: str, *, origin: Origin) -> Pause:
             row.healing_paused_by, row.healing_pause_reason = origin.actor[:255], origin.reason
             _save(row)
             audit.record(origin, "healing.pause", region, after=audit.snapshot(row, *_AUDITED))
-        return Pause(row.healing_paused_at, row.healing_paused_by, row.healing_pause_reason)
+        return RepairPauseInfo(row.healing_paused_at, row.healing_paused_by, row.healing_pause_reason)
 
 
-def resume(region: str, *, origin: Origin) -> bool:
+def resume(region: str, *, origin: AuditOrigin) -> bool:
     """Resume healing in the region. Return False if it was not paused."""
     with transaction.atomic():
         row = _locked(region)
@@ -65,7 +65,7 @@ def resume(region: str, *, origin: Origin) -> bool:
 
 
 def _locked(region: str) -> Region:
-    region_named(region)
+    get_region(region)
     row = Region.objects.select_for_update(no_key=True).filter(name=region).first()
     if row is None:
         raise NoSuchResource("region", region)

@@ -15,17 +15,17 @@ from dataplane.metadata.models import LeaseRow, TaskRow
 from dataplane.metadata.tasks.kinds import TaskKind
 
 NAME = "repair-rate"
-EVERY_SECONDS = 15.0
+INTERVAL_SECONDS = 15.0
 STALE_SECONDS = 120.0
 """The age at which a sample is ignored, because sampling has evidently stopped."""
-NEWEST_SHARE = 0.5
+SMOOTHING_FACTOR = 0.5
 """The weight of the newest sample in the moving average."""
-LOWEST = 1e-6
+MIN_RATE = 1e-6
 """The rate, in repairs per second, below which the rate is treated as zero."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Look:
+class _QueueSample:
     at: float
     last_id: int
     waiting: int
@@ -33,46 +33,46 @@ class _Look:
     per_second: float
 
 
-def look(now: datetime | None = None) -> None:
+def sample(now: datetime | None = None) -> None:
     """Sample the repair queue and update the rate.
 
-    Each node's background process calls this every `EVERY_SECONDS`, and the nodes share the samples.
+    Each node's background process calls this every `INTERVAL_SECONDS`, and the nodes share the samples.
     """
     at = (now or datetime.now(UTC)).timestamp()
-    before = _kept()
-    if before is not None and 0 <= at - before.at < EVERY_SECONDS / 2:
+    before = _last_sample()
+    if before is not None and 0 <= at - before.at < INTERVAL_SECONDS / 2:
         return
-    newest = _living().aggregate(Max("id"))["id__max"] or 0
-    if not newest and (before is None or not (before.waiting or before.per_second >= LOWEST)):
+    newest = _live_tasks().aggregate(Max("id"))["id__max"] or 0
+    if not newest and (before is None or not (before.waiting or before.per_second >= MIN_RATE)):
         return  # Avoid writing to an idle database.
     rate = 0.0
     if before is not None and 0 < at - before.at < STALE_SECONDS:
-        done = max(0, before.waiting - _living().filter(id__lte=before.last_id).count())
+        done = max(0, before.waiting - _live_tasks().filter(id__lte=before.last_id).count())
         rate = done / (at - before.at)
         if before.per_second:
-            rate = NEWEST_SHARE * rate + (1 - NEWEST_SHARE) * before.per_second
-    kept = _Look(at, newest, _living().filter(id__lte=newest).count(), rate)
+            rate = SMOOTHING_FACTOR * rate + (1 - SMOOTHING_FACTOR) * before.per_second
+    latest = _QueueSample(at, newest, _live_tasks().filter(id__lte=newest).count(), rate)
     LeaseRow.objects.update_or_create(
         name=NAME,
-        defaults={"holder": "", "token": 0, "expires": datetime.fromtimestamp(at, UTC), "cursor": asdict(kept)},
+        defaults={"holder": "", "token": 0, "expires": datetime.fromtimestamp(at, UTC), "cursor": asdict(latest)},
     )
 
 
 def per_second(now: datetime | None = None) -> float | None:
     """Return the recent number of repairs per second, or None if the sample is stale or the rate is zero."""
-    kept = _kept()
+    latest = _last_sample()
     at = (now or datetime.now(UTC)).timestamp()
-    if kept is None or at - kept.at > STALE_SECONDS or kept.per_second < LOWEST:
+    if latest is None or at - latest.at > STALE_SECONDS or latest.per_second < MIN_RATE:
         return None
-    return kept.per_second
+    return latest.per_second
 
 
-def _living() -> QuerySet[TaskRow]:
+def _live_tasks() -> QuerySet[TaskRow]:
     return TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB, dead=False)
 
 
-def _kept() -> _Look | None:
+def _last_sample() -> _QueueSample | None:
     row = LeaseRow.objects.filter(name=NAME).first()
     if row is None or row.cursor is None:
         return None
-    return _Look(**row.cursor)
+    return _QueueSample(**row.cursor)

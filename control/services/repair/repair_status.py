@@ -14,10 +14,10 @@ from django.db.models import Count, Min, Q
 
 from control.models import Store
 from control.services.repair import repair, repair_pause, repair_rate
-from control.services.repair.repair_pause import Pause
+from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.topology.lost_stores import LostStore, find_lost
 from dataplane.contracts.values import StoreState
-from dataplane.jobs.redundancy.repair_plan import Unmet
+from dataplane.jobs.redundancy.repair_plan import RepairFailureReason
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE, orphans_name, scrub_name
 from dataplane.jobs.scans.passes import PassState
 from dataplane.jobs.store_metrics import FULL_BYTES
@@ -25,15 +25,15 @@ from dataplane.metadata.models import TaskRow
 from dataplane.metadata.models.fields import ClockTimestamp
 from dataplane.metadata.tasks.kinds import TaskKind
 
-_UNREADABLE = Q(kind=TaskKind.REPAIR_BLOB, last_error__contains=Unmet.TOO_FEW_GOOD.value)
+_UNREADABLE = Q(kind=TaskKind.REPAIR_BLOB, last_error__contains=RepairFailureReason.TOO_FEW_GOOD.value)
 """A filter for repairs that found too few good shards. Their error gives that reason for each shard not rebuilt."""
 
 FAILING_SHOWN = 20
-GLANCE_LIMIT = 1_000
+SUMMARY_LIMIT = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class Pass:
+class ScanStatus:
     """The status of a background scan over the stores."""
 
     name: str
@@ -70,16 +70,16 @@ class StoreStatus:
     These and the corrupt ones have since been repaired unless repairs are queued.
     """
     found_corrupt: int
-    scrub: Pass
-    orphans: Pass
+    scrub: ScanStatus
+    orphans: ScanStatus
     path: str = ""
     lost: LostStore | None = None
 
     @property
     def is_full(self) -> bool:
         """Whether the store should accept new shards but has no space for them."""
-        takes = self.state == StoreState.ACTIVE and not self.read_only and self.lost is None
-        return takes and self.free_bytes is not None and self.free_bytes < FULL_BYTES
+        writable = self.state == StoreState.ACTIVE and not self.read_only and self.lost is None
+        return writable and self.free_bytes is not None and self.free_bytes < FULL_BYTES
 
     @property
     def orphans_held(self) -> int:
@@ -88,7 +88,7 @@ class StoreStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class QueueLine:
+class QueueCounts:
     """The task counts for one kind and priority."""
 
     kind: str
@@ -117,7 +117,7 @@ class FailingTask:
 
 
 @dataclass(frozen=True, slots=True)
-class Concern:
+class HealthIssue:
     """A problem that requires action by an operator."""
 
     text: str
@@ -129,15 +129,15 @@ class Concern:
 @dataclass(frozen=True, slots=True)
 class RepairStatus:
     stores: Sequence[StoreStatus]
-    losses: Pass
-    rebalance: Pass
+    losses: ScanStatus
+    rebalance: ScanStatus
     """The pass that moves shards to added stores and re-encodes objects."""
-    queue: Sequence[QueueLine]
+    queue: Sequence[QueueCounts]
     failing: Sequence[FailingTask]
     """A sample of the tasks whose last attempt failed, dead tasks first."""
     repairs_per_second: float | None = None
     """The recent repair rate, or None if unknown."""
-    pause: Pause | None = None
+    pause: RepairPauseInfo | None = None
 
     @property
     def left_seconds(self) -> float | None:
@@ -188,34 +188,34 @@ class RepairStatus:
         return bool(self.repairs_waiting or self.away or self.unreachable)
 
     @property
-    def unreadable_concern(self) -> Concern:
-        return Concern(
-            f"{counted(self.unreadable)} cannot be read: too few shards are left or reachable.",
+    def unreadable_issue(self) -> HealthIssue:
+        return HealthIssue(
+            f"{format_blob_count(self.unreadable)} cannot be read: too few shards are left or reachable.",
             "Bring the unreachable stores back; nothing is deleted meanwhile. `anvil verify` names the objects.",
         )
 
     @property
-    def concerns(self) -> list[Concern]:
+    def concerns(self) -> list[HealthIssue]:
         """The problems that require action by an operator."""
         found = []
         if self.pause is not None:
-            found.append(Concern(f"{self.pause}.", "To resume: anvil repair resume."))
+            found.append(HealthIssue(f"{self.pause}.", "To resume: anvil repair resume."))
         if self.unreadable:
-            found.append(self.unreadable_concern)
-        found += [Concern(store.text, store.advice, store.number) for store in self.lost]
+            found.append(self.unreadable_issue)
+        found += [HealthIssue(store.text, store.advice, store.number) for store in self.lost]
         found += [
-            Concern(
+            HealthIssue(
                 f"Store {store.number} is full.",
                 "It takes no new shards. Add a store, or delete objects; a full cluster answers writes with 507.",
             )
             for store in self.full
         ]
         for store in self.stores:
-            found += _orphan_concerns(store)
+            found += _orphan_issues(store)
         dead = sum(line.dead for line in self.queue)
         if dead:
             found.append(
-                Concern(
+                HealthIssue(
                     f"{dead} {'task' if dead == 1 else 'tasks'} failed permanently.",
                     "Check their last error, fix the cause, and retry them (anvil admin tasks requeue).",
                 )
@@ -223,16 +223,16 @@ class RepairStatus:
         return found
 
 
-def counted(blobs: int) -> str:
+def format_blob_count(blobs: int) -> str:
     """Format a number of blobs for display, such as "3 objects or parts"."""
     return "1 object or part" if blobs == 1 else f"{blobs:,} objects or parts"
 
 
-def _orphan_concerns(store: StoreStatus) -> list[Concern]:
+def _orphan_issues(store: StoreStatus) -> list[HealthIssue]:
     found = []
     if held := store.orphans.count("held"):
         found.append(
-            Concern(
+            HealthIssue(
                 f"Store {store.number} has {held:,} orphan files that are kept because they look like lost metadata.",
                 "They may be the only copy of objects that the database has lost. Keep them, and restore a later "
                 "database if there is one: see docs/operate/recover.md.",
@@ -240,14 +240,14 @@ def _orphan_concerns(store: StoreStatus) -> list[Concern]:
         )
     if foreign := store.orphans.count("foreign"):
         found.append(
-            Concern(
+            HealthIssue(
                 f"Store {store.number} has {foreign:,} files that are older than its registration.",
                 "Its drive comes from another deployment, or its registration was lost with the database.",
             )
         )
     if stuck := store.orphans.count("stuck"):
         found.append(
-            Concern(
+            HealthIssue(
                 f"Store {store.number} has {stuck:,} orphan files that cannot be removed.",
                 "The log says why; mount the store read-write, or repair its file system.",
             )
@@ -263,7 +263,7 @@ def status(region: str) -> RepairStatus:
     now = datetime.now(UTC)
     stores = list(Store.objects.select_related("node").filter(region__name=region).order_by("number"))
     names = [LOSSES, REBALANCE, *(name(store.number) for store in stores for name in (scrub_name, orphans_name))]
-    passes = _passes(names, now)
+    passes = _scan_statuses(names, now)
     losses, lost = passes[LOSSES], {each.number: each for each in find_lost(region)}
     return RepairStatus(
         stores=[
@@ -287,11 +287,11 @@ def status(region: str) -> RepairStatus:
 
 
 @dataclass(frozen=True, slots=True)
-class Glance:
+class RepairSummary:
     """A summary of repair status that is cheap to compute."""
 
     waiting: int
-    """The number of queued repairs, capped at `GLANCE_LIMIT`."""
+    """The number of queued repairs, capped at `SUMMARY_LIMIT`."""
     without_spare: bool
     unreadable: bool
     lost: Sequence[LostStore]
@@ -301,40 +301,43 @@ class Glance:
     single_store: bool
 
 
-def glance(region: str) -> Glance:
-    waiting_ones = TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB)
-    errors = waiting_ones.order_by("-dead", "priority").values_list("last_error", flat=True)[:GLANCE_LIMIT]
+def summarize(region: str) -> RepairSummary:
+    repairs = TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB)
+    errors = repairs.order_by("-dead", "priority").values_list("last_error", flat=True)[:SUMMARY_LIMIT]
     lost = find_lost(region)
-    taking = Store.objects.filter(region__name=region, state=StoreState.ACTIVE, read_only=False)
-    taking = taking.exclude(number__in=[store.number for store in lost])
-    return Glance(
+    writable = Store.objects.filter(region__name=region, state=StoreState.ACTIVE, read_only=False)
+    writable = writable.exclude(number__in=[store.number for store in lost])
+    return RepairSummary(
         waiting=len(errors),
-        without_spare=waiting_ones.filter(dead=False, priority__lte=0).exists(),
-        unreadable=any(Unmet.TOO_FEW_GOOD in (error or "") for error in errors),
+        without_spare=repairs.filter(dead=False, priority__lte=0).exists(),
+        unreadable=any(RepairFailureReason.TOO_FEW_GOOD in (error or "") for error in errors),
         lost=lost,
-        full=taking.filter(last_seen_at__isnull=False, free_bytes__lt=FULL_BYTES).count(),
+        full=writable.filter(last_seen_at__isnull=False, free_bytes__lt=FULL_BYTES).count(),
         paused=repair_pause.current(region) is not None,
         single_store=Store.objects.filter(region__name=region).exclude(state=StoreState.REMOVED).count() == 1,
     )
 
 
-def _passes(names: Iterable[str], now: datetime) -> dict[str, Pass]:
-    return {name: _pass(name, state, held=held, now=now) for name, (state, held) in repair.passes(list(names)).items()}
+def _scan_statuses(names: Iterable[str], now: datetime) -> dict[str, ScanStatus]:
+    return {
+        name: _scan_status(name, state, held=held, now=now)
+        for name, (state, held) in repair.pass_states(list(names)).items()
+    }
 
 
-def _pass(name: str, state: PassState, *, held: bool, now: datetime) -> Pass:
+def _scan_status(name: str, state: PassState, *, held: bool, now: datetime) -> ScanStatus:
     last = state.last
     share = left_seconds = None
     if state.began is None:
-        stands = "done" if last is not None else "never"
+        phase = "done" if last is not None else "never"
     else:
-        stands = "running" if held else "waiting"
-        share = _share(state.counts, last.counts if last else {})
+        phase = "running" if held else "waiting"
+        share = _progress(state.counts, last.counts if last else {})
         if share:
             left_seconds = (now.timestamp() - state.began) * (1 - share) / share
-    return Pass(
+    return ScanStatus(
         name=name,
-        state=stands,
+        state=phase,
         requested=state.requested is not None,
         began=_time(state.began),
         ended=_time(last.ended) if last else None,
@@ -344,14 +347,16 @@ def _pass(name: str, state: PassState, *, held: bool, now: datetime) -> Pass:
     )
 
 
-def _share(counts: Mapping[str, int], before: Mapping[str, int]) -> float | None:
+def _progress(counts: Mapping[str, int], before: Mapping[str, int]) -> float | None:
     for what in ("bytes", "files", "shards"):
         if before.get(what):
             return min(0.99, counts.get(what, 0) / before[what])
     return None
 
 
-def _store_status(store: Store, losses: Pass, scrub: Pass, orphans: Pass, *, lost: LostStore | None) -> StoreStatus:
+def _store_status(
+    store: Store, losses: ScanStatus, scrub: ScanStatus, orphans: ScanStatus, *, lost: LostStore | None
+) -> StoreStatus:
     seen, away = store.last_seen_at, lost is not None and not lost.is_readable
     return StoreStatus(
         number=store.number,
@@ -370,7 +375,7 @@ def _store_status(store: Store, losses: Pass, scrub: Pass, orphans: Pass, *, los
     )
 
 
-def _queue() -> list[QueueLine]:
+def _queue() -> list[QueueCounts]:
     now = ClockTimestamp()
     running = Q(dead=False, holder__isnull=False, due__gt=now)
     rows = (
@@ -387,7 +392,7 @@ def _queue() -> list[QueueLine]:
     )
     at = datetime.now(UTC)
     return [
-        QueueLine(
+        QueueCounts(
             kind=row["kind"],
             priority=row["priority"],
             pending=row["pending"],

@@ -14,12 +14,12 @@ from django.db import router, transaction
 from dataplane.metadata.models import LeaseRow
 
 NAME = "healing-tally"
-SPELL_SECONDS = 1800.0
+IDLE_RESET_SECONDS = 1800.0
 """The idle time after which further work starts a new healing period."""
 
 
 @dataclass(frozen=True, slots=True)
-class Tally:
+class RepairTotals:
     repaired: int = 0
     """The number of shards rebuilt in place."""
     moved: int = 0
@@ -35,28 +35,28 @@ class Tally:
         return datetime.fromtimestamp(self.began, UTC) if self.began else None
 
 
-def add(done: Tally) -> None:
+def add(done: RepairTotals) -> None:
     """Add the work that this process has done since its last call. The timestamps in `done` are ignored."""
     if not (done.repaired or done.moved or done.written_bytes):
         return
     now = datetime.now(UTC)
     at = now.timestamp()
     with transaction.atomic(using=router.db_for_write(LeaseRow)):
-        fresh = {"holder": "", "token": 0, "expires": now, "cursor": asdict(Tally())}
+        fresh = {"holder": "", "token": 0, "expires": now, "cursor": asdict(RepairTotals())}
         row, _ = LeaseRow.objects.select_for_update().get_or_create(name=NAME, defaults=fresh)
-        before = Tally(**(row.cursor or {}))
-        if at - before.ended > SPELL_SECONDS:
-            before = Tally(began=at)
-        kept = replace(
+        before = RepairTotals(**(row.cursor or {}))
+        if at - before.ended > IDLE_RESET_SECONDS:
+            before = RepairTotals(began=at)
+        updated = replace(
             before,
             repaired=before.repaired + done.repaired,
             moved=before.moved + done.moved,
             written_bytes=before.written_bytes + done.written_bytes,
             ended=at,
         )
-        LeaseRow.objects.filter(name=NAME).update(cursor=asdict(kept))
+        LeaseRow.objects.filter(name=NAME).update(cursor=asdict(updated))
 
 
-def last() -> Tally:
+def last() -> RepairTotals:
     row = LeaseRow.objects.filter(name=NAME).first()
-    return Tally() if row is None or row.cursor is None else Tally(**row.cursor)
+    return RepairTotals() if row is None or row.cursor is None else RepairTotals(**row.cursor)

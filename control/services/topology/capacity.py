@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 
-class OnDrive(Protocol):
+class DriveReport(Protocol):
     """A store's drive and capacity as last reported by its node."""
 
     @property
@@ -24,7 +24,7 @@ class OnDrive(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Room:
+class Capacity:
     capacity_bytes: int = 0
     free_bytes: int = 0
     drives: int = 0
@@ -38,11 +38,11 @@ class Room:
         return round(100 * (1 - self.free_bytes / self.capacity_bytes)) if self.capacity_bytes else 0
 
 
-def room_of(stores: Iterable[OnDrive]) -> Room:
+def total_capacity(stores: Iterable[DriveReport]) -> Capacity:
     """Return the combined capacity of the stores, counting each drive once. If reports differ, the larger is used."""
     drives: dict[str, tuple[int, int]] = {}
     for store in stores:
         drive = store.drive or f"store {store.pk}"
         capacity_bytes, free_bytes = drives.get(drive, (0, 0))
         drives[drive] = max(capacity_bytes, store.capacity_bytes), max(free_bytes, store.free_bytes)
-    return Room(sum(each[0] for each in drives.values()), sum(each[1] for each in drives.values()), len(drives))
+    return Capacity(sum(each[0] for each in drives.values()), sum(each[1] for each in drives.values()), len(drives))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from control.models import Bucket, Store
 from control.services.topology.stores import record_of
-from dataplane.contracts.values import Profile, StoreState
+from dataplane.contracts.values import ErasureProfile, StoreState
 from dataplane.erasure.profile import parse_profile
 from dataplane.errors import InvalidArgument
 from dataplane.placement.domains import domain_count
 
 
-def fitting(text: str, *, region: str) -> Profile:
+def validate_profile(text: str, *, region: str) -> ErasureProfile:
     """Parse an erasure coding profile.
 
     Raises `InvalidArgument` if it is malformed, has no parity, or needs more failure domains than the region has.
@@ -24,17 +24,17 @@ def fitting(text: str, *, region: str) -> Profile:
             "profile", text, "no redundancy: the loss of one drive would lose objects. Add parity, for example 2+1."
         )
     rows = Store.objects.select_related("node__cell").filter(region__name=region, state=StoreState.ACTIVE.value)
-    places = domain_count([record_of(row) for row in rows])
-    if profile.shards > places:
+    domains = domain_count([record_of(row) for row in rows])
+    if profile.shards > domains:
         raise InvalidArgument(
             "profile",
             text,
-            f"it needs {profile.shards} nodes, or as many stores of one node alone; the region {region} has {places}.",
+            f"it needs {profile.shards} nodes, or as many stores of one node alone; the region {region} has {domains}.",
         )
     return profile
 
 
-def of_buckets(region: str) -> dict[int, str]:
+def bucket_profiles(region: str) -> dict[int, str]:
     """Return the explicit profiles of the region's buckets, by bucket ID."""
     rows = Bucket.objects.filter(region__name=region).exclude(profile="")
     return dict(rows.values_list("id", "profile"))

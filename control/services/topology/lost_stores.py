@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
-from control.deployment import installed_if_any
+from control.deployment import get_deployment_or_none
 from control.models import Store
-from control.services.topology.nodes import AWAY_SECONDS
+from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.contracts.values import StoreState
 from dataplane.shards.store_health import FaultReason
 
@@ -79,7 +79,7 @@ def lost_stores(region: str) -> frozenset[int]:
 
 def down_nodes() -> frozenset[str]:
     """Return the IDs of the nodes that this node cannot reach. Suspect nodes may still respond and are excluded."""
-    deployment = installed_if_any()
+    deployment = get_deployment_or_none()
     view = deployment.members() if deployment is not None else None
     if view is None:
         return frozenset()
@@ -96,7 +96,7 @@ def loss_of(store: Store, down: frozenset[str]) -> LostStore | None:
     if recorded is not None and not recorded.is_readable:
         return recorded
     seen = store.last_seen_at
-    if (datetime.now(UTC) - (seen or store.created_at)).total_seconds() > AWAY_SECONDS:
+    if (datetime.now(UTC) - (seen or store.created_at)).total_seconds() > LOST_AFTER_SECONDS:
         since = "it was registered" if seen is None else seen.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
         return lost_store(store, UNSEEN, f"it has not been seen since {since}")
     return recorded

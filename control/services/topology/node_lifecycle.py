@@ -7,26 +7,26 @@ from django.db.models import Q, QuerySet
 
 from control.models import Node, NodeState, Store
 from control.services import audit
-from control.services.lookup import region_named
-from control.services.origin import Origin
+from control.services.lookup import get_region
+from control.services.origin import AuditOrigin
 from control.services.topology import shard_counts, stores
 from control.sizes import in_units
 from dataplane.contracts.values import StoreState
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NoSuchResource
 
-LEAST_OF_AN_ID = 4
+MIN_ID_PREFIX_LENGTH = 4
 """The minimum length of a prefix that can stand for a node ID."""
 
 
-def node_named(name: str, *, region: str | None = None) -> Node:
+def get_node(name: str, *, region: str | None = None) -> Node:
     """Return the node that is uniquely identified by an ID, an ID prefix or a host name."""
     nodes = Node.objects.select_related("region", "cell")
     if region is not None:
-        nodes = nodes.filter(region=region_named(region))
-    wanted = Q(node_id=name) | Q(hostname=name)
-    if len(name) >= LEAST_OF_AN_ID:
-        wanted |= Q(node_id__startswith=name)
-    found = list(nodes.filter(wanted).order_by("node_id"))
+        nodes = nodes.filter(region=get_region(region))
+    condition = Q(node_id=name) | Q(hostname=name)
+    if len(name) >= MIN_ID_PREFIX_LENGTH:
+        condition |= Q(node_id__startswith=name)
+    found = list(nodes.filter(condition).order_by("node_id"))
     exact = [node for node in found if node.node_id == name] or found
     if not exact:
         raise NoSuchResource("node", name)
@@ -36,14 +36,14 @@ def node_named(name: str, *, region: str | None = None) -> Node:
     return exact[0]
 
 
-def drain(node: Node, *, force: bool = False, origin: Origin) -> Node:
+def drain(node: Node, *, force: bool = False, origin: AuditOrigin) -> Node:
     """Start moving a node's shards to other nodes while it continues to serve. The call is idempotent.
 
     Raises `InvalidArgument` for the last node with stores and, unless `force` is set, if too few nodes would remain for
     a blob that spans all of them.
     """
     with transaction.atomic():
-        stores.require_places_elsewhere(node, force=force)
+        stores.check_drainable(node, force=force)
         locked = _locked(node)
         if locked.state != NodeState.ACTIVE:
             return locked
@@ -53,7 +53,7 @@ def drain(node: Node, *, force: bool = False, origin: Origin) -> Node:
     return locked
 
 
-def cancel_drain(node: Node, *, origin: Origin) -> Node:
+def cancel_drain(node: Node, *, origin: AuditOrigin) -> Node:
     """Reactivate a draining or removed node. Shards that have already moved return through rebalancing.
 
     Stores that were removed before the drain stay removed.
@@ -64,19 +64,19 @@ def cancel_drain(node: Node, *, origin: Origin) -> Node:
             return locked
         _set_state(locked, NodeState.ACTIVE, "node.keep", origin)
         for store in _stores_of(locked).filter(left_with_node=True):
-            stores.stay_with_node(store, origin=origin)
+            stores.reactivate_with_node(store, origin=origin)
     return locked
 
 
-def remove(node: Node, *, origin: Origin) -> Node:
+def remove(node: Node, *, origin: AuditOrigin) -> Node:
     """Mark a node as removed so that it cannot start again. Raises `NodeNotEmpty` if its stores may hold shards."""
     with transaction.atomic():
         locked = _locked(node)
         if locked.state == NodeState.REMOVED:
             return locked
-        full = [store for store in _stores_of(locked) if store.state != StoreState.REMOVED]
-        if full:
-            raise NodeNotEmpty(_name(locked), _left_on(full), _advice(locked))
+        remaining = [store for store in _stores_of(locked) if store.state != StoreState.REMOVED]
+        if remaining:
+            raise NodeNotEmpty(_name(locked), _describe_remaining(remaining), _advice(locked))
         _set_state(locked, NodeState.REMOVED, "node.remove", origin)
     return locked
 
@@ -93,7 +93,7 @@ def _stores_of(node: Node) -> QuerySet[Store]:
     return Store.objects.select_related("region", "node").filter(node=node).order_by("number")
 
 
-def _set_state(node: Node, state: NodeState, action: str, origin: Origin) -> None:
+def _set_state(node: Node, state: NodeState, action: str, origin: AuditOrigin) -> None:
     before = audit.snapshot(node, "state")
     node.state = state.value
     node.save(update_fields=["state"])
@@ -104,10 +104,10 @@ def _name(node: Node) -> str:
     return node.hostname or node.node_id
 
 
-def _left_on(full: list[Store]) -> str:
-    held = shard_counts.counted_now([store.number for store in full], region=full[0].region.name)
-    numbers = ", ".join(str(store.number) for store in full)
-    where = f"store {numbers}" if len(full) == 1 else f"stores {numbers}"
+def _describe_remaining(remaining: list[Store]) -> str:
+    held = shard_counts.count_now([store.number for store in remaining], region=remaining[0].region.name)
+    numbers = ", ".join(str(store.number) for store in remaining)
+    where = f"store {numbers}" if len(remaining) == 1 else f"stores {numbers}"
     if held is None:
         return f"what is on its {where}"
     return f"{held.shards:,} shards ({in_units(held.bytes)}) on {where}"

@@ -14,23 +14,23 @@ from django.db.models.functions import Now
 from control.models import Cell, Node, NodeState, Region, Store
 from control.naming import validate_region_name
 from control.services import audit
-from control.services.lookup import region_named
-from control.services.origin import Origin
+from control.services.lookup import get_region
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NodeRemoved, NoSuchResource, QuotaExceeded
 
 STORE_NUMBER_LIMIT = 32_767
 """The highest store number, limited by the smallint type used in blob rows."""
-AWAY_SECONDS = 180.0
+LOST_AFTER_SECONDS = 180.0
 """The time without a report after which a store counts as lost. A working store is reported every minute."""
-_MOST_SEEN = 256
+_MAX_SEEN = 256
 
 _NODE_AUDITED = ("node_id", "hostname", "api_address", "version")
 _STORE_AUDITED = ("store_id", "number", "weight", "capacity_bytes", "read_only")
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
+class NodeLastSeen:
     """The last time a node reported a working store, and the node's addresses."""
 
     seen_at: datetime
@@ -42,7 +42,7 @@ def register_node(
     node_id: str,
     *,
     region: str,
-    origin: Origin,
+    origin: AuditOrigin,
     cell: str = "",
     hostname: str = "",
     api_address: str = "",
@@ -56,19 +56,21 @@ def register_node(
     """
     if not 1 <= len(node_id) <= 64:
         raise InvalidArgument("node id", node_id, "1 to 64 characters are allowed.")
-    home = region_named(region)
-    said = {
+    region_row = get_region(region)
+    details = {
         "hostname": hostname[:255],
         "api_address": api_address[:255],
         "cluster_addresses": list(cluster_addresses),
         "version": version[:64],
     }
     with transaction.atomic():
-        place = _cell(home, cell, origin) if cell else None
-        node, created = Node.objects.get_or_create(node_id=node_id, defaults={"region": home, "cell": place, **said})
+        cell_row = _cell(region_row, cell, origin) if cell else None
+        node, created = Node.objects.get_or_create(
+            node_id=node_id, defaults={"region": region_row, "cell": cell_row, **details}
+        )
         if not created:
             node = Node.objects.select_for_update().get(pk=node.pk)
-        if node.region_id != home.pk:
+        if node.region_id != region_row.pk:
             raise InvalidArgument(
                 "region",
                 region,
@@ -77,11 +79,11 @@ def register_node(
         if node.state == NodeState.REMOVED:
             raise NodeRemoved(node_id)
         before = None if created else _node_snapshot(node)
-        node.cell = place
-        for field, value in said.items():
+        node.cell = cell_row
+        for field, value in details.items():
             setattr(node, field, value)
         node.started_at = Now()
-        node.save(update_fields=["cell", *said, "started_at"])
+        node.save(update_fields=["cell", *details, "started_at"])
         after = _node_snapshot(node)
         if after != before:
             action = "node.register" if created else "node.update"
@@ -91,7 +93,7 @@ def register_node(
 
 
 def register_store(
-    store_id: str, *, node: Node, origin: Origin, capacity_bytes: int = 0, weight: float | None = None
+    store_id: str, *, node: Node, origin: AuditOrigin, capacity_bytes: int = 0, weight: float | None = None
 ) -> int:
     """Register a store and return its number in the region, which never changes even if the drive moves to another
     node.
@@ -155,18 +157,18 @@ def stores_of(region: str) -> list[StoreRecord]:
     ]
 
 
-def seen_lately(region: str) -> dict[str, Sighting]:
+def recently_seen(region: str) -> dict[str, NodeLastSeen]:
     """Return the region's recently seen nodes that have cluster addresses, by ID, using the database clock."""
     rows = (
         Node.objects.filter(region__name=region)
         .exclude(state=NodeState.REMOVED)
         .exclude(cluster_addresses=[])
         .annotate(seen_at=Max("stores__last_seen_at"))
-        .filter(seen_at__gt=Now() - timedelta(seconds=AWAY_SECONDS))
+        .filter(seen_at__gt=Now() - timedelta(seconds=LOST_AFTER_SECONDS))
         .order_by("-seen_at")
         .values_list("node_id", "seen_at", "cluster_addresses")
     )
-    return {node_id: Sighting(seen_at, addresses) for node_id, seen_at, addresses in rows[:_MOST_SEEN]}
+    return {node_id: NodeLastSeen(seen_at, addresses) for node_id, seen_at, addresses in rows[:_MAX_SEEN]}
 
 
 def weight_of(capacity_bytes: int) -> float:
@@ -188,7 +190,7 @@ def _next_number(region: Region) -> int:
     return number
 
 
-def _cell(region: Region, name: str, origin: Origin) -> Cell:
+def _cell(region: Region, name: str, origin: AuditOrigin) -> Cell:
     validate_region_name(name, argument="cell")
     cell, created = Cell.objects.get_or_create(region=region, name=name)
     if created:

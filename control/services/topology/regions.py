@@ -8,16 +8,16 @@ from django.db.models import F, Max, ProtectedError
 from control.models import Node, NodeState, Region
 from control.naming import validate_region_name
 from control.services import audit
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, InUse, NoSuchResource
 
 _AUDITED = ("name",)
-_MOST_NODES = 1024
-_URLS_OF_A_REGION = 4
+_MAX_NODES = 1024
+_MAX_URLS_PER_REGION = 4
 """The maximum number of endpoints per region. They are tried in turn while a client waits."""
 
 
-def ensure(name: str, *, origin: Origin) -> tuple[Region, bool]:
+def ensure(name: str, *, origin: AuditOrigin) -> tuple[Region, bool]:
     """Get or create a region, and return it and whether it was created."""
     validate_region_name(name)
     with transaction.atomic():
@@ -27,14 +27,14 @@ def ensure(name: str, *, origin: Origin) -> tuple[Region, bool]:
     return region, created
 
 
-def create(name: str, *, origin: Origin) -> Region:
+def create(name: str, *, origin: AuditOrigin) -> Region:
     region, created = ensure(name, origin=origin)
     if not created:
         raise AlreadyExists("region", name)
     return region
 
 
-def delete(region: Region, *, origin: Origin) -> None:
+def delete(region: Region, *, origin: AuditOrigin) -> None:
     """Delete a region. Raises `InUse` if it has buckets, nodes, stores or cells."""
     with transaction.atomic():
         locked = Region.objects.select_for_update().filter(pk=region.pk).first()
@@ -47,10 +47,10 @@ def delete(region: Region, *, origin: Origin) -> None:
         audit.record(origin, "region.delete", region.name, before=audit.snapshot(region, *_AUDITED))
 
 
-def endpoints(*, beside: str) -> dict[str, list[str]]:
-    """Return the advertised API URLs of every region except `beside`, with the most recently seen nodes first."""
+def endpoints(*, exclude: str) -> dict[str, list[str]]:
+    """Return the advertised API URLs of every region except `exclude`, with the most recently seen nodes first."""
     rows = (
-        Node.objects.exclude(region__name=beside)
+        Node.objects.exclude(region__name=exclude)
         .exclude(state=NodeState.REMOVED)
         .exclude(api_address="")
         .annotate(seen_at=Max("stores__last_seen_at"))
@@ -58,9 +58,9 @@ def endpoints(*, beside: str) -> dict[str, list[str]]:
         .values_list("region__name", "api_address")
     )
     found: dict[str, list[str]] = {}
-    for region, url in rows[:_MOST_NODES]:
+    for region, url in rows[:_MAX_NODES]:
         urls = found.setdefault(region, [])
-        if url not in urls and len(urls) < _URLS_OF_A_REGION:
+        if url not in urls and len(urls) < _MAX_URLS_PER_REGION:
             urls.append(url)
     return found
 

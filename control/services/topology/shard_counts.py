@@ -13,18 +13,18 @@ from typing import Any, Final
 
 from django.db import DatabaseError, InterfaceError
 
-from control.deployment import installed
+from control.deployment import get_deployment
 from dataplane.metadata.models import LeaseRow
 from dataplane.metadata.redundancy import shard_counts
-from dataplane.metadata.redundancy.shard_counts import NOTHING_SHORT, Amount, Shortage
+from dataplane.metadata.redundancy.shard_counts import NONE_DEGRADED, DegradedCounts, ShardTotal
 
 NAME = "held-shards"
-EVERY_SECONDS = 15.0
-WHOLE_EVERY_SECONDS = 60.0
+INTERVAL_SECONDS = 15.0
+HEALTHY_INTERVAL_SECONDS = 60.0
 """The interval between counts while no store is lost."""
-REST_FACTOR = 100.0
+PAUSE_FACTOR = 100.0
 """The minimum pause after a count, as a multiple of its duration. This limits counting to 1% of database time."""
-LOSS_REST_FACTOR = 10.0
+DEGRADED_PAUSE_FACTOR = 10.0
 """The pause factor while stores are lost, when the number of degraded objects is needed sooner."""
 CHEAP_SECONDS = 0.02
 """The duration below which an unchanged count is not stored.
@@ -37,41 +37,43 @@ _confirmed: Final[dict[float, float]] = {}
 
 
 @dataclass(frozen=True, slots=True)
-class Count:
+class ShardCount:
     at: float
     """The time of the count, in Unix seconds."""
     took_seconds: float
-    stores: Mapping[int, Amount] = field(default_factory=dict)
+    stores: Mapping[int, ShardTotal] = field(default_factory=dict)
     parity: Mapping[int, Mapping[int, int]] = field(default_factory=dict)
     """The shard counts of each store, grouped by the number of shards that their objects can lose."""
     lost: frozenset[int] = frozenset()
     """The numbers of the stores that were unreachable."""
-    short: Shortage = NOTHING_SHORT
+    short: DegradedCounts = NONE_DEGRADED
     """The counts of objects degraded by the unreachable stores."""
 
-    def on(self, numbers: Collection[int]) -> Amount:
-        return sum((self.stores.get(number, Amount()) for number in numbers), Amount())
+    def on(self, numbers: Collection[int]) -> ShardTotal:
+        return sum((self.stores.get(number, ShardTotal()) for number in numbers), ShardTotal())
 
     @property
-    def all(self) -> Amount:
-        return sum(self.stores.values(), Amount())
+    def all(self) -> ShardTotal:
+        return sum(self.stores.values(), ShardTotal())
 
 
-def look(lost: frozenset[int] = frozenset()) -> Count:
+def refresh(lost: frozenset[int] = frozenset()) -> ShardCount:
     """Recount the shards if a count is due, and return the latest count.
 
-    Each node's background process calls this every `EVERY_SECONDS`, and they share the result. `lost` holds the numbers
-    of the unreachable stores.
+    Each node's background process calls this every `INTERVAL_SECONDS`, and they share the result. `lost` holds the
+    numbers of the unreachable stores.
     """
     before, now = last(), datetime.now(UTC)
     if before is not None:
-        is_whole = not (lost or before.lost)
-        least, factor = (WHOLE_EVERY_SECONDS, REST_FACTOR) if is_whole else (EVERY_SECONDS, LOSS_REST_FACTOR)
-        rest_seconds = max(least - EVERY_SECONDS / 2, factor * before.took_seconds)
-        if 0 <= now.timestamp() - _confirmed.get(before.at, before.at) < rest_seconds:
+        is_healthy = not (lost or before.lost)
+        interval, factor = (
+            (HEALTHY_INTERVAL_SECONDS, PAUSE_FACTOR) if is_healthy else (INTERVAL_SECONDS, DEGRADED_PAUSE_FACTOR)
+        )
+        pause_seconds = max(interval - INTERVAL_SECONDS / 2, factor * before.took_seconds)
+        if 0 <= now.timestamp() - _confirmed.get(before.at, before.at) < pause_seconds:
             return before
     began = time.monotonic()
-    held = shard_counts.held(lost)
+    held = shard_counts.count_shards(lost)
     cursor = {
         "at": now.timestamp(),
         "took_seconds": time.monotonic() - began,
@@ -89,33 +91,33 @@ def look(lost: frozenset[int] = frozenset()) -> Count:
     return count
 
 
-def _is_same(before: Count, count: Count) -> bool:
+def _is_same(before: ShardCount, count: ShardCount) -> bool:
     return before == replace(count, at=before.at, took_seconds=before.took_seconds)
 
 
-def last() -> Count | None:
+def last() -> ShardCount | None:
     """Return the last stored count, or None if there is none."""
     row = LeaseRow.objects.filter(name=NAME).first()
     return None if row is None or row.cursor is None else _read(row.cursor)
 
 
-def _read(found: dict[str, Any]) -> Count:
-    return Count(
+def _read(found: dict[str, Any]) -> ShardCount:
+    return ShardCount(
         found["at"],
         found["took_seconds"],
-        {int(number): Amount(*amount) for number, amount in found["stores"].items()},
+        {int(number): ShardTotal(*amount) for number, amount in found["stores"].items()},
         # Counts from earlier versions lack these fields.
         {int(number): dict(shards) for number, shards in found.get("parity", {}).items()},
         frozenset(found.get("lost", ())),
-        Shortage(*found.get("short", ())),
+        DegradedCounts(*found.get("short", ())),
     )
 
 
-def counted_now(numbers: Collection[int], *, region: str) -> Amount | None:
+def count_now(numbers: Collection[int], *, region: str) -> ShardTotal | None:
     """Count the data on the given stores now. Return None for another region or if the database is unavailable."""
-    if region != installed().regional.region:
+    if region != get_deployment().regional.region:
         return None
     try:
-        return Count(0.0, 0.0, shard_counts.held().stores).on(numbers)
+        return ShardCount(0.0, 0.0, shard_counts.count_shards().stores).on(numbers)
     except (DatabaseError, InterfaceError):
         return None

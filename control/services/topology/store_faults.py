@@ -26,9 +26,9 @@ def record(node_id: str, probed: Sequence[StoreRecord], faults: Mapping[int, Sto
         for row in rows.order_by("pk"):
             fault = faults.get(row.number) if row.number in paths else _DETACHED
             values: dict[str, object] = {
-                "path": as_text(paths.get(row.number, row.path)),
+                "path": escape_text(paths.get(row.number, row.path)),
                 "fault": fault.reason.value if fault else "",
-                "fault_detail": as_text(fault.detail) if fault else "",
+                "fault_detail": escape_text(fault.detail) if fault else "",
                 "fault_reported_at": Now() if fault else None,
             }
             if fault is None and row.last_seen_at is not None:
@@ -36,12 +36,12 @@ def record(node_id: str, probed: Sequence[StoreRecord], faults: Mapping[int, Sto
             Store.objects.filter(pk=row.pk).update(**values)
 
 
-def recorded(region: str) -> list[LostStore]:
+def list_faults(region: str) -> list[LostStore]:
     """Return the stores of the region for which their nodes report a fault."""
     rows = Store.objects.select_related("node").filter(region__name=region).exclude(fault="")
     return [lost for row in rows.exclude(state=StoreState.REMOVED) if (lost := recorded_loss(row)) is not None]
 
 
-def as_text(value: str) -> str:
+def escape_text(value: str) -> str:
     """Escape NUL and non-UTF-8 path bytes, which PostgreSQL and metric labels do not accept."""
     return value.encode(errors="backslashreplace").decode().replace("\0", "\\x00")

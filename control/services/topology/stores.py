@@ -11,23 +11,23 @@ from django.db.models.functions import Now
 
 from control.models import Node, Region, Store
 from control.services import audit
-from control.services.lookup import region_named
-from control.services.origin import Origin
+from control.services.lookup import get_region
+from control.services.origin import AuditOrigin
 from control.services.topology.nodes import weight_of
 from dataplane.contracts.values import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
-from dataplane.shards.store_selection import fitting_profiles
+from dataplane.shards.store_selection import supported_profiles
 from dataplane.transport.base import StoreSpace
 
-MOST_WEIGHT = 1e6
+MAX_WEIGHT = 1e6
 _AUDITED = ("store_id", "number", "state", "read_only", "fixed_weight")
 
 
-def store_numbered(number: int, *, region: str | None = None) -> Store:
+def get_store(number: int, *, region: str | None = None) -> Store:
     """Return the store with the given number. The region can be omitted if the number is unique across regions."""
     stores = Store.objects.select_related("region", "node").filter(number=number)
     if region is not None:
-        stores = stores.filter(region=region_named(region))
+        stores = stores.filter(region=get_region(region))
     found = list(stores[:2])
     if not found:
         raise NoSuchResource("store", str(number))
@@ -36,25 +36,25 @@ def store_numbered(number: int, *, region: str | None = None) -> Store:
     return found[0]
 
 
-def set_read_only(store: Store, *, read_only: bool, origin: Origin) -> Store:
+def set_read_only(store: Store, *, read_only: bool, origin: AuditOrigin) -> Store:
     """Set or clear a store's read-only flag. Nodes apply it within seconds, and existing shards remain readable."""
     return _change(store, "store.set_read_only", origin, read_only=read_only)
 
 
-def reweight(store: Store, weight: float | None, *, origin: Origin) -> Store:
+def reweight(store: Store, weight: float | None, *, origin: AuditOrigin) -> Store:
     """Set a store's relative placement weight, or reset it to the capacity in TiB if `weight` is None.
 
     Nodes apply the change within seconds, and shards move until their distribution matches the weights.
     """
-    if weight is not None and not 0 < weight <= MOST_WEIGHT:
+    if weight is not None and not 0 < weight <= MAX_WEIGHT:
         raise InvalidArgument(
-            "weight", weight, f"it must be more than 0 and at most {MOST_WEIGHT:,.0f}; to empty a store, remove it."
+            "weight", weight, f"it must be more than 0 and at most {MAX_WEIGHT:,.0f}; to empty a store, remove it."
         )
     effective = weight_of(store.capacity_bytes) if weight is None else weight
     return _change(store, "store.reweight", origin, fixed_weight=weight, weight=effective)
 
 
-def begin_removal(store: Store, *, force: bool = False, origin: Origin) -> Store:
+def begin_removal(store: Store, *, force: bool = False, origin: AuditOrigin) -> Store:
     """Start moving a store's shards to other stores. The call is idempotent.
 
     Raises `InvalidArgument` for the last store and, unless `force` is set, if too few stores would remain for objects
@@ -64,60 +64,62 @@ def begin_removal(store: Store, *, force: bool = False, origin: Origin) -> Store
         return store
     with transaction.atomic():
         active = _lock_active(store.region)
-        left = [record for record in active if record.id != store.store_id]
-        if not left:
+        remaining = [record for record in active if record.id != store.store_id]
+        if not remaining:
             raise InvalidArgument("store", store.number, "it is the region's last store; add another one before.")
         if not force:
             stuck = "there is no other store for the shards on this one, and they stay where they are"
-            _require_places("store", store.number, active, left, places=len(left), without_place=stuck)
+            _require_failure_domains(
+                "store", store.number, active, remaining, domains=len(remaining), consequence=stuck
+            )
         return _change(store, "store.remove", origin, state=StoreState.LEAVING.value)
 
 
-def require_places_elsewhere(node: Node, *, force: bool) -> None:
+def check_drainable(node: Node, *, force: bool) -> None:
     """Raise `InvalidArgument` if the other nodes cannot take this node's shards.
 
     Unless `force` is set, they must be able to do so without any node holding two shards of a blob. Call this in the
     transaction that marks the stores as leaving.
     """
     active = _lock_active(node.region)
-    left = [record for record in active if record.node_id != node.node_id]
-    if len(left) == len(active):
+    remaining = [record for record in active if record.node_id != node.node_id]
+    if len(remaining) == len(active):
         return
-    if not left:
+    if not remaining:
         raise InvalidArgument("node", node.node_id, "no other node of the region has a store; add another one before.")
     if not force:
-        nodes = len({record.node_id for record in left})
+        nodes = len({record.node_id for record in remaining})
         doubled = "those on this node would stay there, or go to nodes that have one already"
-        _require_places("node", node.node_id, active, left, places=nodes, without_place=doubled)
+        _require_failure_domains("node", node.node_id, active, remaining, domains=nodes, consequence=doubled)
 
 
-def leave_with_node(store: Store, *, origin: Origin) -> Store:
+def leave_with_node(store: Store, *, origin: AuditOrigin) -> Store:
     return _change(store, "store.remove", origin, state=StoreState.LEAVING.value, left_with_node=True)
 
 
-def stay_with_node(store: Store, *, origin: Origin) -> Store:
+def reactivate_with_node(store: Store, *, origin: AuditOrigin) -> Store:
     return _change(store, "store.keep", origin, state=StoreState.ACTIVE.value, left_with_node=False)
 
 
-def _require_places(
-    name: str, value: object, active: list[StoreRecord], left: list[StoreRecord], *, places: int, without_place: str
+def _require_failure_domains(
+    name: str, value: object, active: list[StoreRecord], remaining: list[StoreRecord], *, domains: int, consequence: str
 ) -> None:
-    """Raise `InvalidArgument` if the current profile has more shards than the remaining `places`.
+    """Raise `InvalidArgument` if the current profile has more shards than the remaining `domains`.
 
-    `without_place` tells the operator what would happen to the excess shards.
+    `consequence` tells the operator what would happen to the excess shards.
     """
-    now, then = fitting_profiles(active)[0], fitting_profiles(left)[0]
-    if now.shards > places:
+    now, then = supported_profiles(active)[0], supported_profiles(remaining)[0]
+    if now.shards > domains:
         raise InvalidArgument(
             name,
             value,
-            f"{places} {name}s would be left, and objects of the profile {now} have their shards on {now.shards}: "
-            f"{without_place}. Add a {name} before, or force it: then objects written from now on get the profile "
+            f"{domains} {name}s would be left, and objects of the profile {now} have their shards on {now.shards}: "
+            f"{consequence}. Add a {name} before, or force it: then objects written from now on get the profile "
             f"{then}.",
         )
 
 
-def cancel_removal(store: Store, *, origin: Origin) -> Store:
+def cancel_removal(store: Store, *, origin: AuditOrigin) -> Store:
     """Make a store active again. This does not move back the shards that have already left."""
     if store.left_with_node:
         raise InvalidArgument(
@@ -128,7 +130,7 @@ def cancel_removal(store: Store, *, origin: Origin) -> Store:
     return _change(store, "store.keep", origin, state=StoreState.ACTIVE.value)
 
 
-def end_removal(number: int, *, region: str, origin: Origin) -> bool:
+def end_removal(number: int, *, region: str, origin: AuditOrigin) -> bool:
     """Mark an emptied store as removed. Return False if it is not in the leaving state."""
     with transaction.atomic():
         store = Store.objects.select_for_update().filter(region__name=region, number=number).first()
@@ -138,13 +140,13 @@ def end_removal(number: int, *, region: str, origin: Origin) -> bool:
     return True
 
 
-def record_replacement(store_id: str, *, origin: Origin, path: str) -> None:
+def record_replacement(store_id: str, *, origin: AuditOrigin, path: str) -> None:
     """Record in the audit trail that an empty drive has replaced the store's drive."""
     with transaction.atomic():
         audit.record(origin, "store.replace", store_id, after={"path": path})
 
 
-def seen(spaces: Mapping[int, StoreSpace], *, region: str, machine: str = "") -> None:
+def record_heartbeat(spaces: Mapping[int, StoreSpace], *, region: str, machine: str = "") -> None:
     """Record that the given stores are working, with their current space.
 
     `machine` identifies the host within which their device numbers are unique.
@@ -181,7 +183,7 @@ def _lock_active(region: Region) -> list[StoreRecord]:
     return [record_of(row) for row in rows.filter(region=region, state=StoreState.ACTIVE.value)]
 
 
-def _change(store: Store, action: str, origin: Origin, **values: object) -> Store:
+def _change(store: Store, action: str, origin: AuditOrigin, **values: object) -> Store:
     """Update a store's fields and write an audit entry, unless no audited field changes."""
     with transaction.atomic():
         locked = Store.objects.select_for_update().filter(pk=store.pk).first()

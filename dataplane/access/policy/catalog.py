@@ -13,7 +13,7 @@ from typing import Final
 PREFIX: Final = "s3:"
 
 
-class Target(enum.Enum):
+class ResourceType(enum.Enum):
     """The type of resource that an action applies to."""
 
     BUCKET = "bucket"
@@ -63,9 +63,9 @@ _OBJECT_ACTIONS: Final = """
     ReplicateDelete ReplicateObject ReplicateTags UpdateObjectEncryption
 """
 
-ACTIONS: Final[Mapping[str, Target]] = {
-    **{PREFIX + name: Target.BUCKET for name in _BUCKET_ACTIONS.split()},
-    **{PREFIX + name: Target.OBJECT for name in _OBJECT_ACTIONS.split()},
+ACTIONS: Final[Mapping[str, ResourceType]] = {
+    **{PREFIX + name: ResourceType.BUCKET for name in _BUCKET_ACTIONS.split()},
+    **{PREFIX + name: ResourceType.OBJECT for name in _OBJECT_ACTIONS.split()},
 }
 """Every action that a bucket policy may name."""
 
@@ -92,7 +92,7 @@ EXISTING_TAG: Final = "s3:existingobjecttag"
 REQUEST_TAG: Final = "s3:requestobjecttag"
 REQUEST_TAG_KEYS: Final = "s3:requestobjecttagkeys"
 PRINCIPAL_TAG: Final = "aws:principaltag"
-WITH_TAG: Final = (
+TAG_SUFFIXED_KEYS: Final = (
     EXISTING_TAG,
     REQUEST_TAG,
     PRINCIPAL_TAG,
@@ -193,7 +193,7 @@ They are absent from every request, as they are on AWS when the feature is not u
 KEYS_AS_WRITTEN: Final[Mapping[str, frozenset[str]]] = {**EVALUATED_KEYS, **dict.fromkeys(ABSENT_KEYS, _ALL)}
 
 CONDITION_KEYS: Final[Mapping[str, frozenset[str]]] = {key.lower(): found for key, found in KEYS_AS_WRITTEN.items()}
-"""The actions for each known condition key, indexed by `normal_key`."""
+"""The actions for each known condition key, indexed by `normalize_key`."""
 
 VARIABLES: Final = frozenset(
     (
@@ -218,7 +218,7 @@ VARIABLES: Final = frozenset(
 """The keys allowed in `${...}` policy variables. Each is single-valued and always known if a request has it."""
 
 
-def normal_key(name: str) -> str:
+def normalize_key(name: str) -> str:
     """Lowercase a condition key but preserve the case of its tag name, such as `Team` in
     `s3:ExistingObjectTag/Team`.
     """
@@ -226,9 +226,9 @@ def normal_key(name: str) -> str:
     return key.lower() + slash + tag
 
 
-def actions_with(key: str) -> frozenset[str] | None:
+def actions_for_key(key: str) -> frozenset[str] | None:
     """Return the actions that can supply a normalized condition key, or None if the key is unknown."""
     name, slash, tag = key.partition("/")
-    if (name in WITH_TAG) != bool(slash and tag):
+    if (name in TAG_SUFFIXED_KEYS) != bool(slash and tag):
         return None
     return CONDITION_KEYS.get(name)

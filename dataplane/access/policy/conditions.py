@@ -15,8 +15,8 @@ from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any, Final
 
-from dataplane.access.policy.catalog import actions_with, normal_key
-from dataplane.access.policy.patterns import Doubt, Pattern, Values
+from dataplane.access.policy.catalog import actions_for_key, normalize_key
+from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern, UnresolvedCondition
 from dataplane.errors import MalformedPolicy
 
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,15}(\.[0-9]{1,9})?")
@@ -35,19 +35,19 @@ class Quantifier(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Operator:
+class ConditionOperator:
     """A condition operator. `parse` converts a policy value, and `meets` compares a request value with the result.
 
     `parse` raises ValueError for a value that could never match.
     """
 
     parse: Callable[[str], Any]
-    meets: Callable[[Any, str, Values], bool]
+    meets: Callable[[Any, str, ConditionLookup], bool]
     negated: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class PolicyCondition:
     """One operator applied to one condition key. A request value matches if it matches any value in `wanted`."""
 
     operator_name: str
@@ -64,33 +64,35 @@ class Condition:
     def concerns(self, action: str) -> bool:
         return action in self.actions or not self.key.startswith("s3:")
 
-    def holds(self, values: Values, effect: Effect) -> bool:
+    def holds(self, values: ConditionLookup, effect: Effect) -> bool:
         """Return whether the condition holds for a request, in a statement with the given effect.
 
         An unknown value counts against the caller, and one settled in another step counts in the caller's favor.
         """
         found = values(self.key)
-        if found is Doubt.SETTLED:
+        if found is UnresolvedCondition.SETTLED:
             return effect is Effect.ALLOW
-        if found is Doubt.UNKNOWN:
+        if found is UnresolvedCondition.UNKNOWN:
             return effect is Effect.DENY
         if self.operator_name == NULL:
             return (not found) in self.wanted
         kind = OPERATORS[self.operator_name]
         if not found:
             return self.if_exists or self.quantifier is Quantifier.ALL or (kind.negated and self.quantifier is None)
-        outcomes = [any(kind.meets(wanted, value, values) for wanted in self.wanted) != kind.negated for value in found]
+        outcomes = [
+            any(kind.meets(expected, value, values) for expected in self.wanted) != kind.negated for value in found
+        ]
         every = self.quantifier is Quantifier.ALL or (kind.negated and self.quantifier is None)
         return all(outcomes) if every else any(outcomes)
 
 
-def parse_condition(operator_text: str, written_key: str, given: Any) -> Condition:
+def parse_condition(operator_text: str, written_key: str, given: Any) -> PolicyCondition:
     """Parse one condition, raising `MalformedPolicy` if it is invalid.
 
     Any key is accepted here; `key_support.py` finds those that cannot be evaluated.
     """
-    key = normal_key(written_key)
-    actions = actions_with(key) or frozenset()
+    key = normalize_key(written_key)
+    actions = actions_for_key(key) or frozenset()
     name, quantifier = operator_text, None
     for candidate in Quantifier:
         if name.startswith(candidate.value):
@@ -103,11 +105,11 @@ def parse_condition(operator_text: str, written_key: str, given: Any) -> Conditi
     if not listed:
         raise MalformedPolicy(f"Condition {operator_text} of {key[:100]} has no values")
     parse = OPERATORS[name].parse
-    wanted = tuple(_parsed(parse, name, value) for value in listed)
-    return Condition(name, key, wanted, actions, quantifier, if_exists, written_key)
+    expected = tuple(_parse_value(parse, name, value) for value in listed)
+    return PolicyCondition(name, key, expected, actions, quantifier, if_exists, written_key)
 
 
-def _parsed(parse: Callable[[str], Any], name: str, value: Any) -> Any:
+def _parse_value(parse: Callable[[str], Any], name: str, value: Any) -> Any:
     if isinstance(value, bool):
         value = str(value).lower()
     elif isinstance(value, int | float):
@@ -125,21 +127,21 @@ def _parsed(parse: Callable[[str], Any], name: str, value: Any) -> Any:
 # Strings
 
 
-def _same_text(wanted: Pattern, value: str, values: Values) -> bool:
-    return wanted.text(values) == value
+def _equals(expected: PolicyPattern, value: str, values: ConditionLookup) -> bool:
+    return expected.text(values) == value
 
 
-def _same_letters(wanted: Pattern, value: str, values: Values) -> bool:
-    text = wanted.text(values)
+def _equals_ignore_case(expected: PolicyPattern, value: str, values: ConditionLookup) -> bool:
+    text = expected.text(values)
     return text is not None and text.casefold() == value.casefold()
 
 
-def _like(wanted: Pattern, value: str, values: Values) -> bool:
-    return wanted.matches(value, values)
+def _like(expected: PolicyPattern, value: str, values: ConditionLookup) -> bool:
+    return expected.matches(value, values)
 
 
-_exact: Final = partial(Pattern, wildcards=False, variables=True)
-_pattern: Final = partial(Pattern, wildcards=True, variables=True)
+_exact: Final = partial(PolicyPattern, wildcards=False, variables=True)
+_pattern: Final = partial(PolicyPattern, wildcards=True, variables=True)
 
 
 # Numbers and dates
@@ -151,7 +153,7 @@ def _number(text: str) -> float:
     return float(text)
 
 
-def _moment(text: str) -> float:
+def _timestamp(text: str) -> float:
     """Parse an ISO 8601 time or a Unix timestamp into Unix seconds. The time zone defaults to UTC."""
     if _NUMBER.fullmatch(text):
         return float(text)
@@ -161,17 +163,17 @@ def _moment(text: str) -> float:
 
 def _ordered(
     parse: Callable[[str], float], holds: Callable[[float, float], bool], *, negated: bool = False
-) -> Operator:
-    def meets(wanted: float, value: str, _values: Values) -> bool:
+) -> ConditionOperator:
+    def meets(wanted: float, value: str, _values: ConditionLookup) -> bool:
         try:
             return holds(parse(value), wanted)
         except (ValueError, OverflowError):
             return False
 
-    return Operator(parse, meets, negated)
+    return ConditionOperator(parse, meets, negated)
 
 
-def _ordered_family(prefix: str, parse: Callable[[str], float]) -> dict[str, Operator]:
+def _ordered_family(prefix: str, parse: Callable[[str], float]) -> dict[str, ConditionOperator]:
     return {
         f"{prefix}Equals": _ordered(parse, operator.eq),
         f"{prefix}NotEquals": _ordered(parse, operator.eq, negated=True),
@@ -185,66 +187,66 @@ def _ordered_family(prefix: str, parse: Callable[[str], float]) -> dict[str, Ope
 # Booleans, IP addresses and ARNs
 
 
-def _truth(text: str) -> bool:
+def _boolean(text: str) -> bool:
     if text.lower() not in ("true", "false"):
         raise ValueError(text)
     return text.lower() == "true"
 
 
-def _is_true(wanted: bool, value: str, _values: Values) -> bool:
-    return (value.lower() == "true") == wanted
+def _bool_equals(expected: bool, value: str, _values: ConditionLookup) -> bool:
+    return (value.lower() == "true") == expected
 
 
 def _network(text: str) -> IPv4Network | IPv6Network:
     return ip_network(text, strict=False)
 
 
-def _within(wanted: IPv4Network | IPv6Network, value: str, _values: Values) -> bool:
+def _in_network(expected: IPv4Network | IPv6Network, value: str, _values: ConditionLookup) -> bool:
     try:
-        return ip_address(value) in wanted
+        return ip_address(value) in expected
     except ValueError:
         return False
 
 
-def _arn(text: str) -> tuple[Pattern, ...]:
+def _arn(text: str) -> tuple[PolicyPattern, ...]:
     """Split an ARN pattern into six component patterns, so that `*` can match a colon only in the last one."""
     pieces: list[str] = []
-    place = 0
+    position = 0
     while len(pieces) < _ARN_PIECES - 1:
-        match = _ARN_PIECE.match(text, place)
+        match = _ARN_PIECE.match(text, position)
         assert match is not None, "it matches the empty text"
         if match.end() == len(text):
             raise ValueError(text)
         pieces.append(match.group())
-        place = match.end() + 1
-    return tuple(_pattern(piece) for piece in (*pieces, text[place:]))
+        position = match.end() + 1
+    return tuple(_pattern(piece) for piece in (*pieces, text[position:]))
 
 
-def _arn_like(wanted: tuple[Pattern, ...], value: str, values: Values) -> bool:
+def _arn_like(expected: tuple[PolicyPattern, ...], value: str, values: ConditionLookup) -> bool:
     pieces = value.split(":", _ARN_PIECES - 1)
     return len(pieces) == _ARN_PIECES and all(
-        pattern.matches(piece, values) for pattern, piece in zip(wanted, pieces, strict=True)
+        pattern.matches(piece, values) for pattern, piece in zip(expected, pieces, strict=True)
     )
 
 
 NULL: Final = "Null"
 
-OPERATORS: Final[dict[str, Operator]] = {
-    "StringEquals": Operator(_exact, _same_text),
-    "StringNotEquals": Operator(_exact, _same_text, negated=True),
-    "StringEqualsIgnoreCase": Operator(_exact, _same_letters),
-    "StringNotEqualsIgnoreCase": Operator(_exact, _same_letters, negated=True),
-    "StringLike": Operator(_pattern, _like),
-    "StringNotLike": Operator(_pattern, _like, negated=True),
+OPERATORS: Final[dict[str, ConditionOperator]] = {
+    "StringEquals": ConditionOperator(_exact, _equals),
+    "StringNotEquals": ConditionOperator(_exact, _equals, negated=True),
+    "StringEqualsIgnoreCase": ConditionOperator(_exact, _equals_ignore_case),
+    "StringNotEqualsIgnoreCase": ConditionOperator(_exact, _equals_ignore_case, negated=True),
+    "StringLike": ConditionOperator(_pattern, _like),
+    "StringNotLike": ConditionOperator(_pattern, _like, negated=True),
     **_ordered_family("Numeric", _number),
-    **_ordered_family("Date", _moment),
-    "Bool": Operator(_truth, _is_true),
-    "IpAddress": Operator(_network, _within),
-    "NotIpAddress": Operator(_network, _within, negated=True),
-    "ArnEquals": Operator(_arn, _arn_like),
-    "ArnLike": Operator(_arn, _arn_like),
-    "ArnNotEquals": Operator(_arn, _arn_like, negated=True),
-    "ArnNotLike": Operator(_arn, _arn_like, negated=True),
-    NULL: Operator(_truth, _is_true),
+    **_ordered_family("Date", _timestamp),
+    "Bool": ConditionOperator(_boolean, _bool_equals),
+    "IpAddress": ConditionOperator(_network, _in_network),
+    "NotIpAddress": ConditionOperator(_network, _in_network, negated=True),
+    "ArnEquals": ConditionOperator(_arn, _arn_like),
+    "ArnLike": ConditionOperator(_arn, _arn_like),
+    "ArnNotEquals": ConditionOperator(_arn, _arn_like, negated=True),
+    "ArnNotLike": ConditionOperator(_arn, _arn_like, negated=True),
+    NULL: ConditionOperator(_boolean, _bool_equals),
 }
 """The condition operators by name. `Null` tests whether the key is missing and compares no value."""

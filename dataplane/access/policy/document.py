@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from dataplane.access.policy.catalog import EXISTING_TAG, REQUEST_TAG, REQUEST_TAG_KEYS
-from dataplane.access.policy.conditions import Condition, Effect
-from dataplane.access.policy.patterns import Pattern, Values
-from dataplane.access.policy.principals import NOBODY, Principals
+from dataplane.access.policy.conditions import Effect, PolicyCondition
+from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern
+from dataplane.access.policy.principals import NOBODY, PrincipalSet
 from dataplane.contracts.values import Principal
 
 ARN_PREFIX: Final = "arn:aws:s3:::"
@@ -20,7 +20,7 @@ def _no_values(_key: str) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class PolicyRequest:
     """A request expressed in the terms that policies use."""
 
     principal: Principal | None
@@ -31,7 +31,7 @@ class Question:
     """All actions that the request needs, such as `s3:PutObject` and `s3:PutObjectTagging` for a tagged upload."""
     resource: str
     """A bucket name, `bucket/key`, or the full ARN of a resource outside S3."""
-    values: Values
+    values: ConditionLookup
     service: str = ""
     """The service principal's name, if Anvil itself makes the request on behalf of a bucket owner."""
     session_only: bool = False
@@ -39,42 +39,42 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class PolicyStatement:
     effect: Effect
-    principals: Principals
-    but_principals: bool
-    """Whether `principals` is negated (`NotPrincipal`). `but_actions` and `but_resources` work the same way."""
-    actions: tuple[Pattern, ...]
+    principals: PrincipalSet
+    not_principals: bool
+    """Whether `principals` is negated (`NotPrincipal`). `not_actions` and `not_resources` work the same way."""
+    actions: tuple[PolicyPattern, ...]
     """The action patterns in lowercase, because action names are case-insensitive."""
-    but_actions: bool
-    resources: tuple[Pattern, ...]
-    but_resources: bool
-    conditions: tuple[Condition, ...]
+    not_actions: bool
+    resources: tuple[PolicyPattern, ...]
+    not_resources: bool
+    conditions: tuple[PolicyCondition, ...]
 
-    def means_principal(self, question: Question) -> bool:
+    def matches_principal(self, question: PolicyRequest) -> bool:
         principal = question.principal
         if question.service:
-            return (question.service in self.principals.services) != self.but_principals
-        if self.but_principals:
+            return (question.service in self.principals.services) != self.not_principals
+        if self.not_principals:
             return not self.principals.include(principal)
         if self.effect is Effect.ALLOW and question.own_tenant:
             # Naming the owning tenant only delegates to that tenant, so its apps still need their own grants.
             return self.principals.name(principal, session_only=question.session_only)
         return self.principals.include(principal)
 
-    def means_action(self, action: str) -> bool:
+    def matches_action(self, action: str) -> bool:
         name = action.lower()
-        return any(pattern.matches(name, _no_values) for pattern in self.actions) != self.but_actions
+        return any(pattern.matches(name, _no_values) for pattern in self.actions) != self.not_actions
 
-    def means_resource(self, resource: str, values: Values) -> bool:
+    def matches_resource(self, resource: str, values: ConditionLookup) -> bool:
         arn = resource if resource.startswith("arn:") else ARN_PREFIX + resource
-        return any(pattern.matches(arn, values) for pattern in self.resources) != self.but_resources
+        return any(pattern.matches(arn, values) for pattern in self.resources) != self.not_resources
 
-    def applies(self, question: Question, action: str) -> bool:
+    def applies(self, question: PolicyRequest, action: str) -> bool:
         return (
-            self.means_action(action)
-            and self.means_principal(question)
-            and self.means_resource(question.resource, question.values)
+            self.matches_action(action)
+            and self.matches_principal(question)
+            and self.matches_resource(question.resource, question.values)
             and all(
                 condition.holds(question.values if condition.concerns(action) else _no_values, self.effect)
                 for condition in self.conditions
@@ -84,11 +84,11 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    statements: tuple[Statement, ...]
+    statements: tuple[PolicyStatement, ...]
     is_public: bool
     """Whether S3 would consider the policy public. See `public_check.py`."""
 
-    def judge(self, question: Question) -> Effect | None:
+    def judge(self, question: PolicyRequest) -> Effect | None:
         """Return DENY if any action is denied, ALLOW if all are allowed, and None otherwise."""
         allowed = 0
         for action in question.actions:
@@ -98,15 +98,15 @@ class Policy:
             allowed += Effect.ALLOW in effects
         return Effect.ALLOW if question.actions and allowed == len(question.actions) else None
 
-    def judge_any(self, question: Question) -> Effect | None:
+    def evaluate_any(self, question: PolicyRequest) -> Effect | None:
         """Return ALLOW if the caller could be allowed the actions on some resource under some conditions, or else
         None.
         """
         reachable = all(
             any(
                 statement.effect is Effect.ALLOW
-                and statement.means_action(action)
-                and statement.means_principal(question)
+                and statement.matches_action(action)
+                and statement.matches_principal(question)
                 for statement in self.statements
             )
             for action in question.actions
@@ -115,13 +115,13 @@ class Policy:
 
     def needs_existing_tags(self, actions: Sequence[str]) -> bool:
         """Return whether evaluating the actions requires the object's existing tags."""
-        return not self._asked_of(EXISTING_TAG).isdisjoint(actions)
+        return not self._actions_using(EXISTING_TAG).isdisjoint(actions)
 
     def needs_request_tags(self, actions: Sequence[str]) -> bool:
         """Return whether evaluating the actions requires the tags in the request."""
-        return not self._asked_of(REQUEST_TAG, REQUEST_TAG_KEYS).isdisjoint(actions)
+        return not self._actions_using(REQUEST_TAG, REQUEST_TAG_KEYS).isdisjoint(actions)
 
-    def _asked_of(self, *keys: str) -> frozenset[str]:
+    def _actions_using(self, *keys: str) -> frozenset[str]:
         """Return the actions that can supply those of the given condition keys that the policy uses."""
         return frozenset().union(
             *(
@@ -133,16 +133,16 @@ class Policy:
         )
 
 
-DENIES_ALL: Final = Policy(
+DENY_ALL: Final = Policy(
     (
-        Statement(
+        PolicyStatement(
             effect=Effect.DENY,
             principals=NOBODY,
-            but_principals=True,
+            not_principals=True,
             actions=(),
-            but_actions=True,
+            not_actions=True,
             resources=(),
-            but_resources=True,
+            not_resources=True,
             conditions=(),
         ),
     ),

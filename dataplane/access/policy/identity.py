@@ -16,16 +16,16 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any, Final
 
-from dataplane.access.policy.conditions import Condition, Effect, parse_condition
-from dataplane.access.policy.document import DENIES_ALL, Policy, Question, Statement
+from dataplane.access.policy.conditions import Effect, PolicyCondition, parse_condition
+from dataplane.access.policy.document import DENY_ALL, Policy, PolicyRequest, PolicyStatement
 from dataplane.access.policy.key_support import require_supported, unsupported_keys
 from dataplane.access.policy.parse import load_document
-from dataplane.access.policy.patterns import Pattern
+from dataplane.access.policy.patterns import PolicyPattern
 from dataplane.access.policy.principals import EVERYONE, parse_principals
 from dataplane.access.policy.scope import KeyScope, scope_of_policy
-from dataplane.contracts.identity import Standing
+from dataplane.contracts.identity import IdentityPolicyResult
 from dataplane.errors import MalformedPolicy
-from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.key_ranges import KeyRanges
 
 logger = logging.getLogger(__name__)
 
@@ -49,32 +49,32 @@ class IdentityPolicies:
     limits: tuple[Policy, ...] = ()
     """The permissions boundary and session policy. Each of them must allow a request."""
 
-    def standing(self, question: Question, /, *, below: bool = False) -> Standing:
+    def standing(self, question: PolicyRequest, /, *, below: bool = False) -> IdentityPolicyResult:
         """Evaluate a request against the identity's policies and limits.
 
         Set `below` for a request that lists its keys in the body, to test whether any key could be allowed. Each key
         must then be authorized separately.
         """
-        effects = [policy.judge_any(question) if below else policy.judge(question) for policy in self.limits]
-        own = self.own.judge_any(question) if below else self.own.judge(question)
+        effects = [policy.evaluate_any(question) if below else policy.judge(question) for policy in self.limits]
+        own = self.own.evaluate_any(question) if below else self.own.judge(question)
         if own is Effect.DENY or Effect.DENY in effects:
-            return Standing.DENIED
+            return IdentityPolicyResult.DENIED
         if any(effect is None for effect in effects):
-            return Standing.CAPPED
-        return Standing.ALLOWED if own is Effect.ALLOW else Standing.SILENT
+            return IdentityPolicyResult.CAPPED
+        return IdentityPolicyResult.ALLOWED if own is Effect.ALLOW else IdentityPolicyResult.SILENT
 
-    def scope(self, question: Question, bucket: str, granted: KeyScope, /) -> KeyScope:
+    def scope(self, question: PolicyRequest, bucket: str, granted: KeyScope, /) -> KeyScope:
         """Return the keys that the identity may access through its policies or `granted`, within its limits."""
         own = scope_of_policy(self.own, question, bucket)
-        scope = own.allowed.joined(granted).doubting(own.denied)
+        scope = own.allowed.joined(granted).demote(own.denied)
         for policy in self.limits:
             limit = scope_of_policy(policy, question, bucket)
-            scope = scope.within(limit.allowed).doubting(limit.denied)
+            scope = scope.within(limit.allowed).demote(limit.denied)
         return scope
 
-    def denied_keys(self, question: Question, bucket: str, /) -> Ranges:
+    def denied_keys(self, question: PolicyRequest, bucket: str, /) -> KeyRanges:
         """Return an upper bound on the keys that the identity's policies and limits deny explicitly."""
-        return scope_of_policy(united((self.own, *self.limits)), question, bucket).denied
+        return scope_of_policy(merge_policies((self.own, *self.limits)), question, bucket).denied
 
     def needs_existing_tags(self, actions: Sequence[str]) -> bool:
         return any(policy.needs_existing_tags(actions) for policy in (self.own, *self.limits))
@@ -86,7 +86,7 @@ class IdentityPolicies:
         return replace(self, limits=(*self.limits, policy))
 
 
-def united(policies: Iterable[Policy]) -> Policy:
+def merge_policies(policies: Iterable[Policy]) -> Policy:
     """Return one policy that contains the statements of all the given policies."""
     return Policy(tuple(statement for policy in policies for statement in policy.statements), is_public=False)
 
@@ -109,7 +109,7 @@ def parse_service_policy(text: str, service: str, *, stored: bool = False) -> Po
     """
     statements = []
     for item in _statements(text, _FIELDS | _TRUST_FIELDS):
-        names, _ = _texts(item, "Action", "actions")
+        names, _ = _element_values(item, "Action", "actions")
         for name in names:
             if not name.lower().startswith(f"{service}:"):
                 raise MalformedPolicy(f"Action {name[:100]} does not begin with {service}:")
@@ -120,11 +120,11 @@ def parse_service_policy(text: str, service: str, *, stored: bool = False) -> Po
 
 
 def _principals(item: dict[str, Any]) -> dict[str, Any]:
-    but_principals = "NotPrincipal" in item
-    if but_principals == ("Principal" in item):
+    not_principals = "NotPrincipal" in item
+    if not_principals == ("Principal" in item):
         raise MalformedPolicy("A statement must contain one of Principal and NotPrincipal.")
-    principals = parse_principals(item["NotPrincipal" if but_principals else "Principal"])
-    return {"principals": principals, "but_principals": but_principals}
+    principals = parse_principals(item["NotPrincipal" if not_principals else "Principal"])
+    return {"principals": principals, "not_principals": not_principals}
 
 
 def parse_trust_policy(text: str, *, accountless: bool = False, stored: bool = False) -> Policy:
@@ -141,22 +141,22 @@ def parse_trust_policy(text: str, *, accountless: bool = False, stored: bool = F
 
 
 @lru_cache(maxsize=1024)
-def read_stored(text: str) -> Policy:
+def read_stored_policy(text: str) -> Policy:
     """Parse a stored identity policy. If this release cannot parse it, return a policy that denies everything."""
     try:
-        return warned(parse_identity_policy(text, stored=True))
+        return warn_unsupported_keys(parse_identity_policy(text, stored=True))
     except MalformedPolicy as error:
         logger.error("A stored policy cannot be read, so it denies everything: %s", error)
-        return DENIES_ALL
+        return DENY_ALL
 
 
 @lru_cache(maxsize=256)
 def read_stored_trust(text: str, *, accountless: bool) -> Policy:
     """Return a role's stored trust policy. Raises `MalformedPolicy`."""
-    return warned(parse_trust_policy(text, accountless=accountless, stored=True), trust=True)
+    return warn_unsupported_keys(parse_trust_policy(text, accountless=accountless, stored=True), trust=True)
 
 
-def warned(policy: Policy, *, trust: bool = False) -> Policy:
+def warn_unsupported_keys(policy: Policy, *, trust: bool = False) -> Policy:
     """Return a stored policy, and log a warning if it has a condition key that cannot be evaluated."""
     if found := next(unsupported_keys(policy.statements, trust=trust), None):
         logger.warning(
@@ -199,35 +199,37 @@ def _statements(text: str, fields: frozenset[str]) -> list[dict[str, Any]]:
     return listed
 
 
-def _identity_statement(item: dict[str, Any]) -> Statement:
+def _identity_statement(item: dict[str, Any]) -> PolicyStatement:
     lacks_resource = "Action" in item and "Resource" not in item and "NotResource" not in item
     if lacks_resource and all(
-        name.lower().startswith(_WITHOUT_RESOURCE) for name in _texts(item, "Action", "actions")[0]
+        name.lower().startswith(_WITHOUT_RESOURCE) for name in _element_values(item, "Action", "actions")[0]
     ):
         item = {**item, "Resource": "*"}
-    names, but_resources = _texts(item, "Resource", "resources")
+    names, not_resources = _element_values(item, "Resource", "resources")
     for name in names:
         if _RESOURCE.fullmatch(name) is None:
             raise MalformedPolicy(f'Resource {name[:100]} must be in ARN format or "*".')
-    resources = tuple(Pattern(name, wildcards=True, variables=True) for name in names)
-    actions, but_actions = _actions(item)
-    return Statement(_effect(item), EVERYONE, False, actions, but_actions, resources, but_resources, _conditions(item))
+    resources = tuple(PolicyPattern(name, wildcards=True, variables=True) for name in names)
+    actions, not_actions = _actions(item)
+    return PolicyStatement(
+        _effect(item), EVERYONE, False, actions, not_actions, resources, not_resources, _conditions(item)
+    )
 
 
-def _trust_statement(item: dict[str, Any]) -> Statement:
-    but_principals = "NotPrincipal" in item
-    if but_principals == ("Principal" in item):
+def _trust_statement(item: dict[str, Any]) -> PolicyStatement:
+    not_principals = "NotPrincipal" in item
+    if not_principals == ("Principal" in item):
         raise MalformedPolicy("Trust policy statement must contain one of Principal and NotPrincipal.")
     effect = _effect(item)
-    if but_principals and effect is Effect.ALLOW:
+    if not_principals and effect is Effect.ALLOW:
         raise MalformedPolicy("Allow with NotPrincipal is not allowed.")
-    principals = parse_principals(item["NotPrincipal" if but_principals else "Principal"], federated=True)
-    actions, but_actions = _actions(item)
+    principals = parse_principals(item["NotPrincipal" if not_principals else "Principal"], federated=True)
+    actions, not_actions = _actions(item)
     for action in actions:
-        if not action.could_match("sts:") and not action.reaches_below("sts:"):
+        if not action.could_match("sts:") and not action.overlaps_prefix("sts:"):
             raise MalformedPolicy("AssumeRole policy may only specify STS AssumeRole actions.")
     # A trust policy names no resource, because it applies to its role.
-    return Statement(effect, principals, but_principals, actions, but_actions, (), True, _conditions(item))
+    return PolicyStatement(effect, principals, not_principals, actions, not_actions, (), True, _conditions(item))
 
 
 def _effect(item: dict[str, Any]) -> Effect:
@@ -236,30 +238,30 @@ def _effect(item: dict[str, Any]) -> Effect:
     return Effect(item["Effect"])
 
 
-def _texts(item: dict[str, Any], name: str, what: str) -> tuple[list[str], bool]:
+def _element_values(item: dict[str, Any], name: str, what: str) -> tuple[list[str], bool]:
     """Return the values of the element `name` or its `Not` form, and whether it is negated.
 
     Exactly one of the two must be present.
     """
-    but = f"Not{name}" in item
-    if but and name in item:
+    negated = f"Not{name}" in item
+    if negated and name in item:
         raise MalformedPolicy(f"Policy statement cannot contain both {name} and Not{name}.")
-    given = item.get(f"Not{name}" if but else name)
+    given = item.get(f"Not{name}" if negated else name)
     listed: list[Any] = given if isinstance(given, list) else [given]
     if not listed or not all(isinstance(text, str) and text for text in listed):
         raise MalformedPolicy(f"Policy statement must contain {what}.")
-    return listed, but
+    return listed, negated
 
 
-def _actions(item: dict[str, Any]) -> tuple[tuple[Pattern, ...], bool]:
-    names, but = _texts(item, "Action", "actions")
+def _actions(item: dict[str, Any]) -> tuple[tuple[PolicyPattern, ...], bool]:
+    names, negated = _element_values(item, "Action", "actions")
     for name in names:
         if _ACTION.fullmatch(name) is None:
             raise MalformedPolicy("Actions/Conditions must be prefaced by a vendor, e.g., iam, sdb, ec2, etc.")
-    return tuple(Pattern(name.lower(), wildcards=True, variables=False) for name in names), but
+    return tuple(PolicyPattern(name.lower(), wildcards=True, variables=False) for name in names), negated
 
 
-def _conditions(item: dict[str, Any]) -> tuple[Condition, ...]:
+def _conditions(item: dict[str, Any]) -> tuple[PolicyCondition, ...]:
     given = item.get("Condition", {})
     if not isinstance(given, dict) or not all(isinstance(keys, dict) and keys for keys in given.values()):
         raise MalformedPolicy("Syntax errors in policy.")

@@ -11,12 +11,12 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from dataplane.access.policy.catalog import KEYS_AS_WRITTEN, WITH_TAG, actions_with
-from dataplane.access.policy.conditions import Condition, Effect
-from dataplane.access.policy.document import Statement
+from dataplane.access.policy.catalog import KEYS_AS_WRITTEN, TAG_SUFFIXED_KEYS, actions_for_key
+from dataplane.access.policy.conditions import Effect, PolicyCondition
+from dataplane.access.policy.document import PolicyStatement
 from dataplane.errors import MalformedPolicy
 
-_SERVED: Final = ("s3", "s3vectors", "iam", "sts", "relation")
+_SUPPORTED_SERVICES: Final = ("s3", "s3vectors", "iam", "sts", "relation")
 """The services whose actions have an effect here."""
 CLAIMS: Final = ("amr", "app_id", "aud", "azp", "email", "oaud", "sub")
 """The claims of a web identity token that a trust policy can use as `PROVIDER:CLAIM`."""
@@ -59,42 +59,42 @@ class UnsupportedKey(NamedTuple):
         return f"{self.key[:200]!r} in statement {self.statement} cannot be evaluated. {self.advice}"
 
 
-def require_supported(statements: Iterable[Statement], *, trust: bool = False) -> None:
+def require_supported(statements: Iterable[PolicyStatement], *, trust: bool = False) -> None:
     """Raise `MalformedPolicy` for the first key that cannot be evaluated."""
     for found in unsupported_keys(statements, trust=trust):
         raise MalformedPolicy(f"Policy has an invalid condition key: {found}")
 
 
-def unsupported_keys(statements: Iterable[Statement], *, trust: bool = False) -> Iterator[UnsupportedKey]:
+def unsupported_keys(statements: Iterable[PolicyStatement], *, trust: bool = False) -> Iterator[UnsupportedKey]:
     """Yield the keys that cannot be evaluated. Statements about other services only may use any key."""
     for number, statement in enumerate(statements, 1):
-        if statement.conditions and any(_covers(statement, service) for service in _SERVED):
+        if statement.conditions and any(_covers(statement, service) for service in _SUPPORTED_SERVICES):
             for condition in statement.conditions:
                 if advice := _advice(condition, statement, trust=trust):
                     yield UnsupportedKey(number, statement.effect, condition.written_key, advice)
 
 
-def _covers(statement: Statement, service: str) -> bool:
+def _covers(statement: PolicyStatement, service: str) -> bool:
     """Return whether the statement may apply to any action of the service."""
-    if statement.but_actions:
-        return statement.means_action(f"{service}:any-action")
-    return any(pattern.reaches_below(f"{service}:") for pattern in statement.actions)
+    if statement.not_actions:
+        return statement.matches_action(f"{service}:any-action")
+    return any(pattern.overlaps_prefix(f"{service}:") for pattern in statement.actions)
 
 
-def _advice(condition: Condition, statement: Statement, *, trust: bool) -> str:
+def _advice(condition: PolicyCondition, statement: PolicyStatement, *, trust: bool) -> str:
     """Return what to do about the condition's key, or "" if it can be evaluated."""
     key = condition.key
     name = key.partition("/")[0]
-    if actions_with(key) is not None:
+    if actions_for_key(key) is not None:
         on_storage = not trust and (_covers(statement, "s3") or _covers(statement, "s3vectors"))
         return _TAG_KEYS.get(name, "") if on_storage else ""
     if name in _ADVICE:
         return _ADVICE[name]
-    if name in WITH_TAG:
+    if name in TAG_SUFFIXED_KEYS:
         return f"Name the tag after a slash: {condition.written_key.partition('/')[0]}/KEY."
     prefix = key.partition(":")[0]
-    if prefix in ("aws", *_SERVED) or ":" not in key:
-        return _likely_key(name)
+    if prefix in ("aws", *_SUPPORTED_SERVICES) or ":" not in key:
+        return _suggest_key(name)
     if prefix in _MINIO_PREFIXES:
         return f"Only MinIO has this key. {_SESSION_CLAIMS}"
     if prefix in _OTHER_SERVICES or _names_service(statement, prefix):
@@ -102,19 +102,19 @@ def _advice(condition: Condition, statement: Statement, *, trust: bool) -> str:
     provider, _, claim = key.rpartition(":")
     if trust:
         return "" if claim in CLAIMS else f"A trust policy can use these claims of a provider: {', '.join(CLAIMS)}."
-    return _SESSION_CLAIMS if _PROVIDER.fullmatch(provider) else _likely_key(name)
+    return _SESSION_CLAIMS if _PROVIDER.fullmatch(provider) else _suggest_key(name)
 
 
-def _names_service(statement: Statement, service: str) -> bool:
+def _names_service(statement: PolicyStatement, service: str) -> bool:
     """Return whether an action of the statement names the service explicitly."""
     return any(str(pattern.tokens[0]).startswith(f"{service}:") for pattern in statement.actions)
 
 
-def _likely_key(name: str) -> str:
+def _suggest_key(name: str) -> str:
     """Suggest the known key with the same name under another prefix, or else the one with the most similar name."""
     known = {key.lower(): key for key in KEYS_AS_WRITTEN}
     name = name[:100]
     same_name = [key for key in known if key.partition(":")[2] == name.rpartition(":")[2]]
     for key in same_name or difflib.get_close_matches(name, known, n=1, cutoff=0.75):
-        return f"Did you mean {known[key]}{'/KEY' if key in WITH_TAG else ''}?"
+        return f"Did you mean {known[key]}{'/KEY' if key in TAG_SUFFIXED_KEYS else ''}?"
     return "The reference of IAM and STS lists the supported keys."

@@ -12,12 +12,12 @@ from collections.abc import Iterable
 from functools import lru_cache
 from typing import Any, Final, NoReturn
 
-from dataplane.access.policy.catalog import ACTIONS, Target
-from dataplane.access.policy.conditions import Condition, Effect, parse_condition
-from dataplane.access.policy.document import ARN_PREFIX, Policy, Statement
+from dataplane.access.policy.catalog import ACTIONS, ResourceType
+from dataplane.access.policy.conditions import Effect, PolicyCondition, parse_condition
+from dataplane.access.policy.document import ARN_PREFIX, Policy, PolicyStatement
 from dataplane.access.policy.key_support import require_supported
-from dataplane.access.policy.patterns import Pattern
-from dataplane.access.policy.principals import Principals, parse_principals
+from dataplane.access.policy.patterns import PolicyPattern
+from dataplane.access.policy.principals import PrincipalSet, parse_principals
 from dataplane.access.policy.public_check import is_public
 from dataplane.errors import MalformedPolicy
 
@@ -69,8 +69,8 @@ def parse_policy(text: str, bucket: str, *, accountless: bool = False) -> Policy
     parsed = [_statement(item, bucket) for item in (listed if isinstance(listed, list) else [listed])]
     statements = tuple(statement for statement, _ in parsed)
     require_supported(statements)
-    for statement, meant in parsed:
-        if not all(names & condition.actions for condition in statement.conditions for names in meant):
+    for statement, matched in parsed:
+        if not all(names & condition.actions for condition in statement.conditions for names in matched):
             raise MalformedPolicy("Conditions do not apply to combination of actions and resources in statement")
     if not accountless and any(statement.principals.accountless for statement in statements):
         raise MalformedPolicy("Invalid principal in policy")
@@ -84,7 +84,9 @@ def load_document(text: str) -> dict[str, Any]:
     if len(text.encode("utf-8", "surrogatepass")) > MAX_TEXT_BYTES:
         _too_large()
     try:
-        document: dict[str, Any] = json.loads(text, object_pairs_hook=_unique, parse_constant=_no_number)
+        document: dict[str, Any] = json.loads(
+            text, object_pairs_hook=_reject_duplicates, parse_constant=_reject_constant
+        )
         if len(json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()) > MAX_POLICY_BYTES:
             _too_large()
     except (ValueError, RecursionError):
@@ -98,17 +100,17 @@ def _too_large() -> NoReturn:
     raise MalformedPolicy(f"Normalized policy document exceeds the maximum allowed size of {MAX_POLICY_BYTES} bytes")
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     """Build a JSON object, rejecting duplicate keys instead of silently using the last value."""
     document = dict(pairs)
     if len(document) != len(pairs):
         names = [name for name, _ in pairs]
-        twice = next(name for name in names if names.count(name) > 1)
-        raise MalformedPolicy(f"Statement/policy already has instance of {twice[:100]}")
+        duplicate = next(name for name in names if names.count(name) > 1)
+        raise MalformedPolicy(f"Statement/policy already has instance of {duplicate[:100]}")
     return document
 
 
-def _no_number(text: str) -> NoReturn:
+def _reject_constant(text: str) -> NoReturn:
     raise ValueError(text)
 
 
@@ -120,7 +122,7 @@ def _check_fields(document: Any, known: frozenset[str]) -> None:
             raise MalformedPolicy(f"Unknown field {name[:100]}")
 
 
-def _statement(item: Any, bucket: str) -> tuple[Statement, list[frozenset[str]]]:
+def _statement(item: Any, bucket: str) -> tuple[PolicyStatement, list[frozenset[str]]]:
     """Return the statement and, for each name under `Action`, the actions that it stands for."""
     _check_fields(item, _STATEMENT_FIELDS)
     if not isinstance(item.get("Sid", ""), str):
@@ -130,28 +132,28 @@ def _statement(item: Any, bucket: str) -> tuple[Statement, list[frozenset[str]]]
     if item["Effect"] not in ("Allow", "Deny"):
         raise MalformedPolicy(f"Invalid effect: {str(item['Effect'])[:100]}")
     effect = Effect(item["Effect"])
-    principals, but_principals = _principals(item, effect)
-    action_names, but_actions = _one_of(item, "Action", "Policy has invalid action")
-    resource_names, but_resources = _one_of(item, "Resource", "Policy has invalid resource")
+    principals, not_principals = _principals(item, effect)
+    action_names, not_actions = _element_values(item, "Action", "Policy has invalid action")
+    resource_names, not_resources = _element_values(item, "Resource", "Policy has invalid resource")
     actions = tuple(_action(name.lower()) for name in action_names)
     resources = tuple(_resource(name) for name in resource_names)
-    meant = [_meant_by(name.lower()) for name in action_names]
-    if not all(meant):
+    matched = [_matching_actions(name.lower()) for name in action_names]
+    if not all(matched):
         raise MalformedPolicy("Policy has invalid action")
-    if but_actions:
-        meant = [frozenset(ACTIONS).difference(*meant)]
-    targets = _targets(resources, bucket, all_but=but_resources)
-    meant = [frozenset(name for name in names if ACTIONS[name] in targets) for names in meant]
-    if not all(meant):
+    if not_actions:
+        matched = [frozenset(ACTIONS).difference(*matched)]
+    targets = _targets(resources, bucket, negated=not_resources)
+    matched = [frozenset(name for name in names if ACTIONS[name] in targets) for names in matched]
+    if not all(matched):
         raise MalformedPolicy("Action does not apply to any resource(s) in statement")
     conditions = tuple(_conditions(item.get("Condition", {})))
-    statement = Statement(
-        effect, principals, but_principals, actions, but_actions, resources, but_resources, conditions
+    statement = PolicyStatement(
+        effect, principals, not_principals, actions, not_actions, resources, not_resources, conditions
     )
-    return statement, meant
+    return statement, matched
 
 
-def _principals(item: dict[str, Any], effect: Effect) -> tuple[Principals, bool]:
+def _principals(item: dict[str, Any], effect: Effect) -> tuple[PrincipalSet, bool]:
     if "NotPrincipal" in item:
         if "Principal" in item:
             raise MalformedPolicy("Statement/policy already has instance of Principal")
@@ -163,29 +165,29 @@ def _principals(item: dict[str, Any], effect: Effect) -> tuple[Principals, bool]
     return parse_principals(item["Principal"]), False
 
 
-def _one_of(item: dict[str, Any], name: str, wrong: str) -> tuple[list[str], bool]:
+def _element_values(item: dict[str, Any], name: str, message: str) -> tuple[list[str], bool]:
     """Return the values of the element `name` or its `Not` form, and whether it is negated.
 
     Exactly one of the two must be present.
     """
-    but = f"Not{name}" in item
-    if but == (name in item):
+    negated = f"Not{name}" in item
+    if negated == (name in item):
         raise MalformedPolicy(
-            f"Statement/policy already has instance of {name}" if but else f"Missing required field {name}"
+            f"Statement/policy already has instance of {name}" if negated else f"Missing required field {name}"
         )
-    given = item[f"Not{name}" if but else name]
+    given = item[f"Not{name}" if negated else name]
     listed = given if isinstance(given, list) else [given]
     if not listed or not all(isinstance(text, str) and text for text in listed):
-        raise MalformedPolicy(wrong)
-    return listed, but
+        raise MalformedPolicy(message)
+    return listed, negated
 
 
-def _action(name: str) -> Pattern:
-    return Pattern(name, wildcards=True, variables=False)
+def _action(name: str) -> PolicyPattern:
+    return PolicyPattern(name, wildcards=True, variables=False)
 
 
 @lru_cache(maxsize=1024)
-def _meant_by(name: str) -> frozenset[str]:
+def _matching_actions(name: str) -> frozenset[str]:
     """Return the actions that a lowercase action pattern matches."""
     if "*" not in name and "?" not in name:
         return _BY_LOWER_CASE.get(name, frozenset())
@@ -193,34 +195,34 @@ def _meant_by(name: str) -> frozenset[str]:
     return frozenset(name for name in ACTIONS if action.matches(name.lower(), lambda _key: None))
 
 
-def _resource(name: str) -> Pattern:
+def _resource(name: str) -> PolicyPattern:
     if not name.startswith(ARN_PREFIX) or name == ARN_PREFIX:
         raise MalformedPolicy("Policy has invalid resource")
-    return Pattern(name, wildcards=True, variables=True)
+    return PolicyPattern(name, wildcards=True, variables=True)
 
 
-def _targets(resources: Iterable[Pattern], bucket: str, *, all_but: bool) -> frozenset[Target]:
+def _targets(resources: Iterable[PolicyPattern], bucket: str, *, negated: bool) -> frozenset[ResourceType]:
     """Return the resource types (bucket, object) that the patterns can match.
 
     Patterns that match only other buckets are rejected.
     """
-    if all_but:
-        return frozenset(Target)
-    targets: set[Target] = set()
+    if negated:
+        return frozenset(ResourceType)
+    targets: set[ResourceType] = set()
     arn = ARN_PREFIX + bucket
     for resource in resources:
         found = set()
-        if resource.reaches_below(f"{arn}/"):
-            found.add(Target.OBJECT)
+        if resource.overlaps_prefix(f"{arn}/"):
+            found.add(ResourceType.OBJECT)
         if resource.could_match(arn):
-            found.add(Target.BUCKET)
+            found.add(ResourceType.BUCKET)
         if not found:
             raise MalformedPolicy("Policy has invalid resource")
         targets |= found
     return frozenset(targets)
 
 
-def _conditions(given: Any) -> Iterable[Condition]:
+def _conditions(given: Any) -> Iterable[PolicyCondition]:
     if not isinstance(given, dict):
         raise MalformedPolicy("Invalid policy syntax.")
     for operator_name, keys in given.items():

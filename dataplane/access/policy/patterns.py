@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.access.policy.catalog import VARIABLES, actions_with, normal_key
+from dataplane.access.policy.catalog import VARIABLES, actions_for_key, normalize_key
 from dataplane.errors import MalformedPolicy
 
 
-class Doubt(enum.Enum):
+class UnresolvedCondition(enum.Enum):
     """A marker that a request returns for a condition key whose values are not available."""
 
     SETTLED = "decided in another step"
@@ -28,7 +28,7 @@ class Doubt(enum.Enum):
     """The value cannot be determined. The condition fails in Allow statements and holds in Deny statements."""
 
 
-Values = Callable[[str], tuple[str, ...] | Doubt | None]
+ConditionLookup = Callable[[str], tuple[str, ...] | UnresolvedCondition | None]
 """A function that returns a request's values for a normalized condition key, or None if the key is absent."""
 
 
@@ -42,7 +42,7 @@ class Variable:
     key: str
     default: str | None = None
 
-    def value(self, values: Values) -> str | None:
+    def value(self, values: ConditionLookup) -> str | None:
         found = values(self.key)
         return found[0] if isinstance(found, tuple) and len(found) == 1 else self.default
 
@@ -53,11 +53,11 @@ _TOKEN: Final = re.compile(r"\$\{([^{}]*)\}|([*?])|([^*?$]+)|(\$)(?!\{)")
 _VARIABLE: Final = re.compile(r"\s*([^\s,]+)\s*(?:,\s*'([^']*)'\s*)?")
 
 
-Piece = str | tuple[str, ...]
+PatternPiece = str | tuple[str, ...]
 """The part of a pattern between two `*`: a literal, or a tuple of literals that are separated by `?`."""
 
 
-class Pattern:
+class PolicyPattern:
     """A compiled pattern. `wildcards` and `variables` select whether that syntax is interpreted or taken literally."""
 
     __slots__ = ("_pieces", "_text", "tokens")
@@ -73,14 +73,14 @@ class Pattern:
         """Whether the pattern is a literal without wildcards or variables."""
         return all(isinstance(token, str) for token in self.tokens)
 
-    def text(self, values: Values) -> str | None:
+    def text(self, values: ConditionLookup) -> str | None:
         """Resolve a pattern without wildcards for a request. Return None if a variable has no value."""
         if self._text is not None:
             return self._text
         resolved = _resolve(self.tokens, values)
         return None if resolved is None else "".join(map(str, resolved))
 
-    def matches(self, text: str, values: Values) -> bool:
+    def matches(self, text: str, values: ConditionLookup) -> bool:
         """Return whether the pattern matches the whole text. It never matches if a variable has no value."""
         if self._text is not None:
             return text == self._text
@@ -95,7 +95,7 @@ class Pattern:
         """Return whether the pattern could match the text for some values of its variables."""
         return _match(self._pieces, text)
 
-    def reaches_below(self, prefix: str) -> bool:
+    def overlaps_prefix(self, prefix: str) -> bool:
         """Return whether the pattern could match any text that starts with `prefix`, for some values of its
         variables.
         """
@@ -106,16 +106,16 @@ class Pattern:
         # The first `*` can match the rest of the prefix.
         return all(symbol in ("\0", character) for symbol, character in zip(symbols, prefix, strict=False))
 
-    def beginning(self, values: Values) -> tuple[str, tuple[str | Wildcard, ...]] | None:
+    def beginning(self, values: ConditionLookup) -> tuple[str, tuple[str | Wildcard, ...]] | None:
         """Return the resolved pattern's literal prefix and remaining tokens, or None if a variable has no value."""
         resolved = _resolve(self.tokens, values)
         if resolved is None:
             return None
-        end = next((place for place, token in enumerate(resolved) if isinstance(token, Wildcard)), len(resolved))
+        end = next((position for position, token in enumerate(resolved) if isinstance(token, Wildcard)), len(resolved))
         return "".join(map(str, resolved[:end])), resolved[end:]
 
 
-def _pieces(tokens: Iterable[Token]) -> tuple[Piece, ...]:
+def _pieces(tokens: Iterable[Token]) -> tuple[PatternPiece, ...]:
     pieces: list[list[str]] = [[""]]
     for token in tokens:
         if token is Wildcard.ONE:
@@ -127,51 +127,51 @@ def _pieces(tokens: Iterable[Token]) -> tuple[Piece, ...]:
     return tuple(piece[0] if len(piece) == 1 else tuple(piece) for piece in pieces)
 
 
-def _length(piece: Piece) -> int:
+def _length(piece: PatternPiece) -> int:
     return len(piece) if isinstance(piece, str) else sum(map(len, piece)) + len(piece) - 1
 
 
-def _stands_at(piece: Piece, text: str, place: int) -> bool:
+def _matches_at(piece: PatternPiece, text: str, position: int) -> bool:
     if isinstance(piece, str):
-        return text.startswith(piece, place)
-    if place + _length(piece) > len(text):
+        return text.startswith(piece, position)
+    if position + _length(piece) > len(text):
         return False
     for literal in piece:
-        if not text.startswith(literal, place):
+        if not text.startswith(literal, position):
             return False
-        place += len(literal) + 1
+        position += len(literal) + 1
     return True
 
 
-def _find(piece: Piece, text: str, place: int) -> int:
-    """Return the first position of `piece` at or after `place`, or -1 if there is none."""
+def _find(piece: PatternPiece, text: str, position: int) -> int:
+    """Return the first position of `piece` at or after `position`, or -1 if there is none."""
     if isinstance(piece, str):
-        return text.find(piece, place)
-    while (place := text.find(piece[0], place)) >= 0:
-        if _stands_at(piece, text, place):
-            return place
-        place += 1
+        return text.find(piece, position)
+    while (position := text.find(piece[0], position)) >= 0:
+        if _matches_at(piece, text, position):
+            return position
+        position += 1
     return -1
 
 
-def _match(pieces: tuple[Piece, ...], text: str) -> bool:
+def _match(pieces: tuple[PatternPiece, ...], text: str) -> bool:
     """Return whether the pieces match the text.
 
     Each takes its first occurrence without backtracking, so no pattern can be pathologically slow.
     """
     first, last = pieces[0], pieces[-1]
     if len(pieces) == 1:
-        return _length(first) == len(text) and _stands_at(first, text, 0)
+        return _length(first) == len(text) and _matches_at(first, text, 0)
     end = len(text) - _length(last)
-    place = _length(first)
-    if place > end or not _stands_at(first, text, 0) or not _stands_at(last, text, end):
+    position = _length(first)
+    if position > end or not _matches_at(first, text, 0) or not _matches_at(last, text, end):
         return False
     for piece in pieces[1:-1]:
-        found = _find(piece, text, place)
+        found = _find(piece, text, position)
         if found < 0:
             return False
-        place = found + _length(piece)
-    return place <= end
+        position = found + _length(piece)
+    return position <= end
 
 
 def _tokens(text: str, *, wildcards: bool, variables: bool) -> tuple[Token, ...]:
@@ -179,9 +179,9 @@ def _tokens(text: str, *, wildcards: bool, variables: bool) -> tuple[Token, ...]
         pieces: Iterable[str] = re.split(r"([*?])", text) if wildcards else (text,)
         return tuple(Wildcard(piece) if wildcards and piece in ("*", "?") else piece for piece in pieces if piece)
     tokens: list[Token] = []
-    place = 0
-    while place < len(text):
-        match = _TOKEN.match(text, place)
+    position = 0
+    while position < len(text):
+        match = _TOKEN.match(text, position)
         if match is None:
             raise MalformedPolicy(f"Invalid policy variable in {text[:100]!r}")
         name, wildcard, *_ = match.groups()
@@ -191,22 +191,22 @@ def _tokens(text: str, *, wildcards: bool, variables: bool) -> tuple[Token, ...]
             tokens.append(Wildcard(wildcard))
         else:
             tokens.append(match.group())
-        place = match.end()
+        position = match.end()
     return tuple(tokens)
 
 
 def _variable(text: str) -> Variable:
     match = _VARIABLE.fullmatch(text)
-    if match is None or not _is_variable(key := normal_key(match[1])):
+    if match is None or not _is_variable(key := normalize_key(match[1])):
         raise MalformedPolicy(f"Policy variable ${{{text[:100]}}} is not one that this store knows")
     return Variable(key, match[2])
 
 
 def _is_variable(key: str) -> bool:
-    return key.partition("/")[0] in VARIABLES and actions_with(key) is not None
+    return key.partition("/")[0] in VARIABLES and actions_for_key(key) is not None
 
 
-def _resolve(tokens: tuple[Token, ...], values: Values) -> tuple[str | Wildcard, ...] | None:
+def _resolve(tokens: tuple[Token, ...], values: ConditionLookup) -> tuple[str | Wildcard, ...] | None:
     resolved: list[str | Wildcard] = []
     for token in tokens:
         found = token.value(values) if isinstance(token, Variable) else token

@@ -80,7 +80,7 @@ def _names(principal: Principal, account: str) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Principals:
+class PrincipalSet:
     """The principals of a statement.
 
     `everyone` includes anonymous callers but not Anvil's internal services, which must be named explicitly.
@@ -123,11 +123,11 @@ class Principals:
         return False
 
 
-NOBODY: Final = Principals(False, frozenset(), frozenset())
-EVERYONE: Final = Principals(True, frozenset(), frozenset())
+NOBODY: Final = PrincipalSet(False, frozenset(), frozenset())
+EVERYONE: Final = PrincipalSet(True, frozenset(), frozenset())
 
 
-def parse_principals(given: Any, *, federated: bool = False) -> Principals:
+def parse_principals(given: Any, *, federated: bool = False) -> PrincipalSet:
     """Parse a principal element: `"*"`, or a mapping such as `{"AWS": ...}` of strings or lists of strings.
 
     `federated` also allows OpenID Connect providers. Raises `MalformedPolicy`.
@@ -136,7 +136,7 @@ def parse_principals(given: Any, *, federated: bool = False) -> Principals:
     tenants: set[str] = set()
     named: set[str] = set()
     services: set[str] = set()
-    for kind, name in _named(given):
+    for kind, name in _entries(given):
         match = _ARN.fullmatch(name)
         if kind == "AWS" and name == "*":
             everyone = True
@@ -154,10 +154,10 @@ def parse_principals(given: Any, *, federated: bool = False) -> Principals:
             services.add(name)
         else:
             raise _invalid()
-    return Principals(everyone, frozenset(tenants), frozenset(named), frozenset(services))
+    return PrincipalSet(everyone, frozenset(tenants), frozenset(named), frozenset(services))
 
 
-def _named(given: Any) -> Iterator[tuple[str, str]]:
+def _entries(given: Any) -> Iterator[tuple[str, str]]:
     if given == "*":
         given = {"AWS": "*"}
     if not isinstance(given, dict) or not given:

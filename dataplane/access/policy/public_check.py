@@ -10,12 +10,12 @@ from __future__ import annotations
 from ipaddress import IPv4Network, IPv6Network
 from typing import Final
 
-from dataplane.access.policy.conditions import Condition, Effect, Quantifier
-from dataplane.access.policy.document import Statement
-from dataplane.access.policy.patterns import Pattern
+from dataplane.access.policy.conditions import Effect, PolicyCondition, Quantifier
+from dataplane.access.policy.document import PolicyStatement
+from dataplane.access.policy.patterns import PolicyPattern
 
-_WIDEST_IPV4: Final = 8
-_WIDEST_IPV6: Final = 32
+_MIN_IPV4_PREFIX: Final = 8
+_MIN_IPV6_PREFIX: Final = 32
 """The shortest network prefixes that S3 does not consider public."""
 _PRIVATE: Final = tuple(IPv4Network(text) for text in ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"))
 _IDENTITIES: Final = frozenset((
@@ -23,35 +23,35 @@ _IDENTITIES: Final = frozenset((
     "aws:sourceowner", "s3:dataaccesspointaccount", "s3:dataaccesspointarn",
     "s3:x-amz-server-side-encryption-aws-kms-key-id",
 ))  # fmt: skip
-_FIXING: Final = frozenset(("StringEquals", "StringLike", "StringEqualsIgnoreCase", "ArnEquals", "ArnLike"))
+_EQUALITY_OPERATORS: Final = frozenset(("StringEquals", "StringLike", "StringEqualsIgnoreCase", "ArnEquals", "ArnLike"))
 
 
-def is_public(statements: tuple[Statement, ...]) -> bool:
+def is_public(statements: tuple[PolicyStatement, ...]) -> bool:
     return any(
         statement.effect is Effect.ALLOW
-        and (statement.but_principals or statement.principals.everyone)
-        and not any(_narrows(condition) for condition in statement.conditions)
+        and (statement.not_principals or statement.principals.everyone)
+        and not any(_restricts_access(condition) for condition in statement.conditions)
         for statement in statements
     )
 
 
-def _narrows(condition: Condition) -> bool:
+def _restricts_access(condition: PolicyCondition) -> bool:
     if condition.if_exists or condition.quantifier is Quantifier.ALL:
         return False  # A request without the key satisfies the condition.
     if condition.key == "aws:sourceip":
         return condition.operator_name == "IpAddress" and all(map(_is_narrow, condition.wanted))
     return (
         condition.key in _IDENTITIES
-        and condition.operator_name in _FIXING
+        and condition.operator_name in _EQUALITY_OPERATORS
         and all(_is_fixed(wanted) for wanted in condition.wanted)
     )
 
 
 def _is_narrow(network: IPv4Network | IPv6Network) -> bool:
     if isinstance(network, IPv6Network):
-        return network.prefixlen >= _WIDEST_IPV6
-    return network.prefixlen >= _WIDEST_IPV4 or any(network.subnet_of(private) for private in _PRIVATE)
+        return network.prefixlen >= _MIN_IPV6_PREFIX
+    return network.prefixlen >= _MIN_IPV4_PREFIX or any(network.subnet_of(private) for private in _PRIVATE)
 
 
-def _is_fixed(wanted: Pattern | tuple[Pattern, ...]) -> bool:
+def _is_fixed(wanted: PolicyPattern | tuple[PolicyPattern, ...]) -> bool:
     return all(pattern.is_fixed for pattern in (wanted if isinstance(wanted, tuple) else (wanted,)))

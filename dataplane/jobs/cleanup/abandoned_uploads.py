@@ -8,28 +8,28 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 
-from dataplane.metadata.uploads.upload_cleanup import OldUpload, UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import OldUpload, UploadCleanup
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
-EVERY_SECONDS = 900.0
+INTERVAL_SECONDS = 900.0
 """The interval between runs, unless the idle limit is shorter."""
-UPLOADS_AT_ONCE = 100
+BATCH_SIZE = 100
 
 
-class AbandonedUploads:
-    def __init__(self, uploads: UploadUpkeep, idle_seconds: float) -> None:
+class AbandonedUploadsJob:
+    def __init__(self, uploads: UploadCleanup, idle_seconds: float) -> None:
         if idle_seconds <= 0:
             raise ValueError(f"uploads cannot be abandoned after {idle_seconds} s; leave the job out instead")
         self._uploads = uploads
         self._idle_seconds = idle_seconds
 
-    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
-        return keeper.periodic("abandoned-uploads", self.run, min(EVERY_SECONDS, self._idle_seconds))
+    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
+        return keeper.periodic("abandoned-uploads", self.run, min(INTERVAL_SECONDS, self._idle_seconds))
 
     async def run(self, lease: HeldLease) -> None:
         aborted, last = 0, None
@@ -43,4 +43,4 @@ class AbandonedUploads:
             logger.info("Aborted abandoned uploads", extra={"uploads": aborted, "idle_seconds": self._idle_seconds})
 
     async def _page(self, after: OldUpload | None) -> Sequence[OldUpload]:
-        return await self._uploads.old_uploads(idle_seconds=self._idle_seconds, after=after, limit=UPLOADS_AT_ONCE)
+        return await self._uploads.old_uploads(idle_seconds=self._idle_seconds, after=after, limit=BATCH_SIZE)

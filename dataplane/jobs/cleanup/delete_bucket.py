@@ -5,34 +5,34 @@ from __future__ import annotations
 from typing import Protocol
 
 from dataplane.runtime.backoff import Backoff
-from dataplane.tasks.registry import Payload, TaskKind
+from dataplane.tasks.registry import TaskDefinition, TaskPayload
 from dataplane.tasks.rules import RetryPolicy
 
 KIND = "DeleteBucket"
-UPLOADS_AT_ONCE = 100
+BATCH_SIZE = 100
 
 
-class UploadsOfBuckets(Protocol):
-    async def abort_of_retired(self, bucket_id: int, *, limit: int) -> int:
+class BucketUploads(Protocol):
+    async def abort_for_deleted_bucket(self, bucket_id: int, *, limit: int) -> int:
         """Abort up to `limit` uploads and return their number, which is 0 if none remain or the bucket is not
         deleted.
         """
         ...
 
 
-class DeleteBucket:
+class DeleteBucketHandler:
     """The task handler that cleans up a deleted bucket. It is idempotent, because the bucket accepts no new data."""
 
-    def __init__(self, uploads: UploadsOfBuckets) -> None:
+    def __init__(self, uploads: BucketUploads) -> None:
         self._uploads = uploads
 
-    def task_kind(self) -> TaskKind:
+    def task_kind(self) -> TaskDefinition:
         # Retry forever, because giving up would leak the parts' space.
         retry = RetryPolicy(Backoff(first_seconds=2.0), max_attempts=None)
         # The database does all the work, so more concurrency would only slow down requests.
-        return TaskKind(KIND, self.run, retry=retry, concurrency=1, total=2)
+        return TaskDefinition(KIND, self.run, retry=retry, concurrency=1, total=2)
 
-    async def run(self, payload: Payload) -> None:
+    async def run(self, payload: TaskPayload) -> None:
         """Abort all uploads in the bucket given by the payload {"bucket_id": ...}."""
-        while await self._uploads.abort_of_retired(int(payload["bucket_id"]), limit=UPLOADS_AT_ONCE):
+        while await self._uploads.abort_for_deleted_bucket(int(payload["bucket_id"]), limit=BATCH_SIZE):
             pass

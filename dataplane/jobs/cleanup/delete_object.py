@@ -9,7 +9,7 @@ from dataplane.contracts.values import BlobRecord
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
-from dataplane.tasks.registry import Payload, Postponed, TaskKind
+from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskPostponed
 from dataplane.tasks.rules import RetryPolicy
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
@@ -25,11 +25,11 @@ HELD_SECONDS = 60.0
 IsHeld = Callable[[UUID], Awaitable[bool]]
 
 
-class ShardsLeftError(Exception):
+class ShardDeletionError(Exception):
     """Some stores were unreachable or failed to delete their shards. The task is retried until all succeed."""
 
 
-class DeleteObject:
+class DeleteObjectHandler:
     """The task handler that deletes a blob. It is idempotent and skips blobs that are gone or still referenced."""
 
     def __init__(
@@ -46,9 +46,9 @@ class DeleteObject:
         self._grace_seconds = grace_seconds
         self._is_held = is_held
 
-    def task_kind(self) -> TaskKind:
+    def task_kind(self) -> TaskDefinition:
         # Retry forever, because a store may be unavailable for a long time and giving up would leak its space.
-        return TaskKind(
+        return TaskDefinition(
             KIND,
             self.run,
             retry=RetryPolicy(Backoff(first_seconds=2.0), max_attempts=None),
@@ -56,16 +56,16 @@ class DeleteObject:
             settle_seconds=self._grace_seconds,
         )
 
-    async def run(self, payload: Payload) -> None:
-        """Delete the blob given by the payload {"blob_id": ...}. Raises `ShardsLeftError` or `Postponed`."""
+    async def run(self, payload: TaskPayload) -> None:
+        """Delete the blob given by the payload {"blob_id": ...}. Raises `ShardDeletionError` or `TaskPostponed`."""
         blob = await self._blobs.released_blob(UUID(payload["blob_id"]))
         if blob is None:
             return
         if self._is_held is not None and await self._is_held(blob.id):
-            raise Postponed("a backup still reads the blob", HELD_SECONDS)
+            raise TaskPostponed("a backup still reads the blob", HELD_SECONDS)
         await self._remove_shards(blob)
         hit("jobs.shards_removed")
-        await self._blobs.forget_blob(blob.id)
+        await self._blobs.delete_blob_row(blob.id)
         hit("jobs.blob_forgotten")
 
     async def _remove_shards(self, blob: BlobRecord) -> None:
@@ -74,4 +74,4 @@ class DeleteObject:
         if failures:
             metrics.SHARD_DELETES_FAILED.inc(len(failures))
             reasons = "; ".join(sorted({str(failure) for failure in failures.values()}))
-            raise ShardsLeftError(f"{len(failures)} of {len(blob.stores)} shards of {blob.id} remain: {reasons}")
+            raise ShardDeletionError(f"{len(failures)} of {len(blob.stores)} shards of {blob.id} remain: {reasons}")

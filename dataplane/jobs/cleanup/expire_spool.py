@@ -17,12 +17,12 @@ logger = logging.getLogger(__name__)
 EXPIRE_AFTER_SECONDS = 6 * 3600.0
 """The time after its last write at which a file is removed. Even the slowest client sends segments far more often."""
 
-EVERY_SECONDS = 3600.0
-PATIENCE_SECONDS = 300.0
+INTERVAL_SECONDS = 3600.0
+TIMEOUT_SECONDS = 300.0
 """The time that a run waits for its stores. A hung store is skipped until its pending scan returns."""
 
 
-class ExpireSpool:
+class SpoolCleanupJob:
     """A job that cleans the `tmp` directories of all stores concurrently.
 
     An unavailable store is retried on the next run, and a hung drive does not delay the others.
@@ -33,36 +33,36 @@ class ExpireSpool:
         store_paths: Sequence[Path],
         *,
         expire_after_seconds: float = EXPIRE_AFTER_SECONDS,
-        patience_seconds: float = PATIENCE_SECONDS,
+        timeout_seconds: float = TIMEOUT_SECONDS,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self._store_paths = store_paths
         self._expire_after_seconds = expire_after_seconds
-        self._patience_seconds = patience_seconds
+        self._timeout_seconds = timeout_seconds
         self._clock = clock
-        self._ahead_at_first_seconds = self._ahead_seconds()
+        self._initial_clock_offset = self._clock_offset()
         self._running: dict[Path, asyncio.Task[None]] = {}
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("expire-spool", self.run, EVERY_SECONDS)
+        return PeriodicJob("expire-spool", self.run, INTERVAL_SECONDS)
 
     async def run(self) -> None:
         # Compensate for forward jumps of the wall clock, which make files that are still being written look old.
-        jumped_seconds = max(0.0, self._ahead_seconds() - self._ahead_at_first_seconds)
+        jumped_seconds = max(0.0, self._clock_offset() - self._initial_clock_offset)
         deadline = self._clock.now().timestamp() - jumped_seconds - self._expire_after_seconds
         for path in self._store_paths:
             if path not in self._running:
                 self._running[path] = asyncio.create_task(_expire(path, deadline))
         if not self._running:
             return
-        done, hanging = await asyncio.wait(self._running.values(), timeout=self._patience_seconds)
+        done, hanging = await asyncio.wait(self._running.values(), timeout=self._timeout_seconds)
         self._running = {path: task for path, task in self._running.items() if task in hanging}
         for path in self._running:
             logger.warning("Cannot list the temporary files of a store", extra={"store": str(path)})
         for task in done:
             task.result()
 
-    def _ahead_seconds(self) -> float:
+    def _clock_offset(self) -> float:
         return self._clock.now().timestamp() - self._clock.monotonic()
 
 
@@ -75,18 +75,18 @@ async def _expire(store: Path, deadline: float) -> None:
 def _remove_older(directory: Path, deadline: float) -> int:
     """Remove files last modified before `deadline` and return their number. Missing files and stores are ignored."""
     removed = 0
-    for place, _, names in os.walk(directory, onerror=_say):
+    for folder, _, names in os.walk(directory, onerror=_log_error):
         for name in names:
-            file = Path(place, name)
+            file = Path(folder, name)
             try:
                 if file.lstat().st_mtime < deadline:
                     file.unlink()
                     removed += 1
             except OSError as error:
-                _say(error)
+                _log_error(error)
     return removed
 
 
-def _say(error: OSError) -> None:
+def _log_error(error: OSError) -> None:
     if not isinstance(error, FileNotFoundError):
         logger.warning("Cannot remove a temporary file", extra={"reason": str(error)})

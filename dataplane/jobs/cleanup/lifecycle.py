@@ -14,54 +14,54 @@ from typing import Protocol
 
 from dataplane.contracts.values import STORAGE_CLASSES, BucketRecord
 from dataplane.errors import NoSuchBucket
-from dataplane.jobs.scans.passes import PassKeeper, PassState, Progress
+from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration
 from dataplane.lifecycle.rules import (
     DAY_SECONDS,
     Calendar,
-    Due,
-    Subject,
-    due,
+    ExpiryAction,
+    LifecycleVersion,
+    due_action,
     is_colder,
     prefixes_of_uploads,
     prefixes_of_versions,
     storage_class_due,
     upload_expiry,
 )
-from dataplane.metadata.listings.inventory import Inventory, Place, UploadPlace
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
-from dataplane.metadata.versions.expiry import Change, ExpiryRows, Outcome, SeenVersion
-from dataplane.replication.rules import Replication
+from dataplane.metadata.listings.inventory import Inventory, InventoryCursor, UploadCursor
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
+from dataplane.metadata.versions.expiry import ExpiryRows, LifecycleChange, LifecycleOutcome, ScannedVersion
+from dataplane.replication.rules import ReplicationConfig
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
 NAME = "lifecycle"
-VERSIONS_AT_ONCE = 1000
+PAGE_SIZE = 1000
 """The number of versions per page. Without bodies, a page takes a few hundred kilobytes."""
-CHANGES_AT_ONCE = 32
+BATCH_SIZE = 32
 """The number of changes per transaction, which locks their keys for a few tens of milliseconds."""
-LOOK_EVERY_SECONDS = 60.0
-PASSES_OF_A_DAY = 24
+POLL_SECONDS = 60.0
+PASSES_PER_DAY = 24
 """The number of passes per day.
 
 Only the first pass after midnight scans every bucket, because that is when actions become due. The others handle rules
 changed since. If the length of a day is shortened, every pass scans every bucket.
 """
 
-CLOCKS_APART = timedelta(minutes=10)
+MAX_CLOCK_SKEW = timedelta(minutes=10)
 """The tolerated clock skew between nodes and databases.
 
 Actions become due at midnight on the database clock. The first daily pass is delayed by this amount, since starting too
 early would postpone them by a day.
 """
 
-NEWEST = 2**63 - 1
+MAX_ROW_ID = 2**63 - 1
 """A value greater than any row ID."""
 
 
-class BucketRules(Protocol):
+class LifecycleRuleSource(Protocol):
     """An uncached source of the lifecycle rules of the region's buckets."""
 
     async def first_from(
@@ -73,30 +73,30 @@ class BucketRules(Protocol):
         """
         ...
 
-    async def replication(self, bucket_id: int) -> Replication | None:
+    async def replication(self, bucket_id: int) -> ReplicationConfig | None:
         """Return the bucket's replication rules."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class LifecycleDependencies:
     """The data sources and calendar that the lifecycle job uses."""
 
-    rules: BucketRules
+    rules: LifecycleRuleSource
     versions: ExpiryRows
     inventory: Inventory
-    uploads: UploadUpkeep
+    uploads: UploadCleanup
     calendar: Calendar
 
 
-class Lifecycle:
-    def __init__(self, reach: Reach, passes: PassKeeper) -> None:
-        self._reach = reach
+class LifecycleJob:
+    def __init__(self, deps: LifecycleDependencies, passes: PassRunner) -> None:
+        self._deps = deps
         self._passes = passes
-        self._every_seconds = reach.calendar.day_seconds / PASSES_OF_A_DAY
+        self._every_seconds = deps.calendar.day_seconds / PASSES_PER_DAY
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob(NAME, self.run, min(LOOK_EVERY_SECONDS, max(1.0, self._every_seconds)))
+        return PeriodicJob(NAME, self.run, min(POLL_SECONDS, max(1.0, self._every_seconds)))
 
     async def run(self) -> None:
         """Start a pass if one is due, or resume the current one."""
@@ -109,23 +109,23 @@ class Lifecycle:
 
     def _changed_since(self, state: PassState) -> datetime | None:
         """Return the time since which rules must have changed to be included in this pass, or None for all rules."""
-        if state.last is None or state.began is None or self._reach.calendar.day_seconds != DAY_SECONDS:
+        if state.last is None or state.began is None or self._deps.calendar.day_seconds != DAY_SECONDS:
             return None
         if _period(state.last.began, DAY_SECONDS) < _period(state.began, DAY_SECONDS):
             return None
-        return datetime.fromtimestamp(state.last.began, UTC) - CLOCKS_APART
+        return datetime.fromtimestamp(state.last.began, UTC) - MAX_CLOCK_SKEW
 
-    async def _pass(self, progress: Progress) -> float | None:
+    async def _pass(self, progress: PassProgress) -> float | None:
         """Process buckets in ID order. The checkpoint is the bucket ID and the last completed key."""
         changed_since = self._changed_since(progress.state)
         number, _, key = progress.state.place.partition("/")
         bucket_id = int(number or 0)
-        while found := await self._reach.rules.first_from(bucket_id, changed_since):
+        while found := await self._deps.rules.first_from(bucket_id, changed_since):
             bucket, text = found
             if bucket.id != bucket_id:
                 bucket_id, key = bucket.id, ""
             try:
-                if not await BucketWalk(self._reach, progress, bucket, text).run(key):
+                if not await LifecycleScan(self._deps, progress, bucket, text).run(key):
                     key = ""
                     continue
             except NoSuchBucket:
@@ -138,14 +138,14 @@ class Lifecycle:
 
 
 def _period(moment: float, seconds: float) -> int:
-    return int((moment - CLOCKS_APART.total_seconds()) // seconds)
+    return int((moment - MAX_CLOCK_SKEW.total_seconds()) // seconds)
 
 
-class BucketWalk:
+class LifecycleScan:
     """A scan of one bucket with fixed rules and a fixed time. Actions that become due later wait for the next pass."""
 
-    def __init__(self, reach: Reach, progress: Progress, bucket: BucketRecord, text: str) -> None:
-        self._reach = reach
+    def __init__(self, deps: LifecycleDependencies, progress: PassProgress, bucket: BucketRecord, text: str) -> None:
+        self._deps = deps
         self._progress = progress
         self._bucket = bucket
         self._text = text
@@ -155,7 +155,7 @@ class BucketWalk:
 
     async def run(self, key: str = "") -> bool:
         """Apply the rules starting at `key`. Stop and return False if the rules change. Raises `NoSuchBucket`."""
-        now = await self._reach.versions.now()
+        now = await self._deps.versions.now()
         for prefix in prefixes_of_versions(self._rules):
             if (prefix >= key or key.startswith(prefix)) and not await self._versions(prefix, key, now):
                 return False
@@ -165,75 +165,73 @@ class BucketWalk:
         return True
 
     async def _versions(self, prefix: str, key: str, now: datetime) -> bool:
-        place = Place(key, NEWEST) if key.startswith(prefix) and key else None
+        cursor = InventoryCursor(key, MAX_ROW_ID) if key.startswith(prefix) and key else None
         history = KeyHistory()
-        while page := await self._reach.versions.versions(
-            self._bucket.id, prefix=prefix, place=place, limit=VERSIONS_AT_ONCE
-        ):
-            if not await self._still_so():
+        while page := await self._deps.versions.versions(self._bucket.id, prefix=prefix, place=cursor, limit=PAGE_SIZE):
+            if not await self._rules_unchanged():
                 return False
-            changes = [change for seen in page if (change := self._change(history, seen, now))]
-            await self._carry_out(await self._without_unreplicated(changes))
-            place = Place(page[-1].key, page[-1].row_id)
+            changes = [change for version in page if (change := self._change(history, version, now))]
+            await self._apply(await self._without_unreplicated(changes))
+            cursor = InventoryCursor(page[-1].key, page[-1].row_id)
             await self._progress.reached(f"{self._bucket.id}/{page[-1].key}")
         return True
 
-    async def _still_so(self) -> bool:
-        found = await self._reach.rules.first_from(self._bucket.id)
+    async def _rules_unchanged(self) -> bool:
+        found = await self._deps.rules.first_from(self._bucket.id)
         return found is not None and (found[0].id, found[1]) == (self._bucket.id, self._text)
 
-    def _change(self, history: KeyHistory, seen: SeenVersion, now: datetime) -> Change | None:
-        subject = history.subject(seen)
+    def _change(self, history: KeyHistory, version: ScannedVersion, now: datetime) -> LifecycleChange | None:
+        subject = history.subject(version)
         if subject is None:
             return None
-        action = due(self._rules, subject, now, self._reach.calendar)
-        if action is Due.EXPIRE or (action is Due.REMOVE and not seen.is_protected):
-            return Change(seen, for_good=action is Due.REMOVE)
+        action = due_action(self._rules, subject, now, self._deps.calendar)
+        if action is ExpiryAction.EXPIRE or (action is ExpiryAction.REMOVE and not version.is_protected):
+            return LifecycleChange(version, permanent=action is ExpiryAction.REMOVE)
         if action is not None:
-            self._count(Outcome.LOCKED.value)
+            self._count(LifecycleOutcome.LOCKED.value)
         storage_class = storage_class_due(
-            self._rules, subject, now, self._reach.calendar, archives_small_objects=self._archives_small_objects
+            self._rules, subject, now, self._deps.calendar, archives_small_objects=self._archives_small_objects
         )
-        if storage_class is None or not is_colder(storage_class, seen.storage_class or STORAGE_CLASSES[0]):
+        if storage_class is None or not is_colder(storage_class, version.storage_class or STORAGE_CLASSES[0]):
             return None
-        return Change(seen, storage_class=storage_class)
+        return LifecycleChange(version, storage_class=storage_class)
 
-    async def _without_unreplicated(self, changes: Sequence[Change]) -> Sequence[Change]:
+    async def _without_unreplicated(self, changes: Sequence[LifecycleChange]) -> Sequence[LifecycleChange]:
         """Leave out the changes of versions that a replication rule covers and that are pending or have failed."""
         if not any(change.seen.is_unreplicated for change in changes):
             return changes
-        replication = await self._reach.rules.replication(self._bucket.id)
+        replication = await self._deps.rules.replication(self._bucket.id)
         if replication is None:
             return changes
         allowed = []
         for change in changes:
-            seen = change.seen
-            if seen.is_unreplicated and replication.rules_for(
-                seen.key, seen.created, seen.tags or {}, marker=seen.delete_marker
+            version = change.seen
+            if version.is_unreplicated and replication.rules_for(
+                version.key, version.created, version.tags or {}, marker=version.delete_marker
             ):
                 self._count("unreplicated")
             else:
                 allowed.append(change)
         return allowed
 
-    async def _carry_out(self, changes: Sequence[Change]) -> None:
-        for start in range(0, len(changes), CHANGES_AT_ONCE):
-            batch = changes[start : start + CHANGES_AT_ONCE]
-            outcomes = await self._reach.versions.change(self._progress.lease, self._bucket, batch)
+    async def _apply(self, changes: Sequence[LifecycleChange]) -> None:
+        for start in range(0, len(changes), BATCH_SIZE):
+            batch = changes[start : start + BATCH_SIZE]
+            outcomes = await self._deps.versions.change(self._progress.lease, self._bucket, batch)
             for change, outcome in zip(batch, outcomes, strict=True):
-                self._count(_what(change) if outcome is Outcome.DONE else outcome.value)
+                self._count(_outcome_label(change) if outcome is LifecycleOutcome.DONE else outcome.value)
 
     async def _uploads(self, prefix: str, now: datetime) -> bool:
-        place: UploadPlace | None = None
-        while page := await self._reach.inventory.uploads(self._bucket.id, prefix=prefix, place=place):
-            if not await self._still_so():
+        cursor: UploadCursor | None = None
+        while page := await self._deps.inventory.uploads(self._bucket.id, prefix=prefix, place=cursor):
+            if not await self._rules_unchanged():
                 return False
             for upload in page:
-                expiry = upload_expiry(self._rules, upload.key, upload.created, self._reach.calendar)
+                expiry = upload_expiry(self._rules, upload.key, upload.created, self._deps.calendar)
                 if expiry is not None and expiry[0] <= now:
-                    aborted = await self._reach.uploads.abort(self._progress.lease, upload.row_id)
-                    self._count("upload" if aborted else Outcome.CHANGED.value)
-            place = UploadPlace(page[-1].key, page[-1].upload_id)
+                    aborted = await self._deps.uploads.abort(self._progress.lease, upload.row_id)
+                    self._count("upload" if aborted else LifecycleOutcome.CHANGED.value)
+            cursor = UploadCursor(page[-1].key, page[-1].upload_id)
         return True
 
     def _count(self, outcome: str) -> None:
@@ -241,7 +239,7 @@ class BucketWalk:
         metrics.LIFECYCLE.labels(outcome).inc()
 
 
-def _what(change: Change) -> str:
+def _outcome_label(change: LifecycleChange) -> str:
     if change.storage_class:
         return "moved"
     if change.seen.delete_marker:
@@ -256,30 +254,30 @@ class KeyHistory:
     """
 
     def __init__(self) -> None:
-        self._newer: SeenVersion | None = None
-        self._past_with_data = 0
+        self._newer: ScannedVersion | None = None
+        self._newer_noncurrent_count = 0
 
-    def subject(self, seen: SeenVersion) -> Subject | None:
+    def subject(self, version: ScannedVersion) -> LifecycleVersion | None:
         """Return the facts that rules need about a version.
 
         Return None for a noncurrent version whose successor was not seen, because its noncurrent age is unknown.
         """
-        newer, self._newer = self._newer, seen
+        newer, self._newer = self._newer, version
         # A current version can follow a newer one that was deleted between two pages.
-        if seen.is_current or newer is None or newer.key != seen.key:
-            newer, self._past_with_data = None, 0
-            if not seen.is_current:
+        if version.is_current or newer is None or newer.key != version.key:
+            newer, self._newer_noncurrent_count = None, 0
+            if not version.is_current:
                 return None
-        subject = Subject(
-            seen.key,
-            seen.size,
-            seen.created,
-            seen.tags or {},
-            seen.delete_marker,
-            seen.is_alone,
+        subject = LifecycleVersion(
+            version.key,
+            version.size,
+            version.created,
+            version.tags or {},
+            version.delete_marker,
+            version.is_alone,
             None if newer is None else newer.created,
-            self._past_with_data,
+            self._newer_noncurrent_count,
         )
-        if not seen.is_current and not seen.delete_marker:
-            self._past_with_data += 1
+        if not version.is_current and not version.delete_marker:
+            self._newer_noncurrent_count += 1
         return subject

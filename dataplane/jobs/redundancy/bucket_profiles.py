@@ -9,25 +9,25 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 from dataplane.erasure.profile import parse_profile
 from dataplane.tasks.lease_state import HeldLease
 
 _BUCKET = "bucket/"
 
 
-class Marks(Protocol):
+class ProfileMarker(Protocol):
     """The storage of blobs' wanted profiles, implemented by `dataplane.metadata.redundancy.profile_marks`."""
 
-    async def mark(self, lease: HeldLease, bucket_id: int, profile: Profile | None) -> None:
+    async def mark(self, lease: HeldLease, bucket_id: int, profile: ErasureProfile | None) -> None:
         """Set the wanted profile on the blobs of all versions in a bucket. Raises `LeaseLostError`."""
         ...
 
 
-class BucketProfiles:
+class BucketProfileTracker:
     """The per-process tracker of bucket profiles. `read` returns the region's explicit profiles by bucket ID."""
 
-    def __init__(self, read: Callable[[], Awaitable[Mapping[int, str]]], marks: Marks) -> None:
+    def __init__(self, read: Callable[[], Awaitable[Mapping[int, str]]], marks: ProfileMarker) -> None:
         self._read = read
         self._marks = marks
 

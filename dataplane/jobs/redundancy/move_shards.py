@@ -14,9 +14,9 @@ from typing import Protocol
 from uuid import UUID
 
 from dataplane.contracts.values import BlobRecord, RepairReason, StoreCondition, StoreRecord, StoreState
-from dataplane.jobs.redundancy.repair_plan import has_place
-from dataplane.jobs.scans.findings import Reports
-from dataplane.jobs.scans.passes import PassKeeper, PassState, Progress
+from dataplane.jobs.redundancy.repair_plan import has_destination
+from dataplane.jobs.scans.findings import DamageReporter
+from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
@@ -25,11 +25,11 @@ logger = logging.getLogger(__name__)
 MOVES = "moves"
 """The name of the region-wide pass and its lease."""
 
-LOOK_EVERY_SECONDS = 5.0
-BLOBS_AT_ONCE = 2000
-AGAIN_SECONDS = 5.0
+POLL_SECONDS = 5.0
+PAGE_SIZE = 2000
+REPEAT_SECONDS = 5.0
 """The minimum delay after a pass that found shards, or that started too early to be the final one."""
-AGAIN_FACTOR = 5.0
+REPEAT_FACTOR = 5.0
 """The delay before repeating a long pass, as a multiple of its duration."""
 INTERVAL_SECONDS = 6 * 3600.0
 """The delay after a pass that found nothing. A very slow write could still add a shard later."""
@@ -38,9 +38,9 @@ SETTLE_SECONDS = 10.0
 
 MAX_WAITING_REPAIRS = 20_000
 """The repair queue length at which the pass slows down, to avoid queuing a whole store at once."""
-ROOM_WAIT_SECONDS = 30.0
+QUEUE_WAIT_SECONDS = 30.0
 """The maximum wait per page for space in the queue, so that stuck repairs cannot block the pass forever."""
-ROOM_LOOK_SECONDS = 1.0
+QUEUE_POLL_SECONDS = 1.0
 
 _STUCK = "stuck"
 
@@ -71,11 +71,11 @@ class BlobPage(Protocol):
         ...
 
 
-class Writable(Protocol):
+class WritableStores(Protocol):
     async def writable(self, needed_bytes: int) -> list[StoreRecord]: ...
 
 
-class MoveShards:
+class EvacuationJob:
     """The job that evacuates stores.
 
     Each process has an instance, but only one runs the pass at a time. `on_empty` is called when a leaving store is
@@ -86,12 +86,12 @@ class MoveShards:
         self,
         rows: MoveRows,
         queue: WaitingRepairs,
-        transport: Writable,
+        transport: WritableStores,
         conditions: Callable[[], Mapping[int, StoreCondition]],
         on_empty: Callable[[int], Awaitable[None]],
         *,
-        reports: Reports,
-        passes: PassKeeper,
+        reports: DamageReporter,
+        passes: PassRunner,
     ) -> None:
         self._rows = rows
         self._queue = queue
@@ -101,30 +101,30 @@ class MoveShards:
         self._reports = reports
         self._passes = passes
         self._since: dict[int, float] = {}
-        self._told: set[tuple[int, str]] = set()
+        self._published: set[tuple[int, str]] = set()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob(MOVES, self.run, LOOK_EVERY_SECONDS)
+        return PeriodicJob(MOVES, self.run, POLL_SECONDS)
 
     async def run(self) -> None:
-        emptying = self._emptying()
-        if not emptying:
-            self._tell({})
+        draining = self._draining_stores()
+        if not draining:
+            self._publish_metrics({})
             return
-        wanted = {str(number): reason.value for number, reason in emptying.items()}
+        wanted = {str(number): reason.value for number, reason in draining.items()}
 
         def due(state: PassState) -> bool:
             return state.about != wanted or state.due(self._passes.now(), INTERVAL_SECONDS)
 
-        async def work(progress: Progress) -> float | None:
+        async def work(progress: PassProgress) -> float | None:
             if progress.state.about != wanted:
                 progress.state.place, progress.state.counts, progress.state.about = "", {}, wanted
-            return await self._work(progress, emptying)
+            return await self._work(progress, draining)
 
         state = await self._passes.run(MOVES, work, due=due)
-        self._tell(state.latest_counts)
+        self._publish_metrics(state.latest_counts)
 
-    def _emptying(self) -> dict[int, RepairReason]:
+    def _draining_stores(self) -> dict[int, RepairReason]:
         found = {}
         for number, condition in self._conditions().items():
             if condition.state is not StoreState.ACTIVE:
@@ -135,30 +135,30 @@ class MoveShards:
         self._since = {number: self._since.get(number, now) for number in found}
         return found
 
-    async def _work(self, progress: Progress, emptying: Mapping[int, RepairReason]) -> float | None:
+    async def _work(self, progress: PassProgress, draining: Mapping[int, RepairReason]) -> float | None:
         began = progress.state.began
         assert began is not None
-        place = progress.state.place
-        after = UUID(place) if place else None
-        while (page := await self._rows.blobs_on(emptying, after, BLOBS_AT_ONCE)).last is not None:
+        cursor = progress.state.place
+        after = UUID(cursor) if cursor else None
+        while (page := await self._rows.blobs_on(draining, after, PAGE_SIZE)).last is not None:
             usable = await self._usable()
             for blob in page.blobs:
-                self._report(progress, blob, emptying, usable)
+                self._report(progress, blob, draining, usable)
             after = page.last
             await progress.reached(str(after))
-            await self._wait_for_room()
-        return await self._end(progress.state.counts, began)
+            await self._wait_for_queue()
+        return await self._finish_pass(progress.state.counts, began)
 
     def _report(
-        self, progress: Progress, blob: BlobRecord, emptying: Mapping[int, RepairReason], usable: Collection[int]
+        self, progress: PassProgress, blob: BlobRecord, draining: Mapping[int, RepairReason], usable: Collection[int]
     ) -> None:
-        movable = has_place(blob, usable)
+        movable = has_destination(blob, usable)
         for index, number in enumerate(blob.stores):
-            if number not in emptying:
+            if number not in draining:
                 continue
             progress.count(str(number))
             if movable:
-                self._reports.report(blob.id, index, emptying[number], parity=blob.profile.m)
+                self._reports.report(blob.id, index, draining[number], parity=blob.profile.m)
             else:
                 progress.count(f"{number}/{_STUCK}")
 
@@ -167,17 +167,17 @@ class MoveShards:
         return [
             store.number
             for store in await self._transport.writable(0)
-            if (condition := conditions.get(store.number)) is None or condition.takes_shards
+            if (condition := conditions.get(store.number)) is None or condition.accepts_shards
         ]
 
-    async def _wait_for_room(self) -> None:
-        give_up_at = self._passes.monotonic() + ROOM_WAIT_SECONDS
+    async def _wait_for_queue(self) -> None:
+        give_up_at = self._passes.monotonic() + QUEUE_WAIT_SECONDS
         while await self._queue.waiting_repairs(MAX_WAITING_REPAIRS) >= MAX_WAITING_REPAIRS:
             if self._passes.monotonic() >= give_up_at:
                 return
-            await asyncio.sleep(ROOM_LOOK_SECONDS)
+            await asyncio.sleep(QUEUE_POLL_SECONDS)
 
-    async def _end(self, counts: Mapping[str, int], began: float) -> float | None:
+    async def _finish_pass(self, counts: Mapping[str, int], began: float) -> float | None:
         conditions = self._conditions()
         early = False
         for number, since in self._since.items():
@@ -191,14 +191,14 @@ class MoveShards:
             await self._on_empty(number)
         if not early and not counts:
             return None
-        return max(AGAIN_SECONDS, AGAIN_FACTOR * (self._passes.now() - began))
+        return max(REPEAT_SECONDS, REPEAT_FACTOR * (self._passes.now() - began))
 
-    def _tell(self, counts: Mapping[str, int]) -> None:
+    def _publish_metrics(self, counts: Mapping[str, int]) -> None:
         """Publish the remaining shard counts as metrics, resetting those that no longer appear to 0."""
         found: dict[tuple[int, str], int] = {}
         for name, count in counts.items():
             number, _, stuck = name.partition("/")
             found[int(number), stuck or "all"] = count
-        for place in self._told | found.keys():
-            metrics.REPAIR_LEAVING_SHARDS.labels(str(place[0]), place[1]).set(found.get(place, 0))
-        self._told |= found.keys()
+        for labels in self._published | found.keys():
+            metrics.REPAIR_LEAVING_SHARDS.labels(str(labels[0]), labels[1]).set(found.get(labels, 0))
+        self._published |= found.keys()

@@ -18,13 +18,13 @@ from typing import Protocol
 from uuid import UUID
 
 from dataplane.contracts.values import BlobRecord, StoreCondition, StoreRecord
-from dataplane.erasure.stripes import Stripes
-from dataplane.jobs.redundancy.bucket_profiles import BucketProfiles
-from dataplane.jobs.redundancy.recode import Recode
+from dataplane.erasure.stripes import StripeLayout
+from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
+from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
-from dataplane.jobs.scans.passes import PassInterrupted, PassKeeper, PassState, Progress
-from dataplane.placement.balance import better_places
+from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState
+from dataplane.placement.balance import rebalance_targets
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.shard_copy import copy_shard
@@ -38,7 +38,7 @@ logger = logging.getLogger(__name__)
 PROFILE = "profile"
 """The key in the pass state that records the best profile for the current stores."""
 
-LOOK_EVERY_SECONDS = 5.0
+POLL_SECONDS = 5.0
 REST_SECONDS = 15.0
 """The job's `PeriodicJob.rest_seconds`.
 
@@ -46,14 +46,14 @@ It must keep polling, because no database change marks the end of the settling p
 """
 SETTLE_SECONDS = 60.0
 """The time for which the stores must be unchanged before a pass starts, so that a restart moves nothing."""
-BLOBS_AT_ONCE = 500
+PAGE_SIZE = 500
 CONCURRENCY = 4
 """The number of blobs moved concurrently. The throttle limits the bandwidth."""
-AGAIN_SECONDS = 3600.0
+REPEAT_SECONDS = 3600.0
 """The delay before repeating a pass that left some blobs unfinished."""
 INTERVAL_SECONDS = 30 * 86400.0
 """The interval between passes while the stores are unchanged."""
-SHORT_SECONDS = 600.0
+OUTAGE_INTERVAL_SECONDS = 600.0
 """The minimum interval between passes triggered by brief store outages, during which writes used fewer stores."""
 
 
@@ -71,7 +71,7 @@ class BlobPages(Protocol):
     async def page(self, after: UUID | None, limit: int) -> Sequence[KnownBlob]: ...
 
 
-class ShardPlaces(Protocol):
+class ShardLocations(Protocol):
     """The storage of shard locations, implemented by `dataplane.metadata.redundancy.repair_rows`."""
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
@@ -79,7 +79,7 @@ class ShardPlaces(Protocol):
         ...
 
 
-class Rebalance:
+class RebalanceJob:
     """The rebalancing job. Each process has an instance, but only one runs the pass at a time.
 
     `wanted` enables the job and can be changed at any time. Without `recode`, blobs keep their profiles.
@@ -88,19 +88,19 @@ class Rebalance:
     def __init__(
         self,
         pages: BlobPages,
-        places: ShardPlaces,
+        places: ShardLocations,
         transport: ShardTransport,
         conditions: Callable[[], Mapping[int, StoreCondition]],
         throttle: Throttle,
         *,
-        passes: PassKeeper,
-        recode: Recode | None = None,
-        bucket_profiles: BucketProfiles | None = None,
+        passes: PassRunner,
+        recode: BlobRecoder | None = None,
+        bucket_profiles: BucketProfileTracker | None = None,
         wanted: bool = True,
         settle_seconds: float = SETTLE_SECONDS,
     ) -> None:
         self._pages = pages
-        self._places = places
+        self._locations = places
         self._transport = transport
         self._conditions = conditions
         self._throttle = throttle
@@ -111,60 +111,60 @@ class Rebalance:
         self._settle_seconds = settle_seconds
         self._seen: dict[str, str] = {}
         self._seen_since = 0.0
-        self._short_at = 0.0
+        self._last_outage_at = 0.0
         """The last time, in Unix seconds, that a store expected to be writable was not."""
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob(REBALANCE, self.run, LOOK_EVERY_SECONDS, REST_SECONDS)
+        return PeriodicJob(REBALANCE, self.run, POLL_SECONDS, REST_SECONDS)
 
     async def run(self) -> None:
         """Start a pass if the stores have changed, or resume the current one."""
         stores = self._stores()
-        await self._look_for_gaps(stores)
+        await self._check_outages(stores)
         if len(stores) < 2:
             self._seen = {}
             return
-        about = {str(store.number): f"{store.node_id}/{store.weight:.2g}" for store in stores}
+        topology = {str(store.number): f"{store.node_id}/{store.weight:.2g}" for store in stores}
         if self._recode is not None:
-            about[PROFILE] = ",".join(map(str, self._recode.fitting(stores)[:1]))
+            topology[PROFILE] = ",".join(map(str, self._recode.fitting(stores)[:1]))
         if self._bucket_profiles is not None:
-            about |= await self._bucket_profiles.now()
-        if about != self._seen:
-            self._seen, self._seen_since = about, self._passes.monotonic()
+            topology |= await self._bucket_profiles.now()
+        if topology != self._seen:
+            self._seen, self._seen_since = topology, self._passes.monotonic()
         if self._passes.monotonic() - self._seen_since < self._settle_seconds or not self.wanted:
             return
 
         def due(state: PassState) -> bool:
-            return state.about != about or state.due(self._passes.now(), INTERVAL_SECONDS) or self._was_short(state)
+            return state.about != topology or state.due(self._passes.now(), INTERVAL_SECONDS) or self._had_outage(state)
 
-        async def work(progress: Progress) -> float | None:
-            if progress.state.about != about:
+        async def work(progress: PassProgress) -> float | None:
+            if progress.state.about != topology:
                 if self._bucket_profiles is not None:
-                    await self._bucket_profiles.carry(progress.lease, progress.state.about, about)
-                progress.state.place, progress.state.counts, progress.state.about = "", {}, about
+                    await self._bucket_profiles.carry(progress.lease, progress.state.about, topology)
+                progress.state.place, progress.state.counts, progress.state.about = "", {}, topology
             return await self._work(progress, stores)
 
         await self._passes.run(REBALANCE, work, due=due)
 
-    async def _look_for_gaps(self, stores: Sequence[StoreRecord]) -> None:
+    async def _check_outages(self, stores: Sequence[StoreRecord]) -> None:
         live = {store.number for store in await self._transport.writable(0)}
         if not live.issuperset(store.number for store in stores):
-            self._short_at = self._passes.now()
+            self._last_outage_at = self._passes.now()
 
-    def _was_short(self, state: PassState) -> bool:
+    def _had_outage(self, state: PassState) -> bool:
         """Return whether blobs written since the last pass may have missed stores that are now available again."""
-        if self._recode is None or state.last is None or state.last.began > self._short_at:
+        if self._recode is None or state.last is None or state.last.began > self._last_outage_at:
             return False
         now = self._passes.now()
-        return now - self._short_at >= self._settle_seconds and now - state.last.ended >= SHORT_SECONDS
+        return now - self._last_outage_at >= self._settle_seconds and now - state.last.ended >= OUTAGE_INTERVAL_SECONDS
 
     def _stores(self) -> list[StoreRecord]:
-        return [each.record for each in self._conditions().values() if each.takes_shards and not each.away]
+        return [each.record for each in self._conditions().values() if each.accepts_shards and not each.away]
 
-    async def _work(self, progress: Progress, stores: Sequence[StoreRecord]) -> float | None:
-        place = progress.state.place
-        after = UUID(place) if place else None
-        while page := await self._pages.page(after, BLOBS_AT_ONCE):
+    async def _work(self, progress: PassProgress, stores: Sequence[StoreRecord]) -> float | None:
+        cursor = progress.state.place
+        after = UUID(cursor) if cursor else None
+        while page := await self._pages.page(after, PAGE_SIZE):
             await self._improve_all(progress, [known.blob for known in page if known.refs > 0], stores)
             if not self.wanted:
                 raise PassInterrupted("rebalancing is paused, or REBALANCE is off")
@@ -173,10 +173,10 @@ class Rebalance:
             await progress.reached(str(after))
             if {store.number for store in self._stores()} != {store.number for store in stores}:
                 raise PassInterrupted("the stores have changed; rebalancing restarts once they are stable")
-        return AGAIN_SECONDS if progress.state.counts.get("left") else None
+        return REPEAT_SECONDS if progress.state.counts.get("left") else None
 
     async def _improve_all(
-        self, progress: Progress, blobs: Iterable[BlobRecord], stores: Sequence[StoreRecord]
+        self, progress: PassProgress, blobs: Iterable[BlobRecord], stores: Sequence[StoreRecord]
     ) -> None:
         waiting = iter(blobs)
 
@@ -187,7 +187,7 @@ class Rebalance:
                 if self._recode is not None and (profiles := self._recode.better(blob, stores)):
                     done = await self._recode.run(progress.lease, blob, profiles, stores)
                     progress.count("recoded" if done else "left")
-                elif blob.profile.m and (better := better_places(blob, stores)):
+                elif blob.profile.m and (better := rebalance_targets(blob, stores)):
                     moved = await self._move(blob, better)
                     progress.count("moved", moved)
                     progress.count("left", len(better) - moved)
@@ -203,10 +203,10 @@ class Rebalance:
 
     async def _move(self, blob: BlobRecord, better: Mapping[int, int]) -> int:
         """Move shards to better stores and return how many moved. Shards that cannot be moved stay in place."""
-        roomy = {store.number for store in await self._transport.writable(Stripes.of(blob).shard_bytes)}
+        writable = {store.number for store in await self._transport.writable(StripeLayout.of(blob).shard_bytes)}
         moved = {}
         for index, number in better.items():
-            if number not in roomy:
+            if number not in writable:
                 continue
             try:
                 written = await copy_shard(self._transport, blob, index, number, pace=self._throttle.pace)
@@ -218,12 +218,12 @@ class Rebalance:
                 continue
             metrics.REBALANCE_WRITTEN_BYTES.inc(written)
             hit("jobs.repair_published")
-            placed = replace(blob, stores=_with(blob.stores, {index: number}))
+            placed = replace(blob, stores=_replace_stores(blob.stores, {index: number}))
             finding = await inspect_shard(self._transport, placed, index, full=True, pace=self._throttle.pace)
             if finding.state is ShardState.GOOD:
                 moved[index] = number
         # If the row has changed, the new files are orphans, which the sweep removes.
-        if not moved or not await self._places.move_shards(blob, _with(blob.stores, moved)):
+        if not moved or not await self._locations.move_shards(blob, _replace_stores(blob.stores, moved)):
             return 0
         hit("jobs.repair_row_changed")
         metrics.REBALANCE_MOVED_SHARDS.inc(len(moved))
@@ -231,5 +231,5 @@ class Rebalance:
         return len(moved)
 
 
-def _with(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[int, ...]:
+def _replace_stores(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[int, ...]:
     return tuple(changed.get(index, number) for index, number in enumerate(stores))

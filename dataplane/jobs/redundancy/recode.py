@@ -14,21 +14,21 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Protocol
 
-from dataplane.contracts.values import BlobRecord, Profile, StoreRecord
+from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreRecord
 from dataplane.crypto.envelope import Envelope
-from dataplane.crypto.keys import BrokenSeal
-from dataplane.erasure.stripes import Stripes
+from dataplane.crypto.keys import DecryptionError
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, OperationAborted
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.objects.digests import ContentHash
 from dataplane.placement.domains import domain_count, spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import recoded_id
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.rebuild import TooFewFragmentsError
-from dataplane.shards.recoding import Proof, recode_shards
-from dataplane.shards.store_selection import better_profiles, fitting_profiles
+from dataplane.shards.recoding import SegmentVerifier, recode_shards
+from dataplane.shards.store_selection import better_profiles, supported_profiles
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
@@ -53,7 +53,7 @@ class RecodeTable(Protocol):
         ...
 
 
-class Recode:
+class BlobRecoder:
     """The blob re-encoder. Each process has one instance."""
 
     def __init__(
@@ -63,7 +63,7 @@ class Recode:
         envelope: Envelope,
         throttle: Throttle,
         *,
-        floor: Profile | None = None,
+        floor: ErasureProfile | None = None,
         spare_bytes: int = SPARE_BYTES,
     ) -> None:
         """Create the re-encoder. `envelope` verifies data before encoding; `floor` is the region's minimum profile."""
@@ -74,46 +74,50 @@ class Recode:
         self._floor = floor
         self._spare_bytes = spare_bytes
         self._stores: Sequence[StoreRecord] = ()
-        self._known: dict[Profile | None, tuple[list[Profile], int]] = {}
+        self._cache: dict[ErasureProfile | None, tuple[list[ErasureProfile], int]] = {}
 
-    def fitting(self, stores: Sequence[StoreRecord]) -> list[Profile]:
+    def fitting(self, stores: Sequence[StoreRecord]) -> list[ErasureProfile]:
         """Return the default profiles that fit these stores, best first."""
         return self._fitting(stores, None)[0]
 
-    def better(self, blob: BlobRecord, stores: Sequence[StoreRecord]) -> list[Profile]:
+    def better(self, blob: BlobRecord, stores: Sequence[StoreRecord]) -> list[ErasureProfile]:
         """Return the profiles that would improve the blob, best first, or an empty list if there are none."""
         return better_profiles(blob.profile, *self._fitting(stores, blob.wanted_profile))
 
-    def _fitting(self, stores: Sequence[StoreRecord], wanted: Profile | None) -> tuple[list[Profile], int]:
+    def _fitting(
+        self, stores: Sequence[StoreRecord], wanted: ErasureProfile | None
+    ) -> tuple[list[ErasureProfile], int]:
         """Return the fitting profiles and the number of failure domains.
 
         The result is cached, because a pass checks millions of blobs against the same stores.
         """
         if stores is not self._stores:
-            self._stores, self._known = stores, {}
-        if wanted not in self._known:
-            fitting = fitting_profiles(stores, floor=self._floor, wanted=wanted)
-            self._known[wanted] = fitting, domain_count(stores)
-        return self._known[wanted]
+            self._stores, self._cache = stores, {}
+        if wanted not in self._cache:
+            fitting = supported_profiles(stores, floor=self._floor, wanted=wanted)
+            self._cache[wanted] = fitting, domain_count(stores)
+        return self._cache[wanted]
 
     async def run(
-        self, lease: HeldLease, blob: BlobRecord, profiles: Sequence[Profile], stores: Collection[StoreRecord]
+        self, lease: HeldLease, blob: BlobRecord, profiles: Sequence[ErasureProfile], stores: Collection[StoreRecord]
     ) -> bool:
         """Re-encode a blob with the first profile for which enough stores have space, and return whether it changed.
 
         Raises `LeaseLostError` or `MetadataUnavailable`.
         """
-        new = await self._placed(replace(blob, coded_as=recoded_id(blob.id)), profiles, stores)
+        new = await self._assign_stores(replace(blob, coded_as=recoded_id(blob.id)), profiles, stores)
         if new is None:
             return False
         try:
-            written = await recode_shards(self._transport, blob, new, prove=self._proof(blob), pace=self._throttle.pace)
-        except (ShardFailure, TooFewFragmentsError, BrokenSeal, EncryptionKeyMissing) as error:
-            self._say("Re-encoding failed", new, str(error))
+            written = await recode_shards(
+                self._transport, blob, new, verify=self._segment_verifier(blob), pace=self._throttle.pace
+            )
+        except (ShardFailure, TooFewFragmentsError, DecryptionError, EncryptionKeyMissing) as error:
+            self._log_failure("Re-encoding failed", new, str(error))
             return False
         metrics.RECODE_WRITTEN_BYTES.inc(written.bytes_written)
         hit("jobs.recode_published")
-        if not await self._is_whole(new) or not await self._change(lease, blob, new):
+        if not await self._verify_shards(new) or not await self._change(lease, blob, new):
             assert new.coded_as is not None
             await self._transport.delete(new.coded_as, dict(enumerate(new.stores)))
             return False
@@ -121,26 +125,26 @@ class Recode:
         metrics.RECODED_BLOBS.inc()
         return True
 
-    async def _placed(
-        self, new: BlobRecord, profiles: Sequence[Profile], stores: Collection[StoreRecord]
+    async def _assign_stores(
+        self, new: BlobRecord, profiles: Sequence[ErasureProfile], stores: Collection[StoreRecord]
     ) -> BlobRecord | None:
         """Return the blob with a profile and stores assigned, or None if too few stores have space."""
         wanted = {store.number for store in stores}
         for profile in profiles:
             new = replace(new, profile=profile)
-            needed_bytes = Stripes.of(new).shard_bytes + self._spare_bytes
-            roomy = [store for store in await self._transport.writable(needed_bytes) if store.number in wanted]
-            if domain_count(roomy) >= profile.shards:
-                chosen = spread(ranked(new.id.bytes, roomy), profile.shards)
+            needed_bytes = StripeLayout.of(new).shard_bytes + self._spare_bytes
+            writable = [store for store in await self._transport.writable(needed_bytes) if store.number in wanted]
+            if domain_count(writable) >= profile.shards:
+                chosen = spread(rank_stores(new.id.bytes, writable), profile.shards)
                 return replace(new, stores=tuple(store.number for store in chosen))
         return None
 
-    def _proof(self, blob: BlobRecord) -> Proof:
-        """Return a function that verifies the blob's segments and raises `BrokenSeal` on corruption.
+    def _segment_verifier(self, blob: BlobRecord) -> SegmentVerifier:
+        """Return a function that verifies the blob's segments and raises `DecryptionError` on corruption.
 
         Corrupt data must not replace the shards from which it might still be recovered.
         """
-        stripes = Stripes.of(blob)
+        stripes = StripeLayout.of(blob)
         if blob.encryption is not None:
             cipher = self._envelope.cipher(blob.encryption, blob.id.bytes)
 
@@ -153,16 +157,16 @@ class Recode:
         def hash_segment(segment: int, coded: bytes) -> None:
             content.update(coded)
             if stripes.is_last(segment) and blob.content_hash and content.digest() != blob.content_hash:
-                raise BrokenSeal("the bytes are not those that were stored: BLAKE3 mismatch")
+                raise DecryptionError("the bytes are not those that were stored: BLAKE3 mismatch")
 
         return hash_segment
 
-    async def _is_whole(self, new: BlobRecord) -> bool:
+    async def _verify_shards(self, new: BlobRecord) -> bool:
         """Read back all new shards and return whether they are intact."""
         for index in range(new.profile.shards):
             finding = await inspect_shard(self._transport, new, index, full=True, pace=self._throttle.pace)
             if finding.state is not ShardState.GOOD:
-                self._say("Verification of a re-encoded shard failed", new, finding.detail)
+                self._log_failure("Verification of a re-encoded shard failed", new, finding.detail)
                 return False
         return True
 
@@ -172,5 +176,5 @@ class Recode:
         except OperationAborted:
             return False
 
-    def _say(self, message: str, new: BlobRecord, reason: str) -> None:
+    def _log_failure(self, message: str, new: BlobRecord, reason: str) -> None:
         logger.warning(message, extra={"blob": str(new.id), "profile": str(new.profile), "reason": reason})

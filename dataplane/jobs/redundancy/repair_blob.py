@@ -16,18 +16,18 @@ from typing import Protocol
 from uuid import UUID
 
 from dataplane.contracts.values import BlobRecord, RepairReason, StoreCondition
-from dataplane.erasure.stripes import Stripes
-from dataplane.jobs.redundancy.repair_plan import RepairPlan, Unmet, plan_repair
+from dataplane.erasure.stripes import StripeLayout
+from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, plan_repair
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.fragments import TooFewFragmentsError
 from dataplane.shards.inspect import ShardFinding, ShardState, inspect_shard
 from dataplane.shards.rebuild import rebuild_shards
-from dataplane.tasks.registry import FailedWithPriority, Payload, TaskKind
+from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload
 from dataplane.tasks.rules import RetryPolicy
 from dataplane.telemetry import metrics
-from dataplane.transport.base import ShardTransport, StoreHasNoRoom
+from dataplane.transport.base import ShardTransport, StoreFull
 
 logger = logging.getLogger(__name__)
 
@@ -39,7 +39,7 @@ CONCURRENCY = 4
 MAX_ROUNDS = 4
 """The maximum number of rounds per attempt. A round is repeated if it finds new damage or loses a race for the row."""
 
-LONGEST_SECONDS = 3600.0
+TIMEOUT_SECONDS = 3600.0
 SLOWEST_BLOB_BYTES = 20 << 30
 """The total I/O needed to read, write and verify the largest possible part."""
 
@@ -47,7 +47,7 @@ SLOWEST_BLOB_BYTES = 20 << 30
 class RepairTable(Protocol):
     """The blob queries used by repair, implemented by `dataplane.metadata.redundancy.repair_rows`."""
 
-    async def living_blob(self, blob_id: UUID) -> BlobRecord | None: ...
+    async def live_blob(self, blob_id: UUID) -> BlobRecord | None: ...
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool: ...
 
@@ -60,7 +60,7 @@ class RepairIncomplete(FailedWithPriority):
     """
 
 
-class RepairBlob:
+class RepairHandler:
     """The per-process handler for repair tasks.
 
     `conditions` returns the current state of the region's stores. `wanted` enables repairs and can be changed at any
@@ -84,31 +84,31 @@ class RepairBlob:
         self._conditions = conditions
         self._throttle = throttle
         self.wanted = True
-        self._longest_seconds = max(LONGEST_SECONDS, CONCURRENCY * SLOWEST_BLOB_BYTES / bytes_per_second)
+        self._timeout_seconds = max(TIMEOUT_SECONDS, CONCURRENCY * SLOWEST_BLOB_BYTES / bytes_per_second)
 
-    def task_kind(self) -> TaskKind:
+    def task_kind(self) -> TaskDefinition:
         # Retry forever, because giving up would leave the object degraded and a store may return much later.
-        return TaskKind(
+        return TaskDefinition(
             KIND,
             self.run,
             retry=RetryPolicy(Backoff(first_seconds=2.0, factor=2.0, max_seconds=600.0), max_attempts=None),
             concurrency=CONCURRENCY,
-            longest_seconds=self._longest_seconds,
+            longest_seconds=self._timeout_seconds,
             wanted=lambda: self.wanted,
         )
 
-    async def run(self, payload: Payload) -> None:
+    async def run(self, payload: TaskPayload) -> None:
         """Repair the blob in the payload {"blob_id": ..., "shards": {"<index>": "<reason>"}}.
 
         Raises `RepairIncomplete` if any shard remains unrepaired.
         """
-        blob_id, suspects = UUID(payload["blob_id"]), _named(payload.get("shards"))
+        blob_id, suspects = UUID(payload["blob_id"]), _suspect_shards(payload.get("shards"))
         unwritten = _unwritten(payload.get("shards"))
         for _ in range(MAX_ROUNDS):
-            blob = await self._rows.living_blob(blob_id)
+            blob = await self._rows.live_blob(blob_id)
             if blob is None:
                 return
-            one_round = _Round(self, blob, suspects)
+            one_round = _RepairRound(self, blob, suspects)
             try:
                 await one_round.run()
             finally:
@@ -138,10 +138,10 @@ class RepairBlob:
         return self._conditions()
 
 
-class _Round:
+class _RepairRound:
     """One cycle of inspecting a blob and rebuilding its shards."""
 
-    def __init__(self, owner: RepairBlob, blob: BlobRecord, suspects: frozenset[int]) -> None:
+    def __init__(self, owner: RepairHandler, blob: BlobRecord, suspects: frozenset[int]) -> None:
         self._owner = owner
         self._blob = blob
         self._suspects = suspects
@@ -157,12 +157,12 @@ class _Round:
         return {index for index, finding in self._found.items() if finding.state is ShardState.MISSING}
 
     async def run(self) -> None:
-        await self._look()
+        await self._inspect()
         owner, blob = self._owner, self._blob
         states = {index: finding.state for index, finding in self._found.items()}
         # Bypass the cache, so that a drive that was just replaced receives its missing shard itself.
-        roomy = await owner.transport.writable(Stripes.of(blob).shard_bytes, fresh=True)
-        self._plan = plan_repair(blob, states, owner.conditions(), roomy)
+        writable = await owner.transport.writable(StripeLayout.of(blob).shard_bytes, fresh=True)
+        self._plan = plan_repair(blob, states, owner.conditions(), writable)
         targets = self._plan.targets(blob)
         if targets:
             await self._rebuild(targets)
@@ -188,8 +188,8 @@ class _Round:
             priority=spares if spares >= 0 else None,
         )
 
-    async def _look(self) -> None:
-        async def one(index: int) -> None:
+    async def _inspect(self) -> None:
+        async def inspect_one(index: int) -> None:
             self._found[index] = await inspect_shard(
                 self._owner.transport,
                 self._blob,
@@ -200,7 +200,7 @@ class _Round:
 
         async with asyncio.TaskGroup() as group:
             for index in range(len(self._blob.stores)):
-                group.create_task(one(index))
+                group.create_task(inspect_one(index))
 
     async def _rebuild(self, targets: Mapping[int, int]) -> None:
         bad = [index for index, finding in self._found.items() if finding.state is ShardState.CORRUPT]
@@ -214,20 +214,20 @@ class _Round:
                 on_damage=lambda _blob, index, _reason: self.met.add(index),
             )
         except TooFewFragmentsError:
-            self._plan.unmet |= dict.fromkeys(targets, Unmet.TOO_FEW_GOOD)
+            self._plan.unmet |= dict.fromkeys(targets, RepairFailureReason.TOO_FEW_GOOD)
             return
         metrics.REPAIR_READ_BYTES.inc(rebuilt.bytes_read)
         metrics.REPAIR_WRITTEN_BYTES.inc(rebuilt.bytes_written)
         hit("jobs.repair_published")
         for index, failure in rebuilt.failures.items():
-            full = isinstance(failure, StoreHasNoRoom)
-            self._plan.unmet[index] = Unmet.NO_ROOM if full else Unmet.STORE_FAILED
+            full = isinstance(failure, StoreFull)
+            self._plan.unmet[index] = RepairFailureReason.NO_ROOM if full else RepairFailureReason.STORE_FAILED
         await self._verify({index: number for index, number in targets.items() if index not in rebuilt.failures})
 
     async def _verify(self, written: Mapping[int, int]) -> None:
         """Verify the rebuilt shards, and record the new locations of the good ones that moved."""
         blob = self._blob
-        placed = replace(blob, stores=_with(blob.stores, written))
+        placed = replace(blob, stores=_replace_stores(blob.stores, written))
         moved: dict[int, int] = {}
         for index, number in written.items():
             finding = await inspect_shard(
@@ -238,10 +238,10 @@ class _Round:
                     "Verification of a rebuilt shard failed",
                     extra={"blob": str(blob.id), "shard": index, "store": number, "reason": finding.detail},
                 )
-                self._plan.unmet[index] = Unmet.UNVERIFIED
+                self._plan.unmet[index] = RepairFailureReason.UNVERIFIED
             elif number == blob.stores[index]:
                 metrics.REPAIR_SHARDS_REPAIRED.inc()
-                self._say(index, number)
+                self._log_rebuilt(index, number)
             else:
                 moved[index] = number
         if moved:
@@ -249,35 +249,35 @@ class _Round:
 
     async def _move(self, moved: Mapping[int, int]) -> None:
         blob = self._blob
-        if not await self._owner.rows.move_shards(blob, _with(blob.stores, moved)):
+        if not await self._owner.rows.move_shards(blob, _replace_stores(blob.stores, moved)):
             # The blob was deleted or moved concurrently. The new files are orphans, which the sweep removes.
             self.again = True
             return
         hit("jobs.repair_row_changed")
         metrics.REPAIR_SHARDS_MOVED.inc(len(moved))
         for index, number in moved.items():
-            self._say(index, number)
+            self._log_rebuilt(index, number)
         await self._remove_old(moved)
 
     async def _remove_old(self, moved: Mapping[int, int]) -> None:
         """Delete the old files of moved shards when it is safe. The orphan sweep removes any that remain."""
         blob = self._blob
-        still_there = sum(
+        remaining = sum(
             finding.state is ShardState.GOOD for index, finding in self._found.items() if index not in moved
         )
-        if still_there < blob.profile.k:
+        if remaining < blob.profile.k:
             return  # Reads that use the old row still need these files.
-        now = await self._owner.rows.living_blob(blob.id)
-        if now is None or now.shards_id != blob.shards_id:
+        current = await self._owner.rows.live_blob(blob.id)
+        if current is None or current.shards_id != blob.shards_id:
             return
-        old = {index: blob.stores[index] for index in moved if now.stores[index] != blob.stores[index]}
+        old = {index: blob.stores[index] for index in moved if current.stores[index] != blob.stores[index]}
         await self._owner.transport.delete(blob.shards_id, old)
 
-    def _say(self, index: int, number: int) -> None:
+    def _log_rebuilt(self, index: int, number: int) -> None:
         logger.info("Shard rebuilt", extra={"blob": str(self._blob.id), "shard": index, "store": number})
 
 
-def _with(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[int, ...]:
+def _replace_stores(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[int, ...]:
     return tuple(changed.get(index, number) for index, number in enumerate(stores))
 
 
@@ -288,7 +288,7 @@ def _unwritten(shards: object) -> frozenset[int]:
     return frozenset(int(index) for index, reason in shards.items() if reason == RepairReason.OWED)
 
 
-def _named(shards: object) -> frozenset[int]:
+def _suspect_shards(shards: object) -> frozenset[int]:
     """Return the reported shards that need a full read, which excludes those that only have to move."""
     if not isinstance(shards, Mapping):
         return frozenset()

@@ -6,24 +6,24 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from dataplane.contracts.values import RepairReason
-from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
-EVERY_SECONDS = 15.0
+INTERVAL_SECONDS = 15.0
 
 
-class WaitingShards(Protocol):
+class RepairBacklog(Protocol):
     """The counts of shards awaiting repair, implemented by `dataplane.metadata.redundancy.repair_rows`."""
 
     async def waiting_shards(self) -> Mapping[RepairReason, int]: ...
 
 
-class MeasureRepairs:
-    def __init__(self, rows: WaitingShards) -> None:
+class RepairMetricsJob:
+    def __init__(self, rows: RepairBacklog) -> None:
         self._rows = rows
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("measure-repairs", self.run, EVERY_SECONDS, UNCHANGED_REST_SECONDS)
+        return PeriodicJob("measure-repairs", self.run, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
 
     async def run(self) -> None:
         waiting = await self._rows.waiting_shards()

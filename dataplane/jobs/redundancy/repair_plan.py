@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 
 from dataplane.contracts.values import BlobRecord, StoreCondition, StoreRecord, StoreState
 from dataplane.placement.domains import spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 from dataplane.shards.inspect import ShardState
 
 
-class Unmet(enum.StrEnum):
+class RepairFailureReason(enum.StrEnum):
     """The reason why a shard was not repaired. The values are metric labels."""
 
     TOO_FEW_GOOD = "too_few_good"
@@ -33,7 +33,7 @@ class RepairPlan:
     in_place: list[int] = field(default_factory=list)
     moves: dict[int, int] = field(default_factory=dict)
     """The destination store numbers, by shard index."""
-    unmet: dict[int, Unmet] = field(default_factory=dict)
+    unmet: dict[int, RepairFailureReason] = field(default_factory=dict)
 
     def targets(self, blob: BlobRecord) -> dict[int, int]:
         return {index: blob.stores[index] for index in self.in_place} | self.moves
@@ -43,48 +43,51 @@ def plan_repair(
     blob: BlobRecord,
     found: Mapping[int, ShardState],
     conditions: Mapping[int, StoreCondition],
-    roomy: Sequence[StoreRecord],
+    writable: Sequence[StoreRecord],
 ) -> RepairPlan:
-    """Return a repair plan. `found` has each shard's state, and `roomy` lists the working stores with enough space."""
+    """Return a repair plan.
+
+    `found` has each shard's state, and `writable` lists the working stores with enough space.
+    """
     plan = RepairPlan()
-    usable = {store.number: store for store in roomy if _takes_shards(conditions.get(store.number))}
-    homeless: list[int] = []
+    usable = {store.number: store for store in writable if _accepts_shards(conditions.get(store.number))}
+    to_move: list[int] = []
     for index, number in enumerate(blob.stores):
         condition = conditions.get(number)
         state = found[index]
         if condition is not None and condition.state is not StoreState.ACTIVE:
-            homeless.append(index)
+            to_move.append(index)
         elif state is ShardState.UNREACHABLE:
             if condition is not None and condition.away:
-                homeless.append(index)
+                to_move.append(index)
             else:
-                plan.unmet[index] = Unmet.WAITING
+                plan.unmet[index] = RepairFailureReason.WAITING
         elif state is not ShardState.GOOD:
             if number in usable:
                 plan.in_place.append(index)
             else:
-                homeless.append(index)
+                to_move.append(index)
     # If there are too few destinations, lost shards take priority over those that only need to move.
-    homeless.sort(key=lambda index: found[index] is ShardState.GOOD)
-    places = _places(blob, homeless, conditions, list(usable.values()))
-    plan.moves = {index: store.number for index, store in zip(homeless, places, strict=False)}
-    plan.unmet |= dict.fromkeys(homeless[len(places) :], Unmet.NO_PLACE)
+    to_move.sort(key=lambda index: found[index] is ShardState.GOOD)
+    destinations = _choose_destinations(blob, to_move, conditions, list(usable.values()))
+    plan.moves = {index: store.number for index, store in zip(to_move, destinations, strict=False)}
+    plan.unmet |= dict.fromkeys(to_move[len(destinations) :], RepairFailureReason.NO_PLACE)
     return plan
 
 
-def has_place(blob: BlobRecord, usable: Collection[int]) -> bool:
+def has_destination(blob: BlobRecord, usable: Collection[int]) -> bool:
     """Return whether any of the `usable` stores holds no shard of the blob."""
     return any(number not in blob.stores for number in usable)
 
 
-def _takes_shards(condition: StoreCondition | None) -> bool:
-    return condition is None or condition.takes_shards
+def _accepts_shards(condition: StoreCondition | None) -> bool:
+    return condition is None or condition.accepts_shards
 
 
-def _places(
-    blob: BlobRecord, homeless: Sequence[int], conditions: Mapping[int, StoreCondition], usable: Sequence[StoreRecord]
+def _choose_destinations(
+    blob: BlobRecord, to_move: Sequence[int], conditions: Mapping[int, StoreCondition], usable: Sequence[StoreRecord]
 ) -> list[StoreRecord]:
-    staying = {number for index, number in enumerate(blob.stores) if index not in homeless}
+    staying = {number for index, number in enumerate(blob.stores) if index not in to_move}
     taken = [condition.record for number, condition in conditions.items() if number in staying]
     free = [store for store in usable if store.number not in blob.stores]
-    return spread(ranked(blob.id.bytes, free), len(homeless), taken)
+    return spread(rank_stores(blob.id.bytes, free), len(to_move), taken)

@@ -25,9 +25,9 @@ logger = logging.getLogger(__name__)
 MAX_BLOBS = 10_000
 """The maximum number of buffered blobs, which take about 4 MiB."""
 BATCH_BLOBS = 500
-GATHER_SECONDS = 0.1
+BATCH_DELAY_SECONDS = 0.1
 """The time that the first report waits for more, since a read often finds several bad shards in one blob."""
-REMEMBER_SECONDS = 10.0
+DEDUP_SECONDS = 10.0
 """The time for which duplicate reports are ignored, since a hot object is read many times before its repair."""
 RETRY_SECONDS = 2.0
 CLOSE_SECONDS = 2.0
@@ -65,16 +65,16 @@ class RepairQueue:
         sink: RepairSink,
         *,
         max_blobs: int = MAX_BLOBS,
-        gather_seconds: float = GATHER_SECONDS,
-        remember_seconds: float = REMEMBER_SECONDS,
+        gather_seconds: float = BATCH_DELAY_SECONDS,
+        dedup_seconds: float = DEDUP_SECONDS,
         retry_seconds: float = RETRY_SECONDS,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """Create the buffer. Sweeps visit each shard once, so they set `remember_seconds` to 0."""
+        """Create the buffer. Sweeps visit each shard once, so they set `dedup_seconds` to 0."""
         self._sink = sink
         self._max_blobs = max_blobs
         self._gather_seconds = gather_seconds
-        self._remember_seconds = remember_seconds
+        self._dedup_seconds = dedup_seconds
         self._retry_seconds = retry_seconds
         self._clock = clock
         self._pending: OrderedDict[UUID, _Pending] = OrderedDict()
@@ -90,7 +90,7 @@ class RepairQueue:
 
     def report(self, blob_id: UUID, index: int, reason: RepairReason, *, parity: int = 0) -> None:
         """Report a missing or corrupt shard. `parity` is the number of losses that the blob's profile tolerates."""
-        if self._just_reported(blob_id, index):
+        if self._recently_reported(blob_id, index):
             return
         known = self._pending.get(blob_id)
         if known is None:
@@ -99,7 +99,7 @@ class RepairQueue:
                 return
             known = self._pending[blob_id] = _Pending(parity)
         known.shards[index] = reason
-        self._remember(blob_id, index)
+        self._record_report(blob_id, index)
         metrics.REPAIR_REPORTS.labels(reason.value).inc()
         if self._sender is None:
             self._sender = asyncio.get_running_loop().create_task(self._send_all(), name="repair reports")
@@ -138,14 +138,14 @@ class RepairQueue:
             self._sender = None
 
     async def _send_batch(self) -> None:
-        taken = [self._pending.popitem(last=False) for _ in range(min(BATCH_BLOBS, len(self._pending)))]
-        if not taken:
+        batch = [self._pending.popitem(last=False) for _ in range(min(BATCH_BLOBS, len(self._pending)))]
+        if not batch:
             return
-        requests = [RepairRequest(blob_id, each.shards, self._spares(blob_id, each)) for blob_id, each in taken]
+        requests = [RepairRequest(blob_id, each.shards, self._spares(blob_id, each)) for blob_id, each in batch]
         try:
             await self._sink.request_repairs(requests)
         except BaseException:
-            self._take_back(taken)
+            self._requeue(batch)
             raise
 
     def _spares(self, blob_id: UUID, reported: _Pending) -> int:
@@ -153,22 +153,22 @@ class RepairQueue:
         lost = sum(index in reported.shards or (blob_id, index) in self._reported for index in range(MAX_SHARDS))
         return max(0, reported.parity - lost)
 
-    def _take_back(self, taken: Sequence[tuple[UUID, _Pending]]) -> None:
-        for blob_id, each in reversed(taken):
+    def _requeue(self, batch: Sequence[tuple[UUID, _Pending]]) -> None:
+        for blob_id, each in reversed(batch):
             with contextlib.suppress(KeyError):
                 each.shards |= self._pending.pop(blob_id).shards
             self._pending[blob_id] = each
             self._pending.move_to_end(blob_id, last=False)
 
-    def _just_reported(self, blob_id: UUID, index: int) -> bool:
+    def _recently_reported(self, blob_id: UUID, index: int) -> bool:
         until = self._reported.get((blob_id, index))
         return until is not None and self._clock.monotonic() < until
 
-    def _remember(self, blob_id: UUID, index: int) -> None:
-        if self._remember_seconds <= 0:
+    def _record_report(self, blob_id: UUID, index: int) -> None:
+        if self._dedup_seconds <= 0:
             return
         now = self._clock.monotonic()
-        self._reported[blob_id, index] = now + self._remember_seconds
+        self._reported[blob_id, index] = now + self._dedup_seconds
         self._reported.move_to_end((blob_id, index))
         while self._reported:
             oldest, until = next(iter(self._reported.items()))

@@ -9,7 +9,7 @@ from uuid import UUID
 from dataplane.contracts.values import BlobRecord, RepairReason
 from dataplane.shards.inspect import ShardState
 
-REASONS: Mapping[ShardState, RepairReason] = {
+REPAIR_REASONS: Mapping[ShardState, RepairReason] = {
     ShardState.MISSING: RepairReason.MISSING,
     ShardState.CORRUPT: RepairReason.CORRUPT,
 }
@@ -38,7 +38,7 @@ class BlobRows(Protocol):
         ...
 
 
-class Reports(Protocol):
+class DamageReporter(Protocol):
     """A recipient of damage reports, implemented by `dataplane.jobs.redundancy.repair_queue.RepairQueue`."""
 
     def report(self, blob_id: UUID, index: int, reason: RepairReason, *, parity: int = 0) -> None:

@@ -17,29 +17,29 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.erasure.stripes import Stripes
-from dataplane.jobs.scans.findings import REASONS, BlobRows, KnownBlob, Reports
+from dataplane.erasure.stripes import StripeLayout
+from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import LOSSES
-from dataplane.jobs.scans.passes import LOOK_EVERY_SECONDS, PassKeeper, PassState, Progress
-from dataplane.shards.inspect import ShardState, state_of
+from dataplane.jobs.scans.passes import POLL_SECONDS, PassProgress, PassRunner, PassState
+from dataplane.shards.inspect import ShardState, failure_state
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardName, ShardTransport, StoreFailed
 
 logger = logging.getLogger(__name__)
 
-BLOBS_AT_ONCE = 100
+BLOBS_PER_PAGE = 100
 
-AGAIN_SECONDS = 300.0
+RECHECK_SECONDS = 300.0
 """The delay before repeating a sweep that found damage, to confirm the repair."""
 
 MAX_WAITING_REPAIRS = 50_000
 """The repair queue length at which the sweep slows down, so that an empty drive does not flood the queue."""
-ROOM_WAIT_SECONDS = 30.0
+QUEUE_WAIT_SECONDS = 30.0
 """The maximum wait per page for space in the queue, so that stuck repairs cannot hide other losses."""
-ROOM_LOOK_SECONDS = 1.0
+QUEUE_POLL_SECONDS = 1.0
 
-AWAY_SECONDS = 60.0
+SKIP_STORE_SECONDS = 60.0
 """The time for which an unresponsive store is skipped, so that a hung drive does not stall every page."""
 
 
@@ -48,7 +48,7 @@ class LossRows(BlobRows, Protocol):
         """Return the next page of blobs in ID order."""
         ...
 
-    async def delete_again(self, blob_ids: Sequence[UUID]) -> int:
+    async def requeue_deletion(self, blob_ids: Sequence[UUID]) -> int:
         """Queue a deletion task for each unreferenced blob that lacks one, and return their number."""
         ...
 
@@ -57,7 +57,7 @@ class LossRows(BlobRows, Protocol):
         ...
 
 
-Marks = Callable[[], Awaitable[Mapping[int, str]]]
+StoreMarkerSource = Callable[[], Awaitable[Mapping[int, str]]]
 """A function that returns a marker per store number.
 
 A marker changes when the store is recreated or replaced, or its availability changes.
@@ -71,10 +71,10 @@ class LossSweep:
         self,
         transport: ShardTransport,
         rows: LossRows,
-        marks: Marks,
+        marks: StoreMarkerSource,
         *,
-        reports: Reports,
-        passes: PassKeeper,
+        reports: DamageReporter,
+        passes: PassRunner,
         interval_seconds: float,
     ) -> None:
         self._transport = transport
@@ -83,10 +83,10 @@ class LossSweep:
         self._reports = reports
         self._passes = passes
         self._interval_seconds = interval_seconds
-        self._told: set[tuple[int, str]] = set()
+        self._reported_labels: set[tuple[int, str]] = set()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob(LOSSES, self.run, min(LOOK_EVERY_SECONDS, self._interval_seconds))
+        return PeriodicJob(LOSSES, self.run, min(POLL_SECONDS, self._interval_seconds))
 
     async def run(self) -> None:
         """Start a sweep if one is due, or resume the current one."""
@@ -95,24 +95,24 @@ class LossSweep:
         def due(state: PassState) -> bool:
             return state.due(self._passes.now(), self._interval_seconds) or _changed(state, marks)
 
-        async def work(progress: Progress) -> float | None:
+        async def work(progress: PassProgress) -> float | None:
             if _changed(progress.state, marks):
                 # The stores have changed since the sweep began, so it starts over.
                 progress.state.place, progress.state.counts = "", {}
                 progress.state.about |= marks
             await LossSearch(self._transport, self._rows, self._reports, self._passes.monotonic).run(progress)
-            return AGAIN_SECONDS if any("/" in name for name in progress.state.counts) else None
+            return RECHECK_SECONDS if any("/" in name for name in progress.state.counts) else None
 
-        self._tell(await self._passes.run(LOSSES, work, due=due))
+        self._update_metrics(await self._passes.run(LOSSES, work, due=due))
 
-    def _tell(self, state: PassState) -> None:
+    def _update_metrics(self, state: PassState) -> None:
         if state.last is None:
             return
         metrics.SWEEP_LAST_END.labels(LOSSES).set(state.last.ended)
         lost = {_store_and_state(name): number for name, number in state.last.counts.items() if "/" in name}
-        for place in self._told | lost.keys():
+        for place in self._reported_labels | lost.keys():
             metrics.SWEEP_LOST_SHARDS.labels(str(place[0]), place[1]).set(lost.get(place, 0))
-        self._told |= lost.keys()
+        self._reported_labels |= lost.keys()
         states = Counter({state.value: 0 for state in ShardState})
         for (_, state_name), number in lost.items():
             states[state_name] += number
@@ -128,7 +128,7 @@ class LossSearch:
         self,
         transport: ShardTransport,
         rows: LossRows,
-        reports: Reports,
+        reports: DamageReporter,
         monotonic: Callable[[], float],
         *,
         only_store: int | None = None,
@@ -138,20 +138,20 @@ class LossSearch:
         self._reports = reports
         self._monotonic = monotonic
         self._only_store = only_store
-        self._away: dict[int, float] = {}
+        self._skip_until: dict[int, float] = {}
 
-    async def run(self, progress: Progress) -> None:
+    async def run(self, progress: PassProgress) -> None:
         """Continue the search from the checkpoint in `progress` to the last blob."""
         place = progress.state.place
         after = UUID(place) if place else None
-        while page := await self._rows.page(after, BLOBS_AT_ONCE):
-            await self._look_at(progress, [known for known in page if known.refs > 0])
+        while page := await self._rows.page(after, BLOBS_PER_PAGE):
+            await self._check_page(progress, [known for known in page if known.refs > 0])
             if self._only_store is None:
-                await self._delete_again(progress, [known.blob.id for known in page if known.refs == 0])
+                await self._requeue_deletion(progress, [known.blob.id for known in page if known.refs == 0])
             after = page[-1].blob.id
             await progress.reached(str(after))
 
-    async def _look_at(self, progress: Progress, page: Sequence[KnownBlob]) -> None:
+    async def _check_page(self, progress: PassProgress, page: Sequence[KnownBlob]) -> None:
         names = [
             (known.blob.shards_id, index, store)
             for known in page
@@ -159,17 +159,17 @@ class LossSearch:
             if self._only_store in (None, store)
         ]
         found = await self._states(page, names)
-        bad = [name for name in names if found[name] in REASONS]
+        bad = [name for name in names if found[name] in REPAIR_REASONS]
         # Reload the rows, since the blobs may have been deleted, moved or repaired in the meantime.
         now = await self._rows.blobs(list({name[0] for name in bad}))
         for name in names:
             shards_id, index, store = name
             state = found[name]
-            if state in REASONS:
+            if state in REPAIR_REASONS:
                 known = now.get(shards_id)
                 if known is None or known.refs == 0 or not known.names(store, index):
                     continue
-                self._reports.report(known.blob.id, index, REASONS[state], parity=known.blob.profile.m)
+                self._reports.report(known.blob.id, index, REPAIR_REASONS[state], parity=known.blob.profile.m)
             progress.count("shards")
             if state is not ShardState.GOOD:
                 progress.count(f"{store}/{state.value}")
@@ -177,33 +177,33 @@ class LossSearch:
             stores = Counter(name[2] for name in bad)
             logger.warning("Shards are missing or truncated", extra={"shards": len(bad), "stores": dict(stores)})
             await progress.settle()
-            await self._wait_for_room()
+            await self._wait_for_queue_space()
 
-    async def _wait_for_room(self) -> None:
-        give_up_at = self._monotonic() + ROOM_WAIT_SECONDS
+    async def _wait_for_queue_space(self) -> None:
+        give_up_at = self._monotonic() + QUEUE_WAIT_SECONDS
         while await self._rows.waiting_repairs(MAX_WAITING_REPAIRS) >= MAX_WAITING_REPAIRS:
             if self._monotonic() >= give_up_at:
                 return
-            await asyncio.sleep(ROOM_LOOK_SECONDS)
+            await asyncio.sleep(QUEUE_POLL_SECONDS)
 
     async def _states(self, page: Sequence[KnownBlob], names: Sequence[ShardName]) -> dict[ShardName, ShardState]:
         clock = self._monotonic()
-        asked = [name for name in names if self._away.get(name[2], clock) <= clock]
+        queried = [name for name in names if self._skip_until.get(name[2], clock) <= clock]
         states = dict.fromkeys(names, ShardState.UNREACHABLE)
-        whole = {known.blob.shards_id: Stripes.of(known.blob).shard_bytes for known in page}
-        for name, length in zip(asked, await self._transport.lengths(asked), strict=True):
+        expected_bytes = {known.blob.shards_id: StripeLayout.of(known.blob).shard_bytes for known in page}
+        for name, length in zip(queried, await self._transport.lengths(queried), strict=True):
             if isinstance(length, StoreFailed):
-                self._away[name[2]] = self._monotonic() + AWAY_SECONDS
+                self._skip_until[name[2]] = self._monotonic() + SKIP_STORE_SECONDS
             if isinstance(length, ShardFailure):
-                states[name] = state_of(length)
+                states[name] = failure_state(length)
             else:
-                states[name] = ShardState.GOOD if length == whole[name[0]] else ShardState.CORRUPT
+                states[name] = ShardState.GOOD if length == expected_bytes[name[0]] else ShardState.CORRUPT
         return states
 
-    async def _delete_again(self, progress: Progress, blob_ids: Sequence[UUID]) -> None:
+    async def _requeue_deletion(self, progress: PassProgress, blob_ids: Sequence[UUID]) -> None:
         if not blob_ids:
             return
-        lacking = await self._rows.delete_again(blob_ids)
+        lacking = await self._rows.requeue_deletion(blob_ids)
         if lacking:
             progress.count("undeleted", lacking)
             metrics.SWEEP_UNDELETED_BLOBS.inc(lacking)

@@ -20,7 +20,7 @@ _UUID_TIME_SHIFT = 80
 
 
 @dataclass(slots=True)
-class Suspects:
+class OrphanCandidates:
     """The files in one batch that are candidates for removal."""
 
     unknown: list[FoundShard] = field(default_factory=list)
@@ -29,7 +29,7 @@ class Suspects:
     """The shards of unreferenced blobs, found on a store that their row does not list for them."""
     misplaced: list[tuple[FoundShard, KnownBlob]] = field(default_factory=list)
     """The shards of live blobs whose rows assign them to another store."""
-    left_alone: Counter[str] = field(default_factory=Counter)
+    skipped: Counter[str] = field(default_factory=Counter)
     """The number of files that are not candidates, by reason."""
 
 
@@ -47,28 +47,28 @@ class OrphanRules:
         """Return whether there are more orphans than crashes could explain, which suggests lost database rows."""
         return orphans > self.limit_files and orphans * 100 > files * self.limit_percent
 
-    def sort_out(
+    def classify(
         self,
-        homeless: Iterable[tuple[FoundShard, KnownBlob | None]],
+        unassigned: Iterable[tuple[FoundShard, KnownBlob | None]],
         changed_at: Mapping[str, float | None],
         now: float,
-    ) -> Suspects:
-        """Classify `homeless`, the shards that have no row or whose row does not assign them to this store.
+    ) -> OrphanCandidates:
+        """Classify `unassigned`, the shards that have no row or whose row does not assign them to this store.
 
         `changed_at` maps names to their last change times. It has None for entries that are not files, and omits files
         that have disappeared.
         """
-        found = Suspects()
-        for shard, row in homeless:
+        found = OrphanCandidates()
+        for shard, row in unassigned:
             if shard.name not in changed_at:
                 continue
             changed = changed_at[shard.name]
             if changed is None or (row is not None and row.refs > 0 and shard.index >= len(row.blob.stores)):
-                found.left_alone["strange"] += 1
+                found.skipped["strange"] += 1
             elif now - changed < self.grace_seconds:
-                found.left_alone["young"] += 1
+                found.skipped["young"] += 1
             elif row is None and self.is_foreign(shard.blob_id):
-                found.left_alone["foreign"] += 1
+                found.skipped["foreign"] += 1
             elif row is None:
                 found.unknown.append(shard)
             elif row.refs == 0:

@@ -30,32 +30,32 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol, TypeVar
 from uuid import UUID
 
-from dataplane.jobs.scans.findings import REASONS, BlobRows, KnownBlob, Reports
-from dataplane.jobs.scans.orphan_rules import OrphanRules, Suspects
+from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
+from dataplane.jobs.scans.orphan_rules import OrphanCandidates, OrphanRules
 from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS, orphans_name
-from dataplane.jobs.scans.passes import PassInterrupted, PassKeeper, PassState, Progress, store_pass_job
+from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState, store_pass_job
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.snapshot_ids import is_snapshot_id
-from dataplane.shards.sweep_mark import raise_mark, read_mark
-from dataplane.shards.walk import FoundShard, StoreWalk, in_bunches, parse_shard
+from dataplane.shards.sweep_mark import advance_mark, read_mark
+from dataplane.shards.walk import FoundShard, StoreWalk, batched, parse_shard
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
-from dataplane.transport.background_executor import QuietLane
+from dataplane.transport.background_executor import BackgroundExecutor
 from dataplane.transport.base import ShardTransport, StoreFailed
 
 logger = logging.getLogger(__name__)
 
 Result = TypeVar("Result")
 
-NAMES_AT_ONCE = 1000
+NAMES_PER_BATCH = 1000
 
-AGAIN_SECONDS = 300.0
+RECHECK_SECONDS = 300.0
 """The delay after a pass that left a misplaced file, which allows time for its shard to be repaired."""
 
 MIN_BARRED_SECONDS = 60.0
 
-LEFT_BEHIND = ("young", "held", "foreign", "misplaced", "stuck", "strange")
+SKIP_REASONS = ("young", "held", "foreign", "misplaced", "stuck", "strange")
 """The reasons why an unexpected file was not removed. They are used as metric labels."""
 
 _REMOVING = "remove"
@@ -74,7 +74,7 @@ def held_state() -> PassState:
     return PassState(about={_ROLLED_BACK: "yes"})
 
 
-Visit = Callable[[Progress, str, Suspects], Awaitable[None]]
+BatchVisitor = Callable[[PassProgress, str, OrphanCandidates], Awaitable[None]]
 
 
 class OrphanSweep:
@@ -83,18 +83,18 @@ class OrphanSweep:
     def __init__(
         self,
         store: StoreDirectory,
-        lane: QuietLane,
+        lane: BackgroundExecutor,
         rows: OrphanRows,
         *,
-        reports: Reports,
+        reports: DamageReporter,
         transport: ShardTransport,
-        passes: PassKeeper,
+        passes: PassRunner,
         rules: OrphanRules,
         interval_seconds: float,
     ) -> None:
         self._store = store
         self._walk = StoreWalk(store.path)
-        self._lane = lane
+        self._executor = lane
         self._rows = rows
         self._reports = reports
         self._transport = transport
@@ -113,17 +113,17 @@ class OrphanSweep:
         state = await self._passes.run(
             self._name, self._work, due=lambda state: state.due(self._passes.now(), self._interval_seconds)
         )
-        self._tell(state)
-        await self._mark(state)
+        self._update_metrics(state)
+        await self._record_sweep(state)
 
-    def _tell(self, state: PassState) -> None:
+    def _update_metrics(self, state: PassState) -> None:
         if state.last is None:
             return
         metrics.SWEEP_LAST_END.labels(self._name).set(state.last.ended)
-        for kind in LEFT_BEHIND:
+        for kind in SKIP_REASONS:
             metrics.ORPHAN_FILES.labels(self._label, kind).set(state.last.counts.get(kind, 0))
 
-    async def _mark(self, state: PassState) -> None:
+    async def _record_sweep(self, state: PassState) -> None:
         """Record the last sweep on the store.
 
         This follows the database update, so the store's record is never ahead.
@@ -132,25 +132,25 @@ class OrphanSweep:
             return
         ended = state.last.ended
         try:
-            await self._in_store(lambda: raise_mark(self._store.path, ended))
+            await self._in_store(lambda: advance_mark(self._store.path, ended))
         except PassInterrupted as error:
             logger.warning("Cannot record the sweep on its store", extra={"reason": str(error)})
         self._marked = ended
 
-    async def _work(self, progress: Progress) -> float | None:
+    async def _work(self, progress: PassProgress) -> float | None:
         state = progress.state
         if state.phase != _REMOVING:
-            await self._look_back(state)
+            await self._detect_rollback(state)
             await self._walk_through(progress, self._count)
             if not self._anything_to_remove(progress):
-                return self._next_wanted(progress)
+                return self._next_delay(progress)
             # The removal phase counts the skipped files again.
             state.counts = {}
             await progress.begin_phase(_REMOVING)
         await self._walk_through(progress, self._remove)
-        return self._next_wanted(progress)
+        return self._next_delay(progress)
 
-    async def _look_back(self, state: PassState) -> None:
+    async def _detect_rollback(self, state: PassState) -> None:
         """Flag a database rollback in `state` if the store records a later sweep than the database does.
 
         The flag persists across passes, and `REMOVE_ORPHANS` clears it.
@@ -161,7 +161,7 @@ class OrphanSweep:
         if state.options.get(REMOVE_ORPHANS):
             state.about.pop(_ROLLED_BACK, None)
 
-    def _anything_to_remove(self, progress: Progress) -> bool:
+    def _anything_to_remove(self, progress: PassProgress) -> bool:
         counts, state = progress.state.counts, progress.state
         unknown, files = counts.get("unknown", 0), counts.get("files", 0)
         too_many = self._rules.too_many(unknown, files) and not state.options.get(REMOVE_ORPHANS)
@@ -179,59 +179,59 @@ class OrphanSweep:
             state.about.pop(_ROLLED_BACK, None)
         return bool(unknown or counts.get("released") or counts.get("misplaced"))
 
-    def _next_wanted(self, progress: Progress) -> float | None:
+    def _next_delay(self, progress: PassProgress) -> float | None:
         counts = progress.state.counts
         if counts.get("misplaced"):
-            return AGAIN_SECONDS
+            return RECHECK_SECONDS
         return self._rules.grace_seconds + 1 if counts.get("young") else None
 
-    async def _walk_through(self, progress: Progress, visit: Visit) -> None:
+    async def _walk_through(self, progress: PassProgress, visit: BatchVisitor) -> None:
         for leaf in await self._in_store(self._walk.leaves):
             place = progress.state.place
             if leaf < place.rpartition("/")[0]:
                 continue
             after = place.removeprefix(f"{leaf}/") if place.startswith(f"{leaf}/") else ""
             while names := await self._names(leaf, after):
-                for bunch in in_bunches(names, NAMES_AT_ONCE):
+                for batch in batched(names, NAMES_PER_BATCH):
                     began = self._passes.monotonic()
-                    await visit(progress, leaf, await self._suspects(progress, leaf, bunch))
-                    await progress.reached(f"{leaf}/{bunch[-1]}")
+                    await visit(progress, leaf, await self._find_candidates(progress, leaf, batch))
+                    await progress.reached(f"{leaf}/{batch[-1]}")
                     # Work at most half of the time, so that requests take priority.
                     await asyncio.sleep(self._passes.monotonic() - began)
                 after = names[-1]
         await self._in_store(lambda: None)
 
-    async def _suspects(self, progress: Progress, leaf: str, names: Sequence[str]) -> Suspects:
+    async def _find_candidates(self, progress: PassProgress, leaf: str, names: Sequence[str]) -> OrphanCandidates:
         shards = [shard for name in names if (shard := parse_shard(leaf, name)) is not None]
         progress.count("strange", len(names) - len(shards))
         shards = [shard for shard in shards if not is_snapshot_id(shard.blob_id)]
         progress.count("files", len(shards))
         known = await self._rows.blobs([shard.blob_id for shard in shards])
-        homeless = [
+        unassigned = [
             (shard, row)
             for shard in shards
             if (row := known.get(shard.blob_id)) is None or not row.names(self._store.number, shard.index)
         ]
-        changed = await self._changed(leaf, [shard.name for shard, _ in homeless])
-        suspects = self._rules.sort_out(homeless, changed, self._passes.now())
-        for kind, number in suspects.left_alone.items():
+        changed = await self._changed(leaf, [shard.name for shard, _ in unassigned])
+        candidates = self._rules.classify(unassigned, changed, self._passes.now())
+        for kind, number in candidates.skipped.items():
             progress.count(kind, number)
-        return suspects
+        return candidates
 
-    async def _count(self, progress: Progress, _leaf: str, suspects: Suspects) -> None:
-        progress.count("unknown", len(suspects.unknown))
-        progress.count("released", len(suspects.released))
-        progress.count("misplaced", len(suspects.misplaced))
+    async def _count(self, progress: PassProgress, _leaf: str, candidates: OrphanCandidates) -> None:
+        progress.count("unknown", len(candidates.unknown))
+        progress.count("released", len(candidates.released))
+        progress.count("misplaced", len(candidates.misplaced))
 
-    async def _remove(self, progress: Progress, leaf: str, suspects: Suspects) -> None:
-        if suspects.unknown and progress.state.options.get(_HOLDING):
-            progress.count("held", len(suspects.unknown))
-        elif suspects.unknown:
-            blob_ids = list({shard.blob_id for shard in suspects.unknown})
+    async def _remove(self, progress: PassProgress, leaf: str, candidates: OrphanCandidates) -> None:
+        if candidates.unknown and progress.state.options.get(_HOLDING):
+            progress.count("held", len(candidates.unknown))
+        elif candidates.unknown:
+            blob_ids = list({shard.blob_id for shard in candidates.unknown})
             barred = await self._rows.bar(blob_ids, keep_seconds=max(MIN_BARRED_SECONDS, self._rules.grace_seconds))
-            await self._unlink(progress, leaf, [shard.name for shard in suspects.unknown if shard.blob_id in barred])
-        await self._unlink(progress, leaf, [shard.name for shard in suspects.released])
-        for shard, row in suspects.misplaced:
+            await self._unlink(progress, leaf, [shard.name for shard in candidates.unknown if shard.blob_id in barred])
+        await self._unlink(progress, leaf, [shard.name for shard in candidates.released])
+        for shard, row in candidates.misplaced:
             if await self._is_good_elsewhere(shard, row) and await self._is_still_old(leaf, shard):
                 await self._unlink(progress, leaf, [shard.name])
             else:
@@ -240,8 +240,8 @@ class OrphanSweep:
     async def _is_good_elsewhere(self, shard: FoundShard, row: KnownBlob) -> bool:
         """Return whether the shard passes a full read on its assigned store, and the assignment is still unchanged."""
         finding = await inspect_shard(self._transport, row.blob, shard.index, full=True)
-        if finding.state in REASONS:
-            self._reports.report(row.blob.id, shard.index, REASONS[finding.state], parity=row.blob.profile.m)
+        if finding.state in REPAIR_REASONS:
+            self._reports.report(row.blob.id, shard.index, REPAIR_REASONS[finding.state], parity=row.blob.profile.m)
         if finding.state is not ShardState.GOOD:
             return False
         now = (await self._rows.blobs([shard.blob_id])).get(shard.blob_id)
@@ -251,7 +251,7 @@ class OrphanSweep:
         changed_at = (await self._changed(leaf, [shard.name])).get(shard.name)
         return changed_at is not None and self._passes.now() - changed_at >= self._rules.grace_seconds
 
-    async def _unlink(self, progress: Progress, leaf: str, names: Sequence[str]) -> None:
+    async def _unlink(self, progress: PassProgress, leaf: str, names: Sequence[str]) -> None:
         if not names:
             return
         failures: list[OSError] = []
@@ -300,10 +300,10 @@ class OrphanSweep:
 
     async def _in_store(self, job: Callable[[], Result]) -> Result:
         def guarded() -> Result:
-            self._store.require_itself()
+            self._store.verify_identity()
             return job()
 
         try:
-            return await self._lane.run(guarded)
+            return await self._executor.run(guarded)
         except (StoreFailed, OSError) as error:
             raise PassInterrupted(str(error)) from error

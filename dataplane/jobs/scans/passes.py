@@ -14,13 +14,13 @@ from typing import Any, Protocol
 
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper, LeaseLostError
+from dataplane.tasks.leased import LeaseLostError, LeaseManager
 from dataplane.tasks.leased import LeaseRows as LeaseTable
-from dataplane.tasks.registry import UNCHANGED_REST_SECONDS, PeriodicJob
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 
 logger = logging.getLogger(__name__)
 
-LOOK_EVERY_SECONDS = 10.0
+POLL_SECONDS = 10.0
 """The interval between checks for a due or requested pass."""
 
 SAVE_SECONDS = 2.0
@@ -47,7 +47,7 @@ class PassInterrupted(Exception):
 
 
 @dataclass(slots=True)
-class EndedPass:
+class PassResult:
     """The result of a completed pass. Times are in Unix seconds."""
 
     began: float
@@ -73,7 +73,7 @@ class PassState:
     """The options of a requested run, or None if none is requested."""
     about: dict[str, str] = field(default_factory=dict)
     """The information about the stores that is carried from one run to the next."""
-    last: EndedPass | None = None
+    last: PassResult | None = None
 
     @classmethod
     def of(cls, cursor: Any) -> PassState:
@@ -82,7 +82,7 @@ class PassState:
             return cls()
         known = {name: cursor[name] for name in cls.__slots__ if name in cursor}
         if known.get("last") is not None:
-            known["last"] = EndedPass(**known["last"])
+            known["last"] = PassResult(**known["last"])
         return cls(**known)
 
     def as_cursor(self) -> dict[str, Any]:
@@ -102,7 +102,7 @@ class PassState:
         return self.last.counts
 
 
-class Progress:
+class PassProgress:
     """The handle through which a running pass records its counters and checkpoints."""
 
     def __init__(
@@ -143,13 +143,13 @@ class Progress:
     async def end(self, *, again_seconds: float | None) -> None:
         began = self.state.began
         assert began is not None
-        self.state.last = EndedPass(began, self._clock.now().timestamp(), self.state.counts, again_seconds)
+        self.state.last = PassResult(began, self._clock.now().timestamp(), self.state.counts, again_seconds)
         self.state.began, self.state.phase, self.state.place = None, "", ""
         self.state.counts, self.state.options = {}, {}
         await self.save()
 
 
-Work = Callable[[Progress], Awaitable[float | None]]
+PassFunction = Callable[[PassProgress], Awaitable[float | None]]
 """A function that runs a pass from `progress.state` to the end.
 
 It returns the seconds until the next run, or None for the regular interval.
@@ -160,13 +160,13 @@ async def _nothing_to_settle() -> None:
     return
 
 
-class PassKeeper:
+class PassRunner:
     """The per-process runner of passes, each of which runs under a lease with the same name."""
 
     def __init__(
         self,
         rows: PassRows,
-        leases: LeaseKeeper,
+        leases: LeaseManager,
         *,
         settle: Callable[[], Awaitable[None]] = _nothing_to_settle,
         clock: Clock = SYSTEM_CLOCK,
@@ -188,22 +188,22 @@ class PassKeeper:
     async def state(self, name: str) -> PassState:
         return PassState.of(await self._rows.read_cursor(name))
 
-    async def run(self, name: str, work: Work, *, due: Callable[[PassState], bool]) -> PassState:
+    async def run(self, name: str, work: PassFunction, *, due: Callable[[PassState], bool]) -> PassState:
         """Start or resume a pass if it is due, and return its state.
 
         Errors from `work` propagate, except `PassInterrupted`.
         """
         state = await self.state(name)
         if due(state):
-            await self._leases.run(name, lambda lease: self._under(lease, work, due))
+            await self._leases.run(name, lambda lease: self._run_under_lease(lease, work, due))
             state = await self.state(name)
         return state
 
-    async def _under(self, lease: HeldLease, work: Work, due: Callable[[PassState], bool]) -> None:
+    async def _run_under_lease(self, lease: HeldLease, work: PassFunction, due: Callable[[PassState], bool]) -> None:
         state = await self.state(lease.name)
         if not due(state):
             return
-        progress = Progress(self._rows, lease, state, self._settle, self._clock)
+        progress = PassProgress(self._rows, lease, state, self._settle, self._clock)
         if state.began is None:
             state.began = self.now()
             state.options, state.requested = state.requested or {}, None
@@ -212,14 +212,14 @@ class PassKeeper:
             again_seconds = await work(progress)
         except PassInterrupted as interruption:
             await progress.save()
-            self._say(lease.name, str(interruption))
+            self._log_postponed(lease.name, str(interruption))
             return
         self._interrupted.pop(lease.name, None)
         counts = state.counts
         await progress.end(again_seconds=again_seconds)
         logger.info("Scan finished", extra={"pass": lease.name, "found": counts})
 
-    def _say(self, name: str, reason: str) -> None:
+    def _log_postponed(self, name: str, reason: str) -> None:
         """Log why a pass was postponed, unless the reason is the same as last time."""
         if self._interrupted.get(name) != reason:
             self._interrupted[name] = reason
@@ -229,7 +229,7 @@ class PassKeeper:
 def store_pass_job(name: str, run: Callable[[], Awaitable[None]], interval_seconds: float) -> PeriodicJob:
     """Return a periodic job for `run`, which starts or resumes a pass over a store when it is due."""
     return PeriodicJob(
-        name, run, min(LOOK_EVERY_SECONDS, interval_seconds), min(UNCHANGED_REST_SECONDS, interval_seconds)
+        name, run, min(POLL_SECONDS, interval_seconds), min(LONG_IDLE_INTERVAL_SECONDS, interval_seconds)
     )
 
 

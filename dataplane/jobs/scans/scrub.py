@@ -15,53 +15,53 @@ from uuid import UUID
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.jobs.scans.findings import REASONS, BlobRows, KnownBlob, Reports
+from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import scrub_name
-from dataplane.jobs.scans.passes import PassInterrupted, PassKeeper, PassState, Progress, store_pass_job
+from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState, store_pass_job
 from dataplane.shards.files import ShardFile, StoreDirectory
 from dataplane.shards.inspect import ShardFinding, ShardState, inspect_source
-from dataplane.shards.walk import FoundShard, StoreWalk, in_bunches, parse_shard
+from dataplane.shards.walk import FoundShard, StoreWalk, batched, parse_shard
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
-from dataplane.transport.background_executor import QuietLane
+from dataplane.transport.background_executor import BackgroundExecutor
 from dataplane.transport.base import Extent, StoreFailed
 
 logger = logging.getLogger(__name__)
 
-NAMES_AT_ONCE = 256
+NAMES_PER_BATCH = 256
 """The number of files whose rows are fetched in one query."""
 
 FILE_COST_BYTES = 128 << 10
 """The throttle charge per file for the seek. Without it, small shards would saturate the drive."""
 
 
-class ScrubStore:
+class StoreScrub:
     """The job that scrubs one of this node's stores."""
 
     def __init__(
         self,
         store: StoreDirectory,
-        lane: QuietLane,
+        lane: BackgroundExecutor,
         rows: BlobRows,
         *,
-        reports: Reports,
-        passes: PassKeeper,
+        reports: DamageReporter,
+        passes: PassRunner,
         throttle: Throttle,
         interval_seconds: float,
     ) -> None:
         self._store = store
         self._walk = StoreWalk(store.path)
-        self._lane = lane
+        self._executor = lane
         self._rows = rows
         self._reports = reports
         self._passes = passes
         self._throttle = throttle
         self._interval_seconds = interval_seconds
         label = str(store.number)
-        self._files_seen = {state: metrics.SCRUB_SHARDS.labels(label, state.value) for state in ShardState}
+        self._file_counters = {state: metrics.SCRUB_SHARDS.labels(label, state.value) for state in ShardState}
         self._bytes_read = metrics.SCRUB_READ_BYTES.labels(label)
-        self._progress_seen = metrics.SCRUB_PROGRESS.labels(label)
-        self._damage_seen = metrics.SCRUB_DAMAGED_SHARDS.labels(label)
+        self._progress_gauge = metrics.SCRUB_PROGRESS.labels(label)
+        self._damage_gauge = metrics.SCRUB_DAMAGED_SHARDS.labels(label)
         self._label = label
 
     def periodic_job(self) -> PeriodicJob:
@@ -74,58 +74,58 @@ class ScrubStore:
             self._work,
             due=lambda state: state.due(self._passes.now(), self._interval_seconds),
         )
-        self._tell(state)
+        self._update_metrics(state)
 
-    async def _work(self, progress: Progress) -> float | None:
-        self._tell(progress.state)
+    async def _work(self, progress: PassProgress) -> float | None:
+        self._update_metrics(progress.state)
         leaves = await self._leaves()
         for number, leaf in enumerate(leaves):
             if leaf >= _leaf_of(progress.state.place):
-                await self._leaf(progress, leaf)
-            self._progress_seen.set((number + 1) / len(leaves))
+                await self._scrub_leaf(progress, leaf)
+            self._progress_gauge.set((number + 1) / len(leaves))
         # Check the store again: a drive that was unmounted during the pass looks empty, and nothing was verified.
         await self._leaves()
         return None
 
-    def _tell(self, state: PassState) -> None:
+    def _update_metrics(self, state: PassState) -> None:
         """Update the metrics that derive from the saved state, which remain valid between passes and after restarts."""
         if state.last is not None:
             metrics.SCRUB_LAST_END.labels(self._label).set(state.last.ended)
-        self._damage_seen.set(sum(state.latest_counts.get(bad.value, 0) for bad in REASONS))
+        self._damage_gauge.set(sum(state.latest_counts.get(bad.value, 0) for bad in REPAIR_REASONS))
         if state.began is None:
-            self._progress_seen.set(int(state.last is not None))
+            self._progress_gauge.set(int(state.last is not None))
 
     async def _leaves(self) -> list[str]:
         def list_leaves() -> list[str]:
-            self._store.require_itself()
+            self._store.verify_identity()
             return self._walk.leaves()
 
         try:
-            return await self._lane.run(list_leaves)
+            return await self._executor.run(list_leaves)
         except (StoreFailed, OSError) as error:
             raise PassInterrupted(str(error)) from error
 
-    async def _leaf(self, progress: Progress, leaf: str) -> None:
+    async def _scrub_leaf(self, progress: PassProgress, leaf: str) -> None:
         place = progress.state.place
         after = place.removeprefix(f"{leaf}/") if _leaf_of(place) == leaf else ""
         while names := await self._names(progress, leaf, after):
-            for bunch in in_bunches(names, NAMES_AT_ONCE):
-                await self._bunch(progress, leaf, bunch)
+            for batch in batched(names, NAMES_PER_BATCH):
+                await self._scrub_batch(progress, leaf, batch)
             after = names[-1]
         await progress.reached(f"{leaf}/{after}")
 
-    async def _bunch(self, progress: Progress, leaf: str, names: Sequence[str]) -> None:
+    async def _scrub_batch(self, progress: PassProgress, leaf: str, names: Sequence[str]) -> None:
         shards = [shard for name in names if (shard := parse_shard(leaf, name)) is not None]
         known = await self._rows.blobs([shard.blob_id for shard in shards])
         for shard in shards:
             row = known.get(shard.blob_id)
             if row is not None and self._belongs(row, shard):
-                await self._shard(progress, shard, row.blob)
+                await self._scrub_shard(progress, shard, row.blob)
                 await progress.reached(f"{leaf}/{shard.name}")
 
-    async def _names(self, progress: Progress, leaf: str, after: str) -> list[str]:
+    async def _names(self, progress: PassProgress, leaf: str, after: str) -> list[str]:
         try:
-            return await self._lane.run(lambda: self._walk.names(leaf, after))
+            return await self._executor.run(lambda: self._walk.names(leaf, after))
         except OSError as error:
             # The loss sweep will detect that the shards in this directory are unreachable.
             logger.error(
@@ -138,23 +138,23 @@ class ScrubStore:
     def _belongs(self, row: KnownBlob, shard: FoundShard) -> bool:
         return row.refs > 0 and row.names(self._store.number, shard.index)
 
-    async def _shard(self, progress: Progress, shard: FoundShard, blob: BlobRecord) -> None:
+    async def _scrub_shard(self, progress: PassProgress, shard: FoundShard, blob: BlobRecord) -> None:
         await self._throttle.pace(FILE_COST_BYTES)
-        source = _LocalShard(self._store, self._lane, blob.shards_id, shard.index)
+        source = _LocalShard(self._store, self._executor, blob.shards_id, shard.index)
         try:
             finding = await inspect_source(source, blob, shard.index, full=True, pace=self._throttle.pace)
         finally:
             await source.close()
         if finding.state is ShardState.UNREACHABLE:
             raise PassInterrupted(finding.detail)
-        if finding.state in REASONS and not await self._still_belongs(shard):
+        if finding.state in REPAIR_REASONS and not await self._still_belongs(shard):
             return  # It was deleted or moved during the check.
         progress.count(finding.state.value)
         progress.count("bytes", finding.bytes_read)
-        self._files_seen[finding.state].inc()
+        self._file_counters[finding.state].inc()
         self._bytes_read.inc(finding.bytes_read)
-        if finding.state in REASONS:
-            self._tell(progress.state)
+        if finding.state in REPAIR_REASONS:
+            self._update_metrics(progress.state)
             self._report(shard, blob, finding)
 
     async def _still_belongs(self, shard: FoundShard) -> bool:
@@ -172,7 +172,7 @@ class ScrubStore:
                 "reason": finding.detail,
             },
         )
-        self._reports.report(blob.id, shard.index, REASONS[finding.state], parity=blob.profile.m)
+        self._reports.report(blob.id, shard.index, REPAIR_REASONS[finding.state], parity=blob.profile.m)
 
 
 def _leaf_of(place: str) -> str:
@@ -182,9 +182,9 @@ def _leaf_of(place: str) -> str:
 class _LocalShard:
     """A reader of a local shard file that bypasses the request I/O threads and the page cache."""
 
-    def __init__(self, store: StoreDirectory, lane: QuietLane, blob_id: UUID, index: int) -> None:
+    def __init__(self, store: StoreDirectory, lane: BackgroundExecutor, blob_id: UUID, index: int) -> None:
         self._store = store
-        self._lane = lane
+        self._executor = lane
         self._blob_id = blob_id
         self._index = index
         self._file: ShardFile | None = None
@@ -196,20 +196,20 @@ class _LocalShard:
             self._file.forget()
             return length
 
-        return await self._lane.run(open_file)
+        return await self._executor.run(open_file)
 
     async def read(self, extents: Sequence[Extent]) -> list[bytes]:
         file = self._file
         assert file is not None, "its length is asked for first"
 
-        def read_and_forget() -> list[bytes]:
+        def read_and_evict() -> list[bytes]:
             try:
                 return file.read(extents)
             finally:
                 for offset, length in extents:
                     file.forget(offset, length)
 
-        return await self._lane.run(read_and_forget)
+        return await self._executor.run(read_and_evict)
 
     async def close(self) -> None:
         """Close the file after all submitted operations, including those whose callers were cancelled."""
@@ -218,4 +218,4 @@ class _LocalShard:
             if self._file is not None:
                 self._file.close()
 
-        await self._lane.run(close_file)
+        await self._executor.run(close_file)

@@ -12,24 +12,24 @@ from typing import Protocol
 
 from dataplane.contracts.values import StoreRecord
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.jobs.scans.findings import Reports
+from dataplane.jobs.scans.findings import DamageReporter
 from dataplane.jobs.scans.losses import LossRows, LossSweep
 from dataplane.jobs.scans.orphan_rules import OrphanRules
 from dataplane.jobs.scans.orphans import OrphanRows, OrphanSweep
-from dataplane.jobs.scans.passes import PassKeeper, PassRows
-from dataplane.jobs.scans.scrub import ScrubStore
+from dataplane.jobs.scans.passes import PassRows, PassRunner
+from dataplane.jobs.scans.scrub import StoreScrub
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.walk import StoreWalk
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
-from dataplane.transport.background_executor import QuietLane
+from dataplane.transport.background_executor import BackgroundExecutor
 from dataplane.transport.base import ShardFailure, ShardTransport
 
-MARK_SECONDS = 2.0
+MARKER_TIMEOUT_SECONDS = 2.0
 """The timeout for reading a store's marker."""
 
-_AWAY = "away"
+_UNAVAILABLE = "away"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,10 +42,10 @@ class PassSettings:
 
 
 class SweepRows(OrphanRows, LossRows, Protocol):
-    """The queries for both sweeps, implemented by `dataplane.metadata.redundancy.sweep_rows.HealingRows`."""
+    """The queries for both sweeps, implemented by `dataplane.metadata.redundancy.sweep_rows.RepairScanRows`."""
 
 
-class RepairReports(Reports, Protocol):
+class RepairReports(DamageReporter, Protocol):
     """A buffer of damage reports, implemented by `dataplane.jobs.redundancy.repair_queue.RepairQueue`."""
 
     async def flush(self) -> None:
@@ -54,11 +54,11 @@ class RepairReports(Reports, Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class SweptStore:
+class ScanTarget:
     """A local store with the thread and throttle that its passes share."""
 
     directory: StoreDirectory
-    lane: QuietLane
+    lane: BackgroundExecutor
     throttle: Throttle
 
 
@@ -74,7 +74,7 @@ class StorePasses:
         rows: SweepRows,
         reports: RepairReports,
         leases: PassRows,
-        keeper: LeaseKeeper,
+        keeper: LeaseManager,
         settings: PassSettings,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
@@ -84,11 +84,11 @@ class StorePasses:
         self._rows = rows
         self._reports = reports
         self._settings = settings
-        self._passes = PassKeeper(leases, keeper, settle=reports.flush, clock=clock)
+        self._passes = PassRunner(leases, keeper, settle=reports.flush, clock=clock)
         self.stores = [
-            SweptStore(
+            ScanTarget(
                 StoreDirectory(store.number, Path(store.path), store.id),
-                QuietLane(f"quiet-{store.number}"),
+                BackgroundExecutor(f"quiet-{store.number}"),
                 Throttle(settings.scrub_bytes_per_second, clock=clock),
             )
             for store in stores
@@ -102,8 +102,8 @@ class StorePasses:
         for store in self.stores:
             store.throttle.set(bytes_per_second)
 
-    def scrub(self, store: SweptStore) -> ScrubStore:
-        return ScrubStore(
+    def scrub(self, store: ScanTarget) -> StoreScrub:
+        return StoreScrub(
             store.directory,
             store.lane,
             self._rows,
@@ -113,7 +113,7 @@ class StorePasses:
             interval_seconds=self._settings.scrub_interval_seconds,
         )
 
-    def orphan_sweep(self, store: SweptStore) -> OrphanSweep:
+    def orphan_sweep(self, store: ScanTarget) -> OrphanSweep:
         return OrphanSweep(
             store.directory,
             store.lane,
@@ -144,15 +144,15 @@ class StorePasses:
 
     async def marks(self) -> dict[int, str]:
         """Return a marker for each store number that changes when the store is recreated or becomes unavailable."""
-        return {store.directory.number: await _mark(store) for store in self.stores}
+        return {store.directory.number: await _read_marker(store) for store in self.stores}
 
 
-async def _mark(store: SweptStore) -> str:
-    def look() -> str:
-        store.directory.require_itself()
+async def _read_marker(store: ScanTarget) -> str:
+    def read() -> str:
+        store.directory.verify_identity()
         return StoreWalk(store.directory.path).mark()
 
     try:
-        return await store.lane.run(look, timeout_seconds=MARK_SECONDS)
+        return await store.lane.run(read, timeout_seconds=MARKER_TIMEOUT_SECONDS)
     except (ShardFailure, OSError):
-        return _AWAY
+        return _UNAVAILABLE

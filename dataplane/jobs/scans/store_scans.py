@@ -12,35 +12,37 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from dataplane.jobs.scans.pass_names import LOSSES, store_losses_name
-from dataplane.jobs.scans.passes import PassKeeper, PassState, Progress
-from dataplane.tasks.periodic import say_failure
+from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
+from dataplane.tasks.periodic import log_failure
 from dataplane.tasks.waiting import pause
 
 logger = logging.getLogger(__name__)
 
-MIN_REST_SECONDS = 60.0
-REST_FACTOR = 10.0
+MIN_COOLDOWN_SECONDS = 60.0
+COOLDOWN_FACTOR = 10.0
 """The pause between scans of a store, as a multiple of the last scan's duration. It bounds the time spent scanning."""
-MAX_REST_SECONDS = 3600.0
+MAX_COOLDOWN_SECONDS = 3600.0
 RETRY_SECONDS = 10.0
 """The wait after a failure, and while another node holds the store's lease."""
 CONCURRENCY = 4
 
-ScanStore = Callable[[int, Progress], Awaitable[None]]
+ScanStore = Callable[[int, PassProgress], Awaitable[None]]
 
 
-def rest_seconds_left(state: PassState, now: float) -> float:
+def cooldown_seconds_left(state: PassState, now: float) -> float:
     """Return how long the next scan of a store must wait. `now` is in Unix seconds."""
     if state.began is not None or state.last is None:
         return 0.0
-    rest_seconds = min(MAX_REST_SECONDS, max(MIN_REST_SECONDS, REST_FACTOR * (state.last.ended - state.last.began)))
+    rest_seconds = min(
+        MAX_COOLDOWN_SECONDS, max(MIN_COOLDOWN_SECONDS, COOLDOWN_FACTOR * (state.last.ended - state.last.began))
+    )
     return max(0.0, state.last.ended + rest_seconds - now)
 
 
-class StoreScans:
+class StoreScanScheduler:
     """The scheduler of on-demand store scans, one per background process. It is idle until a scan is requested."""
 
-    def __init__(self, scan: ScanStore, passes: PassKeeper, *, retry_seconds: float = RETRY_SECONDS) -> None:
+    def __init__(self, scan: ScanStore, passes: PassRunner, *, retry_seconds: float = RETRY_SECONDS) -> None:
         self._scan = scan
         self._passes = passes
         self._retry_seconds = retry_seconds
@@ -73,7 +75,7 @@ class StoreScans:
                 try:
                     await self._attempt(store, urgent)
                 except Exception as error:
-                    say_failure(logger, "Scan of a store failed", error, store=store)
+                    log_failure(logger, "Scan of a store failed", error, store=store)
                     self._requested.setdefault(store, urgent)
                     await asyncio.sleep(self._retry_seconds)
         finally:
@@ -83,9 +85,9 @@ class StoreScans:
         name, started = store_losses_name(store), False
 
         def wait_seconds(state: PassState) -> float:
-            return 0.0 if urgent.is_set() else rest_seconds_left(state, self._passes.now())
+            return 0.0 if urgent.is_set() else cooldown_seconds_left(state, self._passes.now())
 
-        async def work(progress: Progress) -> None:
+        async def work(progress: PassProgress) -> None:
             nonlocal started
             started = True
             # Requests from now on may concern shards that this scan has passed, so they get another one.

@@ -14,24 +14,24 @@ from uuid import UUID
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
-from dataplane.crypto.keys import BrokenSeal
+from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing
-from dataplane.jobs.verify.verdicts import WELL, BadShard, Depth, Redundancy, Totals, Verdict
+from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
 from dataplane.shards.frames import BadFrame, open_frame, shard_seed
-from dataplane.shards.inspect import Pace, ShardFinding, ShardState, inspect_shard, state_of
+from dataplane.shards.inspect import ShardFinding, ShardState, ThrottleCallback, failure_state, inspect_shard
 from dataplane.transport.base import ReadGroup, ShardFailure, ShardTransport
 
-LOOKS = 5
+MAX_ATTEMPTS = 5
 """The maximum number of attempts to verify a blob whose shards are being moved."""
 
-SHARDS_AT_ONCE = 12
+SHARD_CONCURRENCY = 12
 """The number of shards inspected concurrently. Each uses about 1 MiB of memory."""
 
-REMEMBERED_BLOBS = 65_536
+VERIFIED_CACHE_SIZE = 65_536
 """The size of the cache of verified blobs, which avoids rereading blobs shared by copies."""
 
 
@@ -42,25 +42,25 @@ class BlobChangedError(Exception):
     """
 
 
-class LivingBlobs(Protocol):
+class LiveBlobLookup(Protocol):
     async def blob(self, blob_id: UUID) -> BlobRecord | None:
         """Return the blob's current record, or None if it is no longer referenced."""
         ...
 
 
-class BlobProver:
+class BlobVerifier:
     """A verifier that checks blobs at a fixed depth and accumulates statistics in `totals`."""
 
     def __init__(
         self,
-        blobs: LivingBlobs,
+        blobs: LiveBlobLookup,
         transport: ShardTransport,
         envelope: Envelope,
         digest_pool: Executor,
-        totals: Totals,
+        totals: VerifyTotals,
         *,
-        depth: Depth,
-        pace: Pace | None = None,
+        depth: VerifyDepth,
+        pace: ThrottleCallback | None = None,
     ) -> None:
         self._blobs = blobs
         self._transport = transport
@@ -69,81 +69,83 @@ class BlobProver:
         self._totals = totals
         self._depth = depth
         self._pace = pace
-        self._room = asyncio.Semaphore(SHARDS_AT_ONCE)
-        self._proved: OrderedDict[UUID, tuple[UUID, tuple[int, ...]]] = OrderedDict()
+        self._slots = asyncio.Semaphore(SHARD_CONCURRENCY)
+        self._verified: OrderedDict[UUID, tuple[UUID, tuple[int, ...]]] = OrderedDict()
 
-    async def prove(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> Verdict:
+    async def prove(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> VerifyResult:
         """Verify a blob and return the verdict.
 
         At depth READ, the plaintext is also fed to `digests`. Raises `BlobChangedError`.
         """
-        if not digests and self._proved.get(blob.id) == blob.places:
-            return WELL
-        for _ in range(LOOKS):
-            bad = await self._look_at_shards(blob)
+        if not digests and self._verified.get(blob.id) == blob.places:
+            return HEALTHY
+        for _ in range(MAX_ATTEMPTS):
+            bad = await self._inspect_shards(blob)
             if not bad:
                 break
-            now = await self._blobs.blob(blob.id)
-            if now is None:
+            current = await self._blobs.blob(blob.id)
+            if current is None:
                 raise BlobChangedError(str(blob.id))
-            if now.places == blob.places:
+            if current.places == blob.places:
                 break
-            blob = now
+            blob = current
         self._totals.profiles[str(blob.profile)] += 1
         good = [index for index in range(blob.profile.shards) if index not in bad]
         detail = ""
-        if self._depth is Depth.READ and len(good) >= blob.profile.k:
-            reading = _Reading(blob, self._envelope, self._transport, self._pace)
+        if self._depth is VerifyDepth.READ and len(good) >= blob.profile.k:
+            reading = _FullRead(blob, self._envelope, self._transport, self._pace)
             detail = await reading.run(good, digests, self._digest_pool)
             bad |= reading.bad
             self._totals.bytes_read += reading.bytes_read
             if detail or reading.bad:
-                now = await self._blobs.blob(blob.id)
-                if now is None or now.places != blob.places:
+                current = await self._blobs.blob(blob.id)
+                if current is None or current.places != blob.places:
                     raise BlobChangedError(str(blob.id))
         verdict = _verdict(blob, bad, detail)
         if verdict.state is Redundancy.FULL:
-            self._remember(blob)
+            self._cache_verified(blob)
         return verdict
 
-    async def _look_at_shards(self, blob: BlobRecord) -> dict[int, ShardFinding]:
+    async def _inspect_shards(self, blob: BlobRecord) -> dict[int, ShardFinding]:
         """Inspect all shards and return the findings for the bad ones, by index."""
 
-        async def look(index: int) -> ShardFinding:
-            async with self._room:
-                full = self._depth is not Depth.QUICK
+        async def inspect(index: int) -> ShardFinding:
+            async with self._slots:
+                full = self._depth is not VerifyDepth.QUICK
                 return await inspect_shard(self._transport, blob, index, full=full, pace=self._pace)
 
-        findings = await asyncio.gather(*(look(index) for index in range(blob.profile.shards)))
+        findings = await asyncio.gather(*(inspect(index) for index in range(blob.profile.shards)))
         for finding in findings:
             self._totals.shards[finding.state] += 1
             self._totals.bytes_read += finding.bytes_read
         return {index: found for index, found in enumerate(findings) if found.state is not ShardState.GOOD}
 
-    def _remember(self, blob: BlobRecord) -> None:
-        self._proved[blob.id] = blob.places
-        if len(self._proved) > REMEMBERED_BLOBS:
-            self._proved.popitem(last=False)
+    def _cache_verified(self, blob: BlobRecord) -> None:
+        self._verified[blob.id] = blob.places
+        if len(self._verified) > VERIFIED_CACHE_SIZE:
+            self._verified.popitem(last=False)
 
 
-def _verdict(blob: BlobRecord, bad: Mapping[int, ShardFinding], detail: str) -> Verdict:
+def _verdict(blob: BlobRecord, bad: Mapping[int, ShardFinding], detail: str) -> VerifyResult:
     shards = tuple(
         BadShard(blob.shards_id, index, blob.stores[index], found.state, found.detail)
         for index, found in sorted(bad.items())
     )
     if detail or blob.profile.shards - len(bad) < blob.profile.k:
-        return Verdict(Redundancy.LOST, shards, detail=detail)
-    return Verdict(Redundancy.SHORT, shards) if shards else WELL
+        return VerifyResult(Redundancy.LOST, shards, detail=detail)
+    return VerifyResult(Redundancy.SHORT, shards) if shards else HEALTHY
 
 
-class _Reading:
+class _FullRead:
     """A read of all good shards of a blob, which decodes from k of them and compares the rest with the result."""
 
-    def __init__(self, blob: BlobRecord, envelope: Envelope, transport: ShardTransport, pace: Pace | None) -> None:
+    def __init__(
+        self, blob: BlobRecord, envelope: Envelope, transport: ShardTransport, pace: ThrottleCallback | None
+    ) -> None:
         self.bad: dict[int, ShardFinding] = {}
         self.bytes_read = 0
         self._blob = blob
-        self._stripes = Stripes.of(blob)
+        self._stripes = StripeLayout.of(blob)
         self._codec = codec_for(blob.profile)
         self._envelope = envelope
         self._transport = transport
@@ -161,9 +163,9 @@ class _Reading:
                 fragments = await self._fragments(groups, segment)
                 if len(fragments) < blob.profile.k:
                     return f"segment {segment} has {len(fragments)} intact shards and needs {blob.profile.k}"
-                await feed.feed(self._opened(segment, fragments, cipher))
+                await feed.feed(self._decode_segment(segment, fragments, cipher))
             await feed.drain()
-        except (BrokenSeal, EncryptionKeyMissing) as error:
+        except (DecryptionError, EncryptionKeyMissing) as error:
             return str(error)
         finally:
             await feed.drain()
@@ -175,12 +177,14 @@ class _Reading:
 
     async def _fragments(self, groups: Sequence[ReadGroup], segment: int) -> dict[int, memoryview]:
         extent = (self._stripes.frame_offset(segment), self._stripes.frame_bytes(segment))
-        asked = {group: [index for index in group.indexes if index not in self.bad] for group in groups}
+        requested = {group: [index for index in group.indexes if index not in self.bad] for group in groups}
         if self._pace is not None:
-            await self._pace(extent[1] * sum(map(len, asked.values())))
-        answers = await asyncio.gather(*(group.read(indexes, [extent]) for group, indexes in asked.items() if indexes))
+            await self._pace(extent[1] * sum(map(len, requested.values())))
+        results = await asyncio.gather(
+            *(group.read(indexes, [extent]) for group, indexes in requested.items() if indexes)
+        )
         fragments: dict[int, memoryview] = {}
-        for index, found in (item for answer in answers for item in answer.items()):
+        for index, found in (item for result in results for item in result.items()):
             try:
                 if isinstance(found, ShardFailure):
                     raise found
@@ -188,13 +192,13 @@ class _Reading:
                 self.bytes_read += extent[1]
                 fragments[index] = open_frame(seed, segment, found[0], self._stripes.fragment_bytes(segment))
             except ShardFailure as failure:
-                self.bad[index] = ShardFinding(state_of(failure), detail=str(failure))
+                self.bad[index] = ShardFinding(failure_state(failure), detail=str(failure))
             except BadFrame as error:
                 self.bad[index] = ShardFinding(ShardState.CORRUPT, detail=str(error))
         return fragments
 
-    def _opened(self, segment: int, fragments: Mapping[int, memoryview], cipher: SegmentCipher | None) -> bytes:
-        """Decode and decrypt a segment, recording inconsistent shards in `bad`. Raises `BrokenSeal`."""
+    def _decode_segment(self, segment: int, fragments: Mapping[int, memoryview], cipher: SegmentCipher | None) -> bytes:
+        """Decode and decrypt a segment, recording inconsistent shards in `bad`. Raises `DecryptionError`."""
         chosen = {index: fragments[index] for index in sorted(fragments)[: self._blob.profile.k]}
         coded = self._codec.decode(chosen, self._stripes.coded_bytes(segment))
         for index, fragment in enumerate(self._codec.encode(coded)):

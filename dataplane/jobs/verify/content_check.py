@@ -19,7 +19,7 @@ _MD5 = re.compile(r"[0-9a-f]{32}")
 _MD5_OF_PARTS = re.compile(r"[0-9a-f]{32}-[0-9]+")
 
 
-class RunProof:
+class ContentCheck:
     """A content check for one object or part. Feed the data to `digests`, then call `fault`."""
 
     def __init__(self, etag: str, checksum: Checksum | None) -> None:
@@ -42,7 +42,7 @@ class RunProof:
         return ""
 
 
-class PartsProof:
+class MultipartCheck:
     """A check of a multipart object's ETag and checksum, computed from those of its parts or from the full content."""
 
     def __init__(self, etag: str, checksum: Checksum | None) -> None:

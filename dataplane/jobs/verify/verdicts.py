@@ -10,7 +10,7 @@ from uuid import UUID
 
 from dataplane.shards.inspect import ShardState
 
-MAX_SHARDS_NAMED = 60
+MAX_LISTED_SHARDS = 60
 """The maximum number of bad shards listed per object, which keeps reports on 10,000-part objects readable."""
 
 
@@ -23,14 +23,14 @@ class Redundancy(enum.StrEnum):
     """The data is unreadable or differs from what was stored."""
 
 
-_WORST_LAST = list(Redundancy)
+_BY_SEVERITY = list(Redundancy)
 
 
 def worst(states: Iterable[Redundancy]) -> Redundancy:
-    return max(states, key=_WORST_LAST.index, default=Redundancy.FULL)
+    return max(states, key=_BY_SEVERITY.index, default=Redundancy.FULL)
 
 
-class Depth(enum.StrEnum):
+class VerifyDepth(enum.StrEnum):
     """The thoroughness with which shards are verified."""
 
     QUICK = "quick"
@@ -52,7 +52,7 @@ class BadShard:
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class VerifyResult:
     """The verification result for a blob, or for an object or upload that consists of several."""
 
     state: Redundancy
@@ -62,37 +62,37 @@ class Verdict:
     """A description of any problem that is not specific to one shard."""
 
 
-WELL = Verdict(Redundancy.FULL)
+HEALTHY = VerifyResult(Redundancy.FULL)
 
 
-class VerdictSum:
+class VerifyResultBuilder:
     """An accumulator that combines the verdicts of an object's blobs, listing a limited number of bad shards."""
 
     def __init__(self) -> None:
         self._state = Redundancy.FULL
         self._shards: list[BadShard] = []
-        self._left_out = 0
+        self._omitted = 0
         self._detail = ""
 
-    def add(self, verdict: Verdict, *, where: str = "") -> None:
+    def add(self, verdict: VerifyResult, *, where: str = "") -> None:
         """Add a verdict. `where` names the part that it applies to."""
         self._state = worst((self._state, verdict.state))
-        room = max(0, MAX_SHARDS_NAMED - len(self._shards))
+        room = max(0, MAX_LISTED_SHARDS - len(self._shards))
         self._shards += verdict.shards[:room]
-        self._left_out += verdict.shards_left_out + max(0, len(verdict.shards) - room)
+        self._omitted += verdict.shards_left_out + max(0, len(verdict.shards) - room)
         if verdict.detail and not self._detail:
             self._detail = f"{where}: {verdict.detail}" if where else verdict.detail
 
     def lost(self, detail: str) -> None:
-        self.add(Verdict(Redundancy.LOST, detail=detail))
+        self.add(VerifyResult(Redundancy.LOST, detail=detail))
 
     @property
-    def verdict(self) -> Verdict:
-        return Verdict(self._state, tuple(self._shards), self._left_out, self._detail)
+    def verdict(self) -> VerifyResult:
+        return VerifyResult(self._state, tuple(self._shards), self._omitted, self._detail)
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class VerifyFinding:
     """An object or unfinished upload that is degraded or lost."""
 
     bucket: str
@@ -102,11 +102,11 @@ class Finding:
     upload_id: str
     """The upload ID, which is empty for an object."""
     size: int
-    verdict: Verdict
+    verdict: VerifyResult
 
 
 @dataclass(slots=True)
-class Totals:
+class VerifyTotals:
     """The running totals of a verification. Delete markers have no data and are not counted."""
 
     objects: int = 0

@@ -15,14 +15,22 @@ from uuid import UUID
 
 from dataplane.contracts.values import BlobRecord, InlineBody, ObjectVersion, PartRecord
 from dataplane.crypto.envelope import Envelope
-from dataplane.crypto.keys import BrokenSeal
+from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import EncryptionKeyMissing
-from dataplane.jobs.verify.blob_check import LOOKS, BlobChangedError, BlobProver
-from dataplane.jobs.verify.content_check import PartsProof, RunProof
-from dataplane.jobs.verify.verdicts import WELL, Depth, Finding, Redundancy, Totals, Verdict, VerdictSum
-from dataplane.metadata.listings.inventory import OpenUpload, Place, UploadPlace
+from dataplane.jobs.verify.blob_check import MAX_ATTEMPTS, BlobChangedError, BlobVerifier
+from dataplane.jobs.verify.content_check import ContentCheck, MultipartCheck
+from dataplane.jobs.verify.verdicts import (
+    HEALTHY,
+    Redundancy,
+    VerifyDepth,
+    VerifyFinding,
+    VerifyResult,
+    VerifyResultBuilder,
+    VerifyTotals,
+)
+from dataplane.metadata.listings.inventory import InventoryCursor, OpenUpload, UploadCursor
 
-OBJECTS_AT_ONCE = 8
+OBJECT_CONCURRENCY = 8
 
 Item = TypeVar("Item")
 
@@ -32,11 +40,11 @@ class VerifiedBucket(NamedTuple):
     name: str
 
 
-class Held(Protocol):
+class BucketInventory(Protocol):
     """The queries for bucket contents, implemented by `dataplane.metadata.listings.inventory`."""
 
     async def versions(
-        self, bucket_id: int, *, prefix: str = "", place: Place | None = None
+        self, bucket_id: int, *, prefix: str = "", place: InventoryCursor | None = None
     ) -> list[ObjectVersion]: ...
 
     async def version(self, bucket_id: int, row_id: int) -> ObjectVersion | None: ...
@@ -44,7 +52,7 @@ class Held(Protocol):
     async def parts(self, row_id: int, *, after_number: int = 0) -> list[PartRecord]: ...
 
     async def uploads(
-        self, bucket_id: int, *, prefix: str = "", place: UploadPlace | None = None
+        self, bucket_id: int, *, prefix: str = "", place: UploadCursor | None = None
     ) -> list[OpenUpload]: ...
 
     async def upload_parts(self, row_id: int, *, after_number: int = 0) -> list[PartRecord]: ...
@@ -52,104 +60,114 @@ class Held(Protocol):
     async def blob(self, blob_id: UUID) -> BlobRecord | None: ...
 
 
-class Verifier:
+class BucketVerifier:
     """A verifier that checks one bucket at a time and accumulates statistics in `totals`."""
 
-    def __init__(self, held: Held, prover: BlobProver, envelope: Envelope, totals: Totals, *, depth: Depth) -> None:
+    def __init__(
+        self,
+        held: BucketInventory,
+        blob_verifier: BlobVerifier,
+        envelope: Envelope,
+        totals: VerifyTotals,
+        *,
+        depth: VerifyDepth,
+    ) -> None:
         self.totals = totals
-        self._held = held
-        self._prover = prover
+        self._inventory = held
+        self._blob_verifier = blob_verifier
         self._envelope = envelope
         self._depth = depth
 
-    async def run(self, bucket: VerifiedBucket, prefix: str = "") -> AsyncIterator[Finding]:
+    async def run(self, bucket: VerifiedBucket, prefix: str = "") -> AsyncIterator[VerifyFinding]:
         """Yield a finding for each degraded or lost version or upload whose key starts with `prefix`."""
         # Check uploads first, so that one that completes in the meantime is found as a version.
-        upload_place: UploadPlace | None = None
-        while uploads := await self._held.uploads(bucket.id, prefix=prefix, place=upload_place):
-            for finding in await _some_at_once(partial(self._upload, bucket), uploads):
+        upload_place: UploadCursor | None = None
+        while uploads := await self._inventory.uploads(bucket.id, prefix=prefix, place=upload_place):
+            for finding in await _check_concurrently(partial(self._upload, bucket), uploads):
                 yield finding
-            upload_place = UploadPlace(uploads[-1].key, uploads[-1].upload_id)
-        place: Place | None = None
-        while versions := await self._held.versions(bucket.id, prefix=prefix, place=place):
-            for finding in await _some_at_once(partial(self._version, bucket), versions):
+            upload_place = UploadCursor(uploads[-1].key, uploads[-1].upload_id)
+        place: InventoryCursor | None = None
+        while versions := await self._inventory.versions(bucket.id, prefix=prefix, place=place):
+            for finding in await _check_concurrently(partial(self._version, bucket), versions):
                 yield finding
-            place = Place(versions[-1].key, versions[-1].row_id)
+            place = InventoryCursor(versions[-1].key, versions[-1].row_id)
 
     # Versions
 
-    async def _version(self, bucket: VerifiedBucket, version: ObjectVersion) -> Finding | None:
+    async def _version(self, bucket: VerifiedBucket, version: ObjectVersion) -> VerifyFinding | None:
         if version.delete_marker:
             return None
         seen: ObjectVersion | None = version
-        for _ in range(LOOKS):
+        for _ in range(MAX_ATTEMPTS):
             assert seen is not None
             verdict = None
             with contextlib.suppress(BlobChangedError):
-                verdict = await self._prove_version(seen)
+                verdict = await self._verify_version(seen)
                 if verdict.state is Redundancy.FULL:
                     return self._count(bucket, seen, verdict)
-            now = await self._held.version(seen.bucket_id, seen.row_id)
-            if verdict is not None and now is not None and _holds_the_same(seen, now):
+            current = await self._inventory.version(seen.bucket_id, seen.row_id)
+            if verdict is not None and current is not None and _has_same_content(seen, current):
                 return self._count(bucket, seen, verdict)
-            seen = now
+            seen = current
             if seen is None or seen.delete_marker:
                 break
         self.totals.changed += 1
         return None
 
-    def _count(self, bucket: VerifiedBucket, version: ObjectVersion, verdict: Verdict) -> Finding | None:
+    def _count(self, bucket: VerifiedBucket, version: ObjectVersion, verdict: VerifyResult) -> VerifyFinding | None:
         self.totals.objects += 1
         self.totals.bytes += version.size
         self.totals.inline += version.inline is not None
         self.totals.count(verdict.state)
         if verdict.state is Redundancy.FULL:
             return None
-        return Finding(bucket.name, version.key, version.version_id, "", version.size, verdict)
+        return VerifyFinding(bucket.name, version.key, version.version_id, "", version.size, verdict)
 
-    async def _prove_version(self, version: ObjectVersion) -> Verdict:
+    async def _verify_version(self, version: ObjectVersion) -> VerifyResult:
         """Verify a version's inline body, blob or parts. Raises `BlobChangedError`."""
         if version.inline is not None:
-            return self._prove_inline(version, version.inline)
+            return self._verify_inline(version, version.inline)
         if version.blob is not None:
             if version.blob.size != version.size:
-                return Verdict(Redundancy.LOST, detail=f"its blob has {version.blob.size} bytes of {version.size}")
-            return await self._prove_run(version.blob, RunProof(version.etag, version.checksum))
+                return VerifyResult(Redundancy.LOST, detail=f"its blob has {version.blob.size} bytes of {version.size}")
+            return await self._verify_blob(version.blob, ContentCheck(version.etag, version.checksum))
         if version.part_count:
-            return await self._prove_parts_of(version)
-        return Verdict(Redundancy.LOST, detail="its row refers to no existing data")
+            return await self._verify_parts(version)
+        return VerifyResult(Redundancy.LOST, detail="its row refers to no existing data")
 
-    def _prove_inline(self, version: ObjectVersion, inline: InlineBody) -> Verdict:
+    def _verify_inline(self, version: ObjectVersion, inline: InlineBody) -> VerifyResult:
         try:
             data = self._envelope.open_inline(inline)
-        except (BrokenSeal, EncryptionKeyMissing) as error:
-            return Verdict(Redundancy.LOST, detail=f"decryption of its inline data failed: {error}")
+        except (DecryptionError, EncryptionKeyMissing) as error:
+            return VerifyResult(Redundancy.LOST, detail=f"decryption of its inline data failed: {error}")
         if len(data) != version.size:
-            return Verdict(Redundancy.LOST, detail=f"its row holds {len(data)} bytes of {version.size}")
-        proof = RunProof(version.etag, version.checksum)
-        for digest in proof.digests:
+            return VerifyResult(Redundancy.LOST, detail=f"its row holds {len(data)} bytes of {version.size}")
+        check = ContentCheck(version.etag, version.checksum)
+        for digest in check.digests:
             digest.update(data)
-        fault = proof.fault()
-        return Verdict(Redundancy.LOST, detail=fault) if fault else WELL
+        fault = check.fault()
+        return VerifyResult(Redundancy.LOST, detail=fault) if fault else HEALTHY
 
-    async def _prove_run(self, blob: BlobRecord, proof: RunProof, whole: PartsProof | None = None) -> Verdict:
+    async def _verify_blob(
+        self, blob: BlobRecord, check: ContentCheck, whole: MultipartCheck | None = None
+    ) -> VerifyResult:
         """Verify the blob of an object or part. For a part, `whole` is the check of the complete object."""
-        reads = self._depth is Depth.READ
-        digests = [*proof.digests, *(whole.digests if whole else ())] if reads else []
-        verdict = await self._prover.prove(blob, digests)
+        reads = self._depth is VerifyDepth.READ
+        digests = [*check.digests, *(whole.digests if whole else ())] if reads else []
+        verdict = await self._blob_verifier.prove(blob, digests)
         if not reads or verdict.state is Redundancy.LOST:
             return verdict
-        fault = proof.fault()
-        return Verdict(Redundancy.LOST, verdict.shards, detail=fault) if fault else verdict
+        fault = check.fault()
+        return VerifyResult(Redundancy.LOST, verdict.shards, detail=fault) if fault else verdict
 
-    async def _prove_parts_of(self, version: ObjectVersion) -> Verdict:
-        found = VerdictSum()
-        whole = PartsProof(version.etag, version.checksum)
+    async def _verify_parts(self, version: ObjectVersion) -> VerifyResult:
+        found = VerifyResultBuilder()
+        whole = MultipartCheck(version.etag, version.checksum)
         count, size, last_number = 0, 0, 0
-        while parts := await self._held.parts(version.row_id, after_number=last_number):
+        while parts := await self._inventory.parts(version.row_id, after_number=last_number):
             for part in parts:
                 found.add(
-                    await self._prove_run(part.blob, RunProof(part.etag, part.checksum), whole),
+                    await self._verify_blob(part.blob, ContentCheck(part.etag, part.checksum), whole),
                     where=f"part {part.number}",
                 )
                 whole.add(part.etag, part.checksum)
@@ -159,20 +177,22 @@ class Verifier:
             found.lost(
                 f"{count} parts of {size} bytes are there, of the {version.part_count} parts of {version.size} bytes"
             )
-        elif self._depth is Depth.READ and found.verdict.state is not Redundancy.LOST and (fault := whole.fault()):
+        elif (
+            self._depth is VerifyDepth.READ and found.verdict.state is not Redundancy.LOST and (fault := whole.fault())
+        ):
             found.lost(fault)
         return found.verdict
 
     # Uploads in progress
 
-    async def _upload(self, bucket: VerifiedBucket, upload: OpenUpload) -> Finding | None:
-        found = VerdictSum()
+    async def _upload(self, bucket: VerifiedBucket, upload: OpenUpload) -> VerifyFinding | None:
+        found = VerifyResultBuilder()
         size, last_number = 0, 0
-        while parts := await self._held.upload_parts(upload.row_id, after_number=last_number):
+        while parts := await self._inventory.upload_parts(upload.row_id, after_number=last_number):
             for part in parts:
-                proved = await self._prove_upload_part(upload, part)
-                if proved is not None:
-                    found.add(proved, where=f"part {part.number}")
+                result = await self._verify_upload_part(upload, part)
+                if result is not None:
+                    found.add(result, where=f"part {part.number}")
                     size += part.size
             last_number = parts[-1].number
         self.totals.uploads += 1
@@ -180,39 +200,41 @@ class Verifier:
         self.totals.count(found.verdict.state)
         if found.verdict.state is Redundancy.FULL:
             return None
-        return Finding(bucket.name, upload.key, "", upload.upload_id, size, found.verdict)
+        return VerifyFinding(bucket.name, upload.key, "", upload.upload_id, size, found.verdict)
 
-    async def _prove_upload_part(self, upload: OpenUpload, part: PartRecord) -> Verdict | None:
+    async def _verify_upload_part(self, upload: OpenUpload, part: PartRecord) -> VerifyResult | None:
         """Verify a part of an unfinished upload, or return None if it disappears or keeps changing during the check."""
-        for _ in range(LOOKS):
+        for _ in range(MAX_ATTEMPTS):
             try:
-                return await self._prove_run(part.blob, RunProof(part.etag, part.checksum))
+                return await self._verify_blob(part.blob, ContentCheck(part.etag, part.checksum))
             except BlobChangedError:
-                now = await self._held.upload_parts(upload.row_id, after_number=part.number - 1)
-                if not now or now[0].number != part.number:
+                current = await self._inventory.upload_parts(upload.row_id, after_number=part.number - 1)
+                if not current or current[0].number != part.number:
                     return None
-                part = now[0]
+                part = current[0]
         return None
 
 
-def _holds_the_same(seen: ObjectVersion, now: ObjectVersion) -> bool:
+def _has_same_content(seen: ObjectVersion, current: ObjectVersion) -> bool:
     """Return whether a row has been neither overwritten nor turned into a delete marker. Its shards may have moved."""
     return (seen.last_modified, seen.etag, seen.part_count, seen.delete_marker, seen.blob and seen.blob.id) == (
-        now.last_modified,
-        now.etag,
-        now.part_count,
-        now.delete_marker,
-        now.blob and now.blob.id,
+        current.last_modified,
+        current.etag,
+        current.part_count,
+        current.delete_marker,
+        current.blob and current.blob.id,
     )
 
 
-async def _some_at_once(look: Callable[[Item], Awaitable[Finding | None]], held: Sequence[Item]) -> Iterator[Finding]:
+async def _check_concurrently(
+    check: Callable[[Item], Awaitable[VerifyFinding | None]], items: Sequence[Item]
+) -> Iterator[VerifyFinding]:
     """Check the items with bounded concurrency and return the findings in their original order."""
-    room = asyncio.Semaphore(OBJECTS_AT_ONCE)
+    slots = asyncio.Semaphore(OBJECT_CONCURRENCY)
 
-    async def one(item: Item) -> Finding | None:
-        async with room:
-            return await look(item)
+    async def one(item: Item) -> VerifyFinding | None:
+        async with slots:
+            return await check(item)
 
-    done = await asyncio.gather(*(one(item) for item in held))
+    done = await asyncio.gather(*(one(item) for item in items))
     return (finding for finding in done if finding is not None)

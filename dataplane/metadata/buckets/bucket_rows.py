@@ -17,7 +17,7 @@ GET_STATE = statement(
 )
 
 # FOR UPDATE is needed to wait for the commits that read the old state, which hold the row FOR KEY SHARE.
-HOLD_STATE = statement(
+LOCK_STATE = statement(
     f"""
     SELECT versioning, object_lock, deleted FROM {BUCKET_STATE} WHERE bucket_id = %(bucket_id)s::bigint FOR UPDATE
     """
@@ -49,8 +49,8 @@ async def bucket_state(pool: MetadataPool, bucket_id: int) -> BucketState | None
 
 async def set_versioning(connection: Connection, bucket_id: int, versioning: Versioning) -> None:
     """Enable or suspend versioning. Must be called inside a transaction."""
-    now, object_lock = await _hold(connection, bucket_id)
-    if now is versioning:
+    current, object_lock = await _lock_state(connection, bucket_id)
+    if current is versioning:
         return
     if versioning is Versioning.UNVERSIONED:
         raise InvalidArgument("versioning", versioning.name, "versioning can be suspended, but not switched off again")
@@ -61,7 +61,7 @@ async def set_versioning(connection: Connection, bucket_id: int, versioning: Ver
 
 async def set_object_lock(connection: Connection, bucket_id: int, default: DefaultRetention | None) -> None:
     """Enable Object Lock permanently and replace the default retention. Must be called inside a transaction."""
-    versioning, _ = await _hold(connection, bucket_id)
+    versioning, _ = await _lock_state(connection, bucket_id)
     if versioning is not Versioning.ENABLED:
         raise VersioningRequired(str(bucket_id))
     parameters = {
@@ -73,12 +73,12 @@ async def set_object_lock(connection: Connection, bucket_id: int, default: Defau
     await connection.execute(SET_OBJECT_LOCK, parameters)
 
 
-async def _hold(connection: Connection, bucket_id: int) -> tuple[Versioning, bool]:
+async def _lock_state(connection: Connection, bucket_id: int) -> tuple[Versioning, bool]:
     """Lock the bucket's state row and return its versioning and Object Lock settings.
 
     The lock blocks other state changes and object commits until the transaction ends.
     """
-    cursor = await connection.execute(HOLD_STATE, {"bucket_id": bucket_id}, binary=True)
+    cursor = await connection.execute(LOCK_STATE, {"bucket_id": bucket_id}, binary=True)
     row = await cursor.fetchone()
     if row is None or row[2]:
         raise NoSuchBucket(str(bucket_id))

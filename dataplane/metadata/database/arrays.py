@@ -18,14 +18,14 @@ from psycopg.pq import Format
 from psycopg.types.numeric import Int8BinaryDumper
 
 _HEADER = struct.Struct("!iiIii")
-_HEADER_OF_ONE = struct.Struct("!iiIiii")
+_SINGLE_HEADER = struct.Struct("!iiIiii")
 """The header of a single-element array, followed by the length of the element."""
 _EMPTY = struct.Struct("!iiI")
 _LENGTH = struct.Struct("!i")
 _NULL = b"\xff\xff\xff\xff"
 
 _BOOL, _BYTEA, _INT8, _TEXT, _TIMESTAMPTZ, _UUID = 16, 17, 20, 25, 1184, 2950
-_TIME_ZERO = datetime(2000, 1, 1, tzinfo=UTC)
+_PG_EPOCH = datetime(2000, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 
 
@@ -37,7 +37,7 @@ _pack_int8 = struct.Struct("!q").pack
 
 
 def _time_bytes(value: datetime) -> bytes:
-    return _pack_int8((value - _TIME_ZERO) // _MICROSECOND)
+    return _pack_int8((value - _PG_EPOCH) // _MICROSECOND)
 
 
 _ENCODE: dict[int, Callable[[Any], bytes]] = {
@@ -49,7 +49,7 @@ _ENCODE: dict[int, Callable[[Any], bytes]] = {
     _UUID: _uuid_bytes,
 }
 
-_NULL_ALONE = {oid: _HEADER_OF_ONE.pack(1, 1, oid, 1, 1, -1) for oid in _ENCODE}
+_SINGLE_NULL = {oid: _SINGLE_HEADER.pack(1, 1, oid, 1, 1, -1) for oid in _ENCODE}
 
 
 class PgArray:
@@ -69,9 +69,9 @@ class PgArray:
         if count == 1:  # This is the common case unless the node is saturated.
             value = values[0]
             if value is None:
-                return _NULL_ALONE[self.element_oid]
+                return _SINGLE_NULL[self.element_oid]
             data = _ENCODE[self.element_oid](value)
-            return _HEADER_OF_ONE.pack(1, 1, self.element_oid, 1, 1, len(data)) + data
+            return _SINGLE_HEADER.pack(1, 1, self.element_oid, 1, 1, len(data)) + data
         if not count:
             return _EMPTY.pack(0, 0, self.element_oid)
         pieces = [_HEADER.pack(1, 1, self.element_oid, count, 1)]

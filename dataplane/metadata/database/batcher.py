@@ -59,7 +59,7 @@ class Batcher(Generic[Item, Outcome]):
         self._limits = limits
         self._queue: deque[tuple[Item, int, asyncio.Future[Outcome], float]] = deque()
         self._queued_bytes = 0
-        self._flights: set[asyncio.Task[None]] = set()
+        self._senders: set[asyncio.Task[None]] = set()
 
     def submit(self, item: Item) -> asyncio.Future[Outcome]:
         """Queue an item and return a future for its outcome.
@@ -75,18 +75,18 @@ class Batcher(Generic[Item, Outcome]):
         self._queue.append((item, weight, future, loop.time()))
         self._queued_bytes += weight
         tracing.tracer.await_result(self._title, future)
-        if len(self._flights) < limits.flights:
-            flight = loop.create_task(self._fly(), name=self._title)
-            self._flights.add(flight)
-            flight.add_done_callback(self._flights.discard)  # It may be canceled before it starts.
+        if len(self._senders) < limits.flights:
+            sender = loop.create_task(self._send_batches(), name=self._title)
+            self._senders.add(sender)
+            sender.add_done_callback(self._senders.discard)  # It may be canceled before it starts.
         return future
 
     async def drain(self) -> None:
         """Wait until the queue is empty and no batch is in flight."""
-        while self._flights:
-            await asyncio.wait(self._flights)
+        while self._senders:
+            await asyncio.wait(self._senders)
 
-    async def _fly(self) -> None:
+    async def _send_batches(self) -> None:
         tracing.tracer.leave()
         try:
             while self._queue:
@@ -96,7 +96,7 @@ class Batcher(Generic[Item, Outcome]):
         finally:
             # Deregister as soon as the queue is empty. A caller may submit again before the done callback runs, and its
             # item would be left to a task that has ended.
-            self._flights.discard(cast("asyncio.Task[None]", asyncio.current_task()))
+            self._senders.discard(cast("asyncio.Task[None]", asyncio.current_task()))
 
     def _next_batch(self) -> list[tuple[Item, asyncio.Future[Outcome]]]:
         limits = self._limits

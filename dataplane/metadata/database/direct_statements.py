@@ -34,7 +34,7 @@ _PLACEHOLDER: Final = re.compile(rb"%\((\w+)\)s|%%")
 
 
 @lru_cache(maxsize=1024)
-def numbered(query: bytes) -> tuple[bytes, tuple[str, ...]]:
+def number_placeholders(query: bytes) -> tuple[bytes, tuple[str, ...]]:
     """Replace `%(name)s` placeholders with `$1`, `$2` and so on. Return the SQL and the names in that order."""
     places: dict[bytes, int] = {}
 
@@ -52,7 +52,7 @@ class _Statement:
     __slots__ = ("adapt", "formats", "has_loaders", "names", "prepared", "text")
 
     def __init__(self, connection: psycopg.AsyncConnection[Any], query: bytes) -> None:
-        self.text, self.names = numbered(query)
+        self.text, self.names = number_placeholders(query)
         self.formats = [PyFormat.AUTO] * len(self.names)
         self.adapt = Transformer(connection)
         self.has_loaders = False
@@ -67,7 +67,7 @@ class DirectStatements:
     Call `rest` before using the connection in any other way.
     """
 
-    def __init__(self, connection: timeout_connection.AsyncPatientConnection) -> None:
+    def __init__(self, connection: timeout_connection.AsyncTimeoutConnection) -> None:
         self._connection = connection
         self._pgconn = connection.pgconn
         self._loop = asyncio.get_running_loop()
@@ -75,16 +75,16 @@ class DirectStatements:
         self._serial = count()
         self._socket = -1
         """The file descriptor that is registered with the event loop, or -1."""
-        self._answer: asyncio.Future[Any] | None = None
+        self._pending: asyncio.Future[Any] | None = None
         """The future that receives the result of the running statement."""
         self._result: Any = None
-        self._asked_at = 0.0
+        self._sent_at = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
     @property
     def busy(self) -> bool:
         """Whether a statement is still running after its caller was cancelled. If so, `settle` must be called."""
-        return self._answer is not None
+        return self._pending is not None
 
     async def rows(self, query: bytes, parameters: Mapping[str, Any]) -> list[TupleRow]:
         """Run a statement in its own transaction and return all rows. Raises psycopg's errors."""
@@ -111,7 +111,7 @@ class DirectStatements:
         if name is None:
             name = await self._prepare(statement, types)
         self._pgconn.send_query_prepared(name, values, param_formats=formats, result_format=Format.BINARY)
-        result = await self._answered()
+        result = await self._wait_for_result()
         adapt.set_pgresult(result, set_loaders=not statement.has_loaders)
         statement.has_loaders = True
         rows = adapt.load_rows(0, result.ntuples, tuple)
@@ -124,10 +124,10 @@ class DirectStatements:
             self._statements = {query: each for query, each in self._statements.items() if each is statement}
             statement.prepared.clear()
             self._pgconn.send_query(b"; ".join([b"DEALLOCATE " + name for name in names]))
-            await self._answered()
+            await self._wait_for_result()
         name = b"anvil_%d" % next(self._serial)
         self._pgconn.send_prepare(name, statement.text, param_types=types)
-        await self._answered()
+        await self._wait_for_result()
         statement.prepared[types] = name
         return name
 
@@ -144,7 +144,7 @@ class DirectStatements:
     async def settle(self) -> None:
         """Cancel an abandoned statement on the server. Close the connection if that fails."""
         self.rest()
-        self._answer = self._result = None
+        self._pending = self._result = None
         try:
             await self._connection.cancel_safe(timeout=CANCEL_SECONDS)
             await self._connection.wait(fetch_many(self._pgconn), timeout=CANCEL_SECONDS)
@@ -153,7 +153,7 @@ class DirectStatements:
 
     # ------------------------------------------------------------ the socket
 
-    async def _answered(self) -> Any:
+    async def _wait_for_result(self) -> Any:
         """Wait for the result of the command that was sent and return it, or raise it if it is an error."""
         loop = self._loop
         if self._socket < 0:
@@ -161,11 +161,11 @@ class DirectStatements:
             loop.add_reader(self._socket, self._receive)
         if self._pgconn.flush():
             loop.add_writer(self._socket, self._send)
-        self._asked_at = loop.time()
+        self._sent_at = loop.time()
         if self._timer is None:
-            self._timer = loop.call_later(timeout_connection.SILENT_SECONDS, self._look)
-        self._answer = loop.create_future()
-        result = await self._answer
+            self._timer = loop.call_later(timeout_connection.RESPONSE_TIMEOUT_SECONDS, self._check_timeout)
+        self._pending = loop.create_future()
+        result = await self._pending
         if result.status == ExecStatus.FATAL_ERROR:
             raise pg.error_from_result(result)
         return result
@@ -194,27 +194,27 @@ class DirectStatements:
         except psycopg.Error as error:
             self._fail(error)
             return
-        answer, self._answer = self._answer, None
+        pending, self._pending = self._pending, None
         result, self._result = self._result, None
-        if answer is not None and not answer.done():
-            answer.set_result(result)
+        if pending is not None and not pending.done():
+            pending.set_result(result)
 
     def _fail(self, error: psycopg.Error) -> None:
         """Stop watching a lost connection and pass `error` to the waiting caller."""
         self.rest()
-        answer, self._answer, self._result = self._answer, None, None
-        if answer is not None and not answer.done():
-            answer.set_exception(error)
+        pending, self._pending, self._result = self._pending, None, None
+        if pending is not None and not pending.done():
+            pending.set_exception(error)
 
-    def _look(self) -> None:
+    def _check_timeout(self) -> None:
         """Fail the running statement if it has timed out, or reschedule the timer that all statements share."""
         self._timer = None
-        if self._answer is None:
+        if self._pending is None:
             return
-        silent_seconds = timeout_connection.SILENT_SECONDS
-        left_seconds = self._asked_at + silent_seconds - self._loop.time()
+        timeout_seconds = timeout_connection.RESPONSE_TIMEOUT_SECONDS
+        left_seconds = self._sent_at + timeout_seconds - self._loop.time()
         if left_seconds > 0:
-            self._timer = self._loop.call_later(left_seconds, self._look)
+            self._timer = self._loop.call_later(left_seconds, self._check_timeout)
             return
-        self._fail(timeout_connection.ServerSilent(f"no answer for {silent_seconds:g} s"))
+        self._fail(timeout_connection.DatabaseTimeout(f"no answer for {timeout_seconds:g} s"))
         self._pgconn.finish()

@@ -27,26 +27,26 @@ from dataplane.errors import DomainError, InvalidArgument, MetadataUnavailable, 
 from dataplane.metadata.database import session_settings
 from dataplane.metadata.database.arrays import register_types
 from dataplane.metadata.database.direct_statements import DirectStatements
-from dataplane.metadata.database.slow_queries import Threshold, say_slow, shown
+from dataplane.metadata.database.slow_queries import SlowQueryThreshold, format_query, log_slow_query
 from dataplane.metadata.database.timeout_connection import (
     RECONNECT_SECONDS,
     SERVER_OPTIONS,
-    AsyncPatientConnection,
-    Patience,
-    ServerSilent,
-    is_lost,
+    AsyncTimeoutConnection,
+    DatabaseTimeout,
+    PoolWaitPolicy,
+    is_connection_lost,
 )
 from dataplane.runtime.failpoints import hit
 from dataplane.telemetry import metrics, tracing
 
 logger = logging.getLogger(__name__)
 
-Connection = AsyncPatientConnection
+Connection = AsyncTimeoutConnection
 Result = TypeVar("Result")
 
-OBJECTION_SECONDS = 2.0
+PRECHECK_TIMEOUT_SECONDS = 2.0
 """The timeout of the query that checks whether a replica can serve a read. The primary is the fallback."""
-ATTEMPTS = 5
+MAX_ATTEMPTS = 5
 """The maximum number of attempts for a transaction that loses a race or is a deadlock victim."""
 
 WAIT_SECONDS = 10.0
@@ -61,8 +61,8 @@ SAMPLE_IDLE_SECONDS = 60.0
 """The sampling interval while the pool is idle."""
 
 _SETTINGS = {
-    **session_settings.NEEDED,
-    **session_settings.PATIENT,
+    **session_settings.REQUIRED,
+    **session_settings.NO_TIMEOUTS,
     # Every statement uses an index. Without these settings, a plan made for an empty table would later scan all of it.
     "enable_seqscan": "off",
     "plan_cache_mode": "force_generic_plan",
@@ -75,7 +75,7 @@ _SETTINGS = {
 _FAILURES = (psycopg.Error, PoolTimeout, PoolClosed, TooManyRequests, UnicodeEncodeError)
 
 
-class RacedError(Exception):
+class WriteRaceError(Exception):
     """Another transaction changed the key between the read and the write. The transaction must be retried."""
 
 
@@ -105,10 +105,10 @@ class MetadataPool:
         settings = _SETTINGS | {
             "statement_timeout": f"{statement_seconds:.0f}s",
             "lock_timeout": f"{lock_seconds:.0f}s",
-            "idle_in_transaction_session_timeout": session_settings.STANDSTILL,
+            "idle_in_transaction_session_timeout": session_settings.IDLE_TRANSACTION_TIMEOUT,
         }
         self._settings = {"names": list(settings), "values": list(settings.values()), "in_transaction": True, "pid": 0}
-        self._patience = Patience()
+        self._wait_policy = PoolWaitPolicy()
         self._pool: AsyncConnectionPool[Connection] = AsyncConnectionPool(
             dsn,
             min_size=min(2, size),
@@ -117,8 +117,8 @@ class MetadataPool:
             timeout=wait_seconds,
             max_idle=300.0,
             reconnect_timeout=RECONNECT_SECONDS,
-            reconnect_failed=self._patience.lose,
-            connection_class=AsyncPatientConnection,
+            reconnect_failed=self._wait_policy.on_reconnect_failed,
+            connection_class=AsyncTimeoutConnection,
             kwargs={**_options(dsn), "autocommit": True, "prepare_threshold": None},
             configure=self._configure,
             open=False,
@@ -126,9 +126,9 @@ class MetadataPool:
         )
         self._generation = 0
         """A counter that is incremented when the server is lost. Connections of earlier generations are not reused."""
-        self._at_hand: list[Connection] = []
+        self._idle: list[Connection] = []
         """Idle connections that remain checked out for fast reuse. They return to psycopg's pool every second."""
-        self._in_line = 0
+        self._waiters = 0
         """The number of callers that are waiting for a connection from psycopg's pool."""
         self._returning: set[asyncio.Task[None]] = set()
         self._sampling: asyncio.Task[None] | None = None
@@ -149,7 +149,7 @@ class MetadataPool:
             await asyncio.wait([self._sampling])
             self._sampling = None
         self._generation += 1  # Connections still in use will return to the pool, which closes them.
-        await self._give_back_all()
+        await self._return_idle()
         await self._pool.close()
 
     @asynccontextmanager
@@ -165,35 +165,35 @@ class MetadataPool:
             except BaseException as error:
                 if connection.direct is not None:
                     connection.direct.forget()
-                await self._learn_from(error, connection)
+                await self._drain_if_server_lost(error, connection)
                 raise
             finally:
-                await self._give_back(connection)
+                await self._release(connection)
         except _FAILURES as error:
-            _raise_meaning(error)
+            _raise_domain_error(error)
 
     async def _take(self) -> Connection:
         self._used.set()
-        if self._at_hand:
-            return self._at_hand.pop()
-        self._in_line += 1
+        if self._idle:
+            return self._idle.pop()
+        self._waiters += 1
         try:
             return await self._pool.getconn()
         finally:
-            self._in_line -= 1
+            self._waiters -= 1
 
-    async def _give_back(self, connection: Connection) -> None:
+    async def _release(self, connection: Connection) -> None:
         """Hold a connection for the next caller, or return it to psycopg's pool if callers are waiting there.
 
         The return runs in a shielded task. If it were cancelled halfway while others are waiting, the pool would lose
         the connection permanently, and disconnecting clients would gradually exhaust it.
         """
         if (
-            not self._in_line
+            not self._waiters
             and connection.generation == self._generation
             and connection.pgconn.transaction_status == TransactionStatus.IDLE
         ):
-            self._at_hand.append(connection)
+            self._idle.append(connection)
             return
         returning = asyncio.create_task(self._return(connection))
         self._returning.add(returning)
@@ -207,20 +207,20 @@ class MetadataPool:
             connection.direct.rest()
         await self._pool.putconn(connection)
 
-    async def _give_back_all(self) -> None:
+    async def _return_idle(self) -> None:
         """Return all idle connections to psycopg's pool, so that it can renew them or shrink."""
-        while self._at_hand:
-            await self._return(self._at_hand.pop())
+        while self._idle:
+            await self._return(self._idle.pop())
 
     async def fetch(
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
     ) -> list[TupleRow]:
         """Run a statement in its own transaction and return all rows. Retry if it is a deadlock victim."""
-        for _ in range(ATTEMPTS - 1):
+        for _ in range(MAX_ATTEMPTS - 1):
             try:
                 return await self._fetch(query, parameters, timed_as)
             except OperationAborted as error:
-                if not _was_victim(error):
+                if not _is_retryable(error):
                     raise
         return await self._fetch(query, parameters, timed_as)
 
@@ -237,13 +237,13 @@ class MetadataPool:
                 hit("metadata.after_statement")
                 return rows
             except psycopg.Error as error:
-                await self._learn_from(error, connection)
+                await self._drain_if_server_lost(error, connection)
                 raise
             finally:
                 _measure(timed_as, perf_counter() - began, query)
-                await self._give_back(connection)
+                await self._release(connection)
         except _FAILURES as error:
-            _raise_meaning(error)
+            _raise_domain_error(error)
 
     async def read(
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
@@ -257,7 +257,9 @@ class MetadataPool:
             try:
                 return await self.fetch(query, parameters, timed_as=timed_as)
             except MetadataUnavailable as error:
-                if not is_lost(error.__cause__) or (attempt and isinstance(error.__cause__, ServerSilent)):
+                if not is_connection_lost(error.__cause__) or (
+                    attempt and isinstance(error.__cause__, DatabaseTimeout)
+                ):
                     raise
         return await self.fetch(query, parameters, timed_as=timed_as)
 
@@ -267,28 +269,34 @@ class MetadataPool:
         assert isinstance(now, datetime)
         return now
 
-    async def read_unless(
-        self, objection: bytes, about: dict[str, Any], query: bytes, parameters: dict[str, Any], *, timed_as: Histogram
+    async def read_with_precheck(
+        self,
+        precheck: bytes,
+        precheck_parameters: dict[str, Any],
+        query: bytes,
+        parameters: dict[str, Any],
+        *,
+        timed_as: Histogram,
     ) -> list[TupleRow] | str:
-        """Run the check `objection` and return the text that it selects, or the rows of `query` if that is empty.
+        """Run the check `precheck` and return the text that it selects, or the rows of `query` if that is empty.
 
         Both statements must run in the same server process, so neither is retried. A server that does not respond to
-        the check within `OBJECTION_SECONDS` is considered lost.
+        the check within `PRECHECK_TIMEOUT_SECONDS` is considered lost.
         """
 
         async def both(rows: Callable[[bytes, dict[str, Any]], Awaitable[list[TupleRow]]]) -> list[TupleRow] | str:
             began = perf_counter()
             try:
-                async with asyncio.timeout(OBJECTION_SECONDS):
-                    [(objected,)] = await rows(objection, about)
+                async with asyncio.timeout(PRECHECK_TIMEOUT_SECONDS):
+                    [(refusal,)] = await rows(precheck, precheck_parameters)
             except TimeoutError:
                 if connection.direct is not None:
                     connection.direct.rest()
                 connection.pgconn.finish()  # A cancel request would hang on the same server.
-                raise ServerSilent(f"no answer for {OBJECTION_SECONDS:g} s") from None
-            _measure(metrics.DATABASE_OTHER, perf_counter() - began, objection)
-            if objected:
-                return str(objected)
+                raise DatabaseTimeout(f"no answer for {PRECHECK_TIMEOUT_SECONDS:g} s") from None
+            _measure(metrics.DATABASE_OTHER, perf_counter() - began, precheck)
+            if refusal:
+                return str(refusal)
             began = perf_counter()
             try:
                 return await rows(query, parameters)
@@ -307,12 +315,12 @@ class MetadataPool:
                     await connection.execute(session_settings.SET, self._settings)
                     return await both(by_cursor)
             except psycopg.Error as error:
-                await self._learn_from(error, connection)
+                await self._drain_if_server_lost(error, connection)
                 raise
             finally:
-                await self._give_back(connection)
+                await self._release(connection)
         except _FAILURES as error:
-            _raise_meaning(error)
+            _raise_domain_error(error)
 
     async def execute(self, query: bytes, parameters: dict[str, Any]) -> int:
         """Run a statement in its own transaction and return the number of rows selected or changed."""
@@ -343,7 +351,7 @@ class MetadataPool:
         timed_as: Histogram = metrics.DATABASE_OTHER,
     ) -> Result:
         """Run `work` in a READ COMMITTED transaction, and retry if it loses a race. `what` names it in errors."""
-        for _ in range(ATTEMPTS):
+        for _ in range(MAX_ATTEMPTS):
             try:
                 async with self.connection() as connection:
                     began = perf_counter()
@@ -357,10 +365,10 @@ class MetadataPool:
                         return result
                     finally:
                         _measure(timed_as, perf_counter() - began, f"transaction: {what}")
-            except RacedError:
+            except WriteRaceError:
                 continue
             except OperationAborted as error:
-                if not _was_victim(error):
+                if not _is_retryable(error):
                     raise
         raise OperationAborted(what)
 
@@ -372,12 +380,12 @@ class MetadataPool:
         try:
             while True:
                 self._used.clear()
-                await self._give_back_all()
-                now = self._pool.get_stats()
-                idle = now["pool_available"]
-                self._measure(idle, now["pool_size"] - idle, now["pool_max"], now["requests_waiting"])
+                await self._return_idle()
+                stats = self._pool.get_stats()
+                idle = stats["pool_available"]
+                self._measure(idle, stats["pool_size"] - idle, stats["pool_max"], stats["requests_waiting"])
                 await asyncio.sleep(SAMPLE_EVERY_SECONDS)
-                if now["pool_size"] == idle and not now["requests_waiting"]:
+                if stats["pool_size"] == idle and not stats["requests_waiting"]:
                     with suppress(TimeoutError):
                         async with asyncio.timeout(SAMPLE_IDLE_SECONDS):
                             await self._used.wait()
@@ -391,7 +399,7 @@ class MetadataPool:
             metrics.DATABASE_CONNECTIONS_LIMIT.set(limit)
             metrics.DATABASE_WAITING.set(waiting)
 
-    async def _learn_from(self, error: BaseException, connection: Connection) -> None:
+    async def _drain_if_server_lost(self, error: BaseException, connection: Connection) -> None:
         """Discard all connections if `error` shows that the server is lost or read-only.
 
         This spares other callers the same failure. The connections are not probed, because a hung server would not
@@ -399,15 +407,15 @@ class MetadataPool:
         """
         # A read-only server is a demoted primary, or a standby at the primary's old address.
         if (
-            is_lost(error) or isinstance(error, pg.ReadOnlySqlTransaction)
+            is_connection_lost(error) or isinstance(error, pg.ReadOnlySqlTransaction)
         ) and connection.generation == self._generation:
             self._generation += 1
             await self._pool.drain()
-            await self._give_back_all()
+            await self._return_idle()
 
     async def _configure(self, connection: Connection) -> None:
         connection.generation = self._generation
-        self._patience.regain()
+        self._wait_policy.restore_timeout()
         register_types(connection.adapters)
         if self._prepare:
             pid = connection.info.backend_pid
@@ -424,10 +432,10 @@ class MetadataPool:
 
 def _measure(timed_as: Histogram, seconds: float, query: str | bytes) -> None:
     timed_as.observe(seconds)
-    if seconds >= Threshold.seconds:
-        say_slow(query, seconds)
+    if seconds >= SlowQueryThreshold.seconds:
+        log_slow_query(query, seconds)
     if tracing.tracer.is_traced():
-        described = {"db.system.name": "postgresql", "db.query.text": shown(query)}
+        described = {"db.system.name": "postgresql", "db.query.text": format_query(query)}
         tracing.tracer.past("metadata statement", seconds, described)
 
 
@@ -436,14 +444,14 @@ def _options(dsn: str) -> dict[str, str]:
     return {name: value for name, value in SERVER_OPTIONS.items() if name not in given}
 
 
-def _raise_meaning(error: Exception) -> NoReturn:
-    meaning = domain_error(error)
-    if meaning is None:
+def _raise_domain_error(error: Exception) -> NoReturn:
+    mapped = domain_error(error)
+    if mapped is None:
         raise error
-    raise meaning from error
+    raise mapped from error
 
 
-def _was_victim(error: OperationAborted) -> bool:
+def _is_retryable(error: OperationAborted) -> bool:
     """Return whether the cause was a deadlock or a serialization failure, after which a retry is safe."""
     return isinstance(error.__cause__, pg.DeadlockDetected | pg.SerializationFailure)
 
@@ -467,12 +475,12 @@ def domain_error(error: Exception) -> DomainError | None:
                 "metadata", error.diag.message_primary or str(error), "the database refused the value"
             )
         case pg.IdleInTransactionSessionTimeout() | pg.TransactionTimeout() | pg.ReadOnlySqlTransaction():
-            return MetadataUnavailable(_said(error))
+            return MetadataUnavailable(_error_message(error))
         case psycopg.OperationalError() | psycopg.InterfaceError():
-            return MetadataUnavailable(_said(error))
+            return MetadataUnavailable(_error_message(error))
         case _:
             return None
 
 
-def _said(error: psycopg.Error) -> str:
+def _error_message(error: psycopg.Error) -> str:
     return error.diag.message_primary or str(error)

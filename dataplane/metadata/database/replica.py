@@ -20,7 +20,7 @@ from psycopg.rows import TupleRow
 from dataplane.errors import DomainError
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import statement
-from dataplane.metadata.database.timeout_connection import PatientConnection
+from dataplane.metadata.database.timeout_connection import TimeoutConnection
 from dataplane.runtime.backoff import Backoff
 from dataplane.telemetry import metrics
 
@@ -30,12 +30,12 @@ WAIT_SECONDS: Final = 0.5
 """The maximum time to wait for a pooled connection to the replica."""
 CONNECT_SECONDS: Final = 2
 """The connect timeout of a report's connection. This is the minimum that libpq accepts."""
-LOOKS: Final = (0.0, 0.001, 0.002, 0.004, 0.008, 0.016)
+CATCH_UP_DELAYS: Final = (0.0, 0.001, 0.002, 0.004, 0.008, 0.016)
 """The delay in seconds before each check of whether the replica has caught up."""
-SHORTEST_REST_SECONDS: Final = 1.0
-_BACKOFF: Final = Backoff(first_seconds=SHORTEST_REST_SECONDS, factor=2.0, max_seconds=30.0)
+MIN_BACKOFF_SECONDS: Final = 1.0
+_BACKOFF: Final = Backoff(first_seconds=MIN_BACKOFF_SECONDS, factor=2.0, max_seconds=30.0)
 
-_WRITTEN = statement(
+_PRIMARY_POSITION = statement(
     """
     SELECT lsn::text, left(pg_walfile_name(lsn), 8), (SELECT system_identifier::text FROM pg_control_system())
     FROM pg_current_wal_insert_lsn() AS lsn
@@ -46,9 +46,9 @@ _WRITTEN = statement(
 The position covers everything visible, including asynchronous commits such as text index documents. A failover starts a
 new timeline, and positions on different timelines are not comparable.
 """
-_ABOUT: Final = ("position", "timeline", "system")
+_POSITION_FIELDS: Final = ("position", "timeline", "system")
 _BEHIND: Final = "it is behind"
-_HAS_IT = statement(
+_CHECK_REPLICA = statement(
     """
     SELECT CASE
         WHEN (SELECT system_identifier::text FROM pg_control_system()) <> %(system)s::text
@@ -63,7 +63,7 @@ _HAS_IT = statement(
 )
 
 
-class Reads(Protocol):
+class DatabaseReader(Protocol):
     async def read(
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
     ) -> list[TupleRow]:
@@ -71,32 +71,32 @@ class Reads(Protocol):
         ...
 
 
-class _Replica:
+class _ReplicaHealth:
     """Tracks the health of a replica. An unusable one is skipped with exponential backoff, starting at one second."""
 
     def __init__(self) -> None:
         self._rests_until = 0.0
-        self._rest_seconds = SHORTEST_REST_SECONDS
-        self._trouble = ""
+        self._backoff_seconds = MIN_BACKOFF_SECONDS
+        self._failure = ""
 
-    def _is_well(self) -> None:
+    def _record_success(self) -> None:
         metrics.REPLICA_READS_BY_REPLICA.inc()
-        self._rest_seconds = SHORTEST_REST_SECONDS
-        if self._trouble:
-            self._trouble = ""
+        self._backoff_seconds = MIN_BACKOFF_SECONDS
+        if self._failure:
+            self._failure = ""
             logger.info("The replica is used again")
 
-    def _leave_alone(self, trouble: str) -> None:
+    def _back_off(self, failure: str) -> None:
         if monotonic() < self._rests_until:
             return  # A concurrent read has already started the backoff.
-        self._rests_until = monotonic() + self._rest_seconds
-        self._rest_seconds = _BACKOFF.next_seconds(self._rest_seconds)
-        if trouble != self._trouble:
-            self._trouble = trouble
-            logger.warning("The replica is not used for now: the primary answers", extra={"reason": trouble})
+        self._rests_until = monotonic() + self._backoff_seconds
+        self._backoff_seconds = _BACKOFF.next_seconds(self._backoff_seconds)
+        if failure != self._failure:
+            self._failure = failure
+            logger.warning("The replica is not used for now: the primary answers", extra={"reason": failure})
 
 
-class ReplicaReads(_Replica):
+class ReplicaReader(_ReplicaHealth):
     """Runs a worker's asynchronous reads on the replica, and falls back to the primary."""
 
     def __init__(self, primary: MetadataPool, dsn: str, *, size: int, prepare: bool) -> None:
@@ -114,22 +114,22 @@ class ReplicaReads(_Replica):
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
     ) -> list[TupleRow]:
         if monotonic() >= self._rests_until:
-            [written] = await self._primary.read(_WRITTEN, {})
+            [written] = await self._primary.read(_PRIMARY_POSITION, {})
             try:
-                answer = await self._ask(written, query, parameters, timed_as)
-                if not isinstance(answer, str):
-                    self._is_well()
-                    return answer
-                trouble = answer
+                result = await self._query_replica(written, query, parameters, timed_as)
+                if not isinstance(result, str):
+                    self._record_success()
+                    return result
+                failure = result
             except (DomainError, psycopg.Error) as error:
                 if isinstance(error.__cause__, psycopg.errors.QueryCanceled):
                     raise  # The query timed out, and would on the primary too.
-                trouble = str(error)
-            self._leave_alone(trouble)
+                failure = str(error)
+            self._back_off(failure)
         metrics.REPLICA_READS_BY_PRIMARY.inc()
         return await self._primary.read(query, parameters, timed_as=timed_as)
 
-    async def _ask(
+    async def _query_replica(
         self, written: TupleRow, query: bytes, parameters: dict[str, Any], timed_as: Histogram
     ) -> list[TupleRow] | str:
         """Return the rows once the replica has replayed up to `written`, or the reason why it cannot serve the read.
@@ -137,17 +137,19 @@ class ReplicaReads(_Replica):
         The check is repeated for every read, because another connection may reach a different replica, or one that a
         crash has set back.
         """
-        about = dict(zip(_ABOUT, written, strict=True))
-        for seconds in LOOKS:
+        position = dict(zip(_POSITION_FIELDS, written, strict=True))
+        for seconds in CATCH_UP_DELAYS:
             if seconds:
                 await asyncio.sleep(seconds)
-            answer = await self._replica.read_unless(_HAS_IT, about, query, parameters, timed_as=timed_as)
-            if answer != _BEHIND:
+            result = await self._replica.read_with_precheck(
+                _CHECK_REPLICA, position, query, parameters, timed_as=timed_as
+            )
+            if result != _BEHIND:
                 break
-        return answer
+        return result
 
 
-class ReplicaReports(_Replica):
+class ReplicaReports(_ReplicaHealth):
     """Runs Django queries on the replica, from any thread. Reports are rare, so each opens its own connection."""
 
     def __init__(self, dsn: str) -> None:
@@ -158,31 +160,31 @@ class ReplicaReports(_Replica):
         """Return the rows of a `values_list` query whose columns need no conversion. Raises `django.db.Error`."""
         if monotonic() >= self._rests_until:
             with connections[query.db].cursor() as primary:
-                primary.execute(_WRITTEN.decode())
-                about = dict(zip(_ABOUT, primary.fetchone(), strict=True))
+                primary.execute(_PRIMARY_POSITION.decode())
+                position = dict(zip(_POSITION_FIELDS, primary.fetchone(), strict=True))
             try:
-                answer = self._ask(about, query)
+                result = self._query_replica(position, query)
             except psycopg.Error as error:
-                answer = str(error)
-            if not isinstance(answer, str):
-                self._is_well()
-                return answer
-            self._leave_alone(answer)
+                result = str(error)
+            if not isinstance(result, str):
+                self._record_success()
+                return result
+            self._back_off(result)
         metrics.REPLICA_READS_BY_PRIMARY.inc()
         return list(query)
 
-    def _ask(self, about: dict[str, Any], query: QuerySet[Any, Any]) -> list[TupleRow] | str:
+    def _query_replica(self, about: dict[str, Any], query: QuerySet[Any, Any]) -> list[TupleRow] | str:
         """Return the rows, or the reason why the replica cannot serve the query.
 
         The check and the query share a transaction, so that a pooler uses the same session for both.
         """
         text, parameters = query.query.sql_with_params()
-        with PatientConnection.connect(self._dsn, connect_timeout=CONNECT_SECONDS, prepare_threshold=None) as replica:
+        with TimeoutConnection.connect(self._dsn, connect_timeout=CONNECT_SECONDS, prepare_threshold=None) as replica:
             replica.isolation_level = psycopg.IsolationLevel.READ_COMMITTED
             replica.execute("SET LOCAL TimeZone = 'UTC'")
-            for seconds in LOOKS:
+            for seconds in CATCH_UP_DELAYS:
                 sleep(seconds)
-                [(objected,)] = replica.execute(_HAS_IT, about).fetchall()
-                if objected != _BEHIND:
+                [(refusal,)] = replica.execute(_CHECK_REPLICA, about).fetchall()
+                if refusal != _BEHIND:
                     break
-            return str(objected) or replica.execute(text.encode(), parameters, binary=True).fetchall()
+            return str(refusal) or replica.execute(text.encode(), parameters, binary=True).fetchall()

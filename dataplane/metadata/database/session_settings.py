@@ -12,7 +12,7 @@ from typing import Final
 MINIMUM_SERVER_VERSION = 150000
 """The oldest supported PostgreSQL, as `server_version_num`."""
 
-NEEDED: Final[Mapping[str, str]] = {
+REQUIRED: Final[Mapping[str, str]] = {
     # Writes lock their rows and then read them. A snapshot taken before the lock would return stale rows.
     "default_transaction_isolation": "read committed",
     "standard_conforming_strings": "on",
@@ -23,7 +23,7 @@ NEEDED: Final[Mapping[str, str]] = {
     "TimeZone": "UTC",
 }
 
-PATIENT: Final[Mapping[str, str]] = {
+NO_TIMEOUTS: Final[Mapping[str, str]] = {
     "statement_timeout": "0",
     "lock_timeout": "0",
     "idle_in_transaction_session_timeout": "0",
@@ -35,7 +35,7 @@ PATIENT: Final[Mapping[str, str]] = {
 Migrations and infrequent work use them, because a short timeout would abort a migration halfway.
 """
 
-STANDSTILL: Final = "8s"
+IDLE_TRANSACTION_TIMEOUT: Final = "8s"
 """The time after which the database aborts an idle transaction.
 
 This releases the locks of a stopped process or a dead host. It is shorter than the data plane's lock timeout of 10 s.

@@ -7,24 +7,24 @@ from typing import Final
 
 logger = logging.getLogger(__name__)
 
-_MOST_CHARACTERS: Final = 500
+_MAX_CHARACTERS: Final = 500
 
 
-class Threshold:
+class SlowQueryThreshold:
     """The process-wide duration from which a query is logged as slow."""
 
     seconds = float("inf")
 
 
-def log_from(seconds: float) -> None:
+def set_slow_query_threshold(seconds: float) -> None:
     """Log queries that take at least `seconds`. A value of 0 disables the log."""
-    Threshold.seconds = seconds or float("inf")
+    SlowQueryThreshold.seconds = seconds or float("inf")
 
 
-def say_slow(query: str | bytes, seconds: float) -> None:
-    logger.warning("Slow database query", extra={"seconds": round(seconds, 3), "query": shown(query)})
+def log_slow_query(query: str | bytes, seconds: float) -> None:
+    logger.warning("Slow database query", extra={"seconds": round(seconds, 3), "query": format_query(query)})
 
 
-def shown(query: str | bytes) -> str:
+def format_query(query: str | bytes) -> str:
     text = query.decode(errors="replace") if isinstance(query, bytes) else query
-    return " ".join(text.split())[:_MOST_CHARACTERS]
+    return " ".join(text.split())[:_MAX_CHARACTERS]

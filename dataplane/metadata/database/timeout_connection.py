@@ -18,7 +18,7 @@ from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed, PoolTi
 if TYPE_CHECKING:
     from dataplane.metadata.database.direct_statements import DirectStatements
 
-SILENT_SECONDS = 35.0
+RESPONSE_TIMEOUT_SECONDS = 35.0
 """The client-side response timeout. It exceeds the server's statement timeout, so that the latter fires first."""
 WAKE_SECONDS: Final = 0.1
 """The interval at which a waiting thread checks for interrupts. This is psycopg's default."""
@@ -28,9 +28,9 @@ RECONNECT_SECONDS: Final = 5.0
 With the default of five minutes, a database that was down for two minutes would be found only two minutes after it
 returned.
 """
-HOPELESS_AFTER: Final = 2
+OUTAGE_THRESHOLD: Final = 2
 """The number of `RECONNECT_SECONDS` periods without a connection after which an outage counts as prolonged."""
-HOPELESS_WAIT_SECONDS: Final = 1.0
+OUTAGE_WAIT_SECONDS: Final = 1.0
 """The time to wait for a connection during a prolonged outage.
 
 Requests fail quickly, but the first ones after the server returns are still served.
@@ -45,7 +45,7 @@ SERVER_OPTIONS: Final[Mapping[str, str]] = {
 _CONNECTION_LOST = (None, "57P01", "57P02", "57P03", "08000", "08003", "08006")
 
 
-class Patience:
+class PoolWaitPolicy:
     """Adjusts how long callers wait for a connection from one pool.
 
     The pool's configured timeout applies while the server may just be restarting, and a short one during a prolonged
@@ -57,7 +57,7 @@ class Patience:
         self._wait_seconds = 0.0
         self._failures = 0
 
-    def lose(self, pool: ConnectionPool[Any] | AsyncConnectionPool[Any]) -> Any:
+    def on_reconnect_failed(self, pool: ConnectionPool[Any] | AsyncConnectionPool[Any]) -> Any:
         """Count a failed reconnection and make the pool try again for its waiting callers.
 
         This is the pool's `reconnect_failed` callback. The result is awaitable if the pool is asynchronous.
@@ -65,11 +65,11 @@ class Patience:
         if not self._failures:
             self._pool, self._wait_seconds = pool, pool.timeout
         self._failures += 1
-        if self._failures >= HOPELESS_AFTER:
-            pool.timeout = HOPELESS_WAIT_SECONDS
+        if self._failures >= OUTAGE_THRESHOLD:
+            pool.timeout = OUTAGE_WAIT_SECONDS
         return pool.check()
 
-    def regain(self, _connection: object = None) -> None:
+    def restore_timeout(self, _connection: object = None) -> None:
         """Restore the pool's timeout once a connection works.
 
         This can also be the pool's `reset` callback, which runs for each returned connection.
@@ -78,23 +78,23 @@ class Patience:
             self._pool.timeout, self._failures = self._wait_seconds, 0
 
 
-class ServerSilent(psycopg.OperationalError):
-    """The server did not respond within `SILENT_SECONDS`. Its other connections are presumed dead too."""
+class DatabaseTimeout(psycopg.OperationalError):
+    """The server did not respond within `RESPONSE_TIMEOUT_SECONDS`. Its other connections are presumed dead too."""
 
 
-class PatientConnection(psycopg.Connection[TupleRow]):
-    """A blocking connection that raises `ServerSilent` if the server stops responding."""
+class TimeoutConnection(psycopg.Connection[TupleRow]):
+    """A blocking connection that raises `DatabaseTimeout` if the server stops responding."""
 
     def wait(self, gen: Any, interval: float = WAKE_SECONDS, timeout: float | None = None) -> Any:
         try:
-            return super().wait(gen, interval, SILENT_SECONDS if timeout is None else timeout)
+            return super().wait(gen, interval, RESPONSE_TIMEOUT_SECONDS if timeout is None else timeout)
         except psycopg.OperationalError as error:
-            _give_up_if_silent(self, error)
+            _close_if_timed_out(self, error)
             raise
 
 
-class AsyncPatientConnection(psycopg.AsyncConnection[TupleRow]):
-    """An asyncio connection that raises `ServerSilent` if the server stops responding."""
+class AsyncTimeoutConnection(psycopg.AsyncConnection[TupleRow]):
+    """An asyncio connection that raises `DatabaseTimeout` if the server stops responding."""
 
     owns_session = False
     """Whether the connection has a dedicated server session, without a pooler. `MetadataPool` detects this."""
@@ -102,35 +102,35 @@ class AsyncPatientConnection(psycopg.AsyncConnection[TupleRow]):
     """The cursorless statement executor, set only if the connection has a dedicated session."""
     generation = 0
     """The number of times that the pool had lost the server when this connection was opened."""
-    _more_seconds = 0.0
+    _extra_seconds = 0.0
 
     @contextmanager
-    def expecting_silence(self, seconds: float) -> Iterator[None]:
+    def extended_timeout(self, seconds: float) -> Iterator[None]:
         """Extend the timeout by `seconds` for a statement that is expected to be slow."""
-        self._more_seconds = seconds
+        self._extra_seconds = seconds
         try:
             yield
         finally:
-            self._more_seconds = 0.0
+            self._extra_seconds = 0.0
 
-    async def wait(self, gen: Any, interval: float = SILENT_SECONDS, timeout: float | None = None) -> Any:
+    async def wait(self, gen: Any, interval: float = RESPONSE_TIMEOUT_SECONDS, timeout: float | None = None) -> Any:
         """Wait for an operation, with a timeout. Unlike a thread, a task does not need to poll for interrupts."""
-        most_seconds = SILENT_SECONDS + self._more_seconds if timeout is None else timeout
+        max_seconds = RESPONSE_TIMEOUT_SECONDS + self._extra_seconds if timeout is None else timeout
         try:
-            return await super().wait(gen, interval, most_seconds)
+            return await super().wait(gen, interval, max_seconds)
         except psycopg.OperationalError as error:
-            _give_up_if_silent(self, error)
+            _close_if_timed_out(self, error)
             raise
 
 
-def _give_up_if_silent(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any], error: Exception) -> None:
-    """Close the connection and raise `ServerSilent` if a statement is still active, which makes it unusable."""
+def _close_if_timed_out(connection: psycopg.Connection[Any] | psycopg.AsyncConnection[Any], error: Exception) -> None:
+    """Close the connection and raise `DatabaseTimeout` if a statement is still active, which makes it unusable."""
     if connection.pgconn.transaction_status == TransactionStatus.ACTIVE:
         connection.pgconn.finish()
-        raise ServerSilent(f"no answer for {SILENT_SECONDS:g} s") from error
+        raise DatabaseTimeout(f"no answer for {RESPONSE_TIMEOUT_SECONDS:g} s") from error
 
 
-def is_lost(error: BaseException | None) -> bool:
+def is_connection_lost(error: BaseException | None) -> bool:
     """Return whether `error` means that a connection was lost, as opposed to the pool having none to offer."""
     return (
         isinstance(error, psycopg.OperationalError)

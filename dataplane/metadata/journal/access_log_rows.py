@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.log_lines import Destination, Lines, Source, TakenLines
+from dataplane.contracts.log_lines import ClaimedLogBatch, LogBatch, LogDestination, LogSource
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import ACCESS_LOG, statement
 
-TAKEN_SECONDS = 60.0
+CLAIM_SECONDS = 60.0
 """The duration of a claim on rows. A healthy store writes a log object of a few megabytes in about a second."""
 
 ADD = statement(
@@ -38,7 +38,7 @@ DUE = statement(
     """
 )
 
-TAKE = statement(
+CLAIM = statement(
     f"""
     UPDATE {ACCESS_LOG} SET taken = clock_timestamp()
     WHERE id IN (
@@ -63,14 +63,14 @@ EXPIRE = statement(
     """
 )
 
-FORGET = statement(f"DELETE FROM {ACCESS_LOG} WHERE target_bucket = %(target_bucket)s::text")
+DELETE_FOR_BUCKET = statement(f"DELETE FROM {ACCESS_LOG} WHERE target_bucket = %(target_bucket)s::text")
 
 
 class AccessLogRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def add(self, waiting: Sequence[Lines]) -> None:
+    async def add(self, waiting: Sequence[LogBatch]) -> None:
         await self._pool.execute(
             ADD,
             {
@@ -85,16 +85,18 @@ class AccessLogRows:
             },
         )
 
-    async def due(self, *, limit: int) -> list[Destination]:
+    async def due(self, *, limit: int) -> list[LogDestination]:
         """Return destinations with rows that are due. Only `limit` rows are examined, so there may be more."""
-        rows = await self._pool.read(DUE, {"limit": limit, "taken_seconds": TAKEN_SECONDS})
-        return [Destination(*row) for row in rows]
+        rows = await self._pool.read(DUE, {"limit": limit, "taken_seconds": CLAIM_SECONDS})
+        return [LogDestination(*row) for row in rows]
 
-    async def take(self, destination: Destination, *, limit: int) -> list[TakenLines]:
+    async def take(self, destination: LogDestination, *, limit: int) -> list[ClaimedLogBatch]:
         """Claim the oldest unclaimed rows of a destination and return them in order."""
-        parameters = {**destination._asdict(), "limit": limit, "taken_seconds": TAKEN_SECONDS}
-        rows = await self._pool.fetch(TAKE, parameters)
-        return sorted((TakenLines(row[0], Source(row[1], row[2]), row[3]) for row in rows), key=lambda taken: taken.id)
+        parameters = {**destination._asdict(), "limit": limit, "taken_seconds": CLAIM_SECONDS}
+        rows = await self._pool.fetch(CLAIM, parameters)
+        return sorted(
+            (ClaimedLogBatch(row[0], LogSource(row[1], row[2]), row[3]) for row in rows), key=lambda taken: taken.id
+        )
 
     async def delete(self, ids: Sequence[int]) -> None:
         await self._pool.execute(DELETE, {"ids": Int8Array(ids)})
@@ -105,4 +107,4 @@ class AccessLogRows:
 
     async def forget(self, target_bucket: str) -> None:
         """Delete the rows for a deleted target bucket, so that they do not reach a new bucket of the same name."""
-        await self._pool.execute(FORGET, {"target_bucket": target_bucket})
+        await self._pool.execute(DELETE_FOR_BUCKET, {"target_bucket": target_bucket})

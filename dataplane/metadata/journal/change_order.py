@@ -2,9 +2,10 @@
 
 A row's number is allocated while its transaction holds the key's lock, so numbers increase within a key even if
 transaction ids do not. However, numbers can commit in any order. A number is *settled* once every transaction that
-could still write it or a lower one has ended. `Settling` determines this from samples of the server's state.
+could still write it or a lower one has ended. `SettledPositionTracker` determines this from samples of the server's
+state.
 
-Rows between settled positions are found through the index on (xid, id). `cuts` splits a long range into pages by
+Rows between settled positions are found through the index on (xid, id). `split_pages` splits a long range into pages by
 number, even though the index has a different order.
 """
 
@@ -15,7 +16,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 
-class ChangePlace(NamedTuple):
+class ChangePosition(NamedTuple):
     """A journal position. The rows after it have a greater number and a transaction id of at least `floor_xid`."""
 
     number: int
@@ -32,7 +33,7 @@ class ChangesDropped(Exception):
         self.kept_since = kept_since
 
 
-class Look(NamedTuple):
+class TransactionSample(NamedTuple):
     """A sample of the server's transaction state. `number` may have been read slightly after the other fields."""
 
     next_xid: int
@@ -45,55 +46,55 @@ class Look(NamedTuple):
 
 
 class _Mark(NamedTuple):
-    place: ChangePlace
+    place: ChangePosition
     before_xid: int
     """An exclusive upper bound for the ids of the transactions that hold numbers up to `place`."""
 
 
-class Settling:
+class SettledPositionTracker:
     """Tracks the latest settled journal position in `head`, which is None until one is known."""
 
     def __init__(self) -> None:
-        self.head: ChangePlace | None = None
-        self._before: tuple[Look, Look] | None = None
-        self._last: Look | None = None
+        self.head: ChangePosition | None = None
+        self._before: tuple[TransactionSample, TransactionSample] | None = None
+        self._last: TransactionSample | None = None
         self._first_mark: _Mark | None = None
         self._latest_mark: _Mark | None = None
 
-    def take(self, look: Look) -> bool:
+    def take(self, sample: TransactionSample) -> bool:
         """Process a sample and return whether the head advanced to a greater number."""
         last, before = self._last, self._before
-        self._before = None if last is None else (last, look)
-        self._last = look
+        self._before = None if last is None else (last, sample)
+        self._last = sample
         if before is not None:
             # The previous sample's number was read after the sample before it ended, and before this one began.
             older, newer = before
-            mark = _Mark(ChangePlace(newer.number, older.horizon_xid, newer.now), look.next_xid)
+            mark = _Mark(ChangePosition(newer.number, older.horizon_xid, newer.now), sample.next_xid)
             if self._first_mark is None:
                 self._first_mark = mark
             else:
                 self._latest_mark = mark
         former = self.head
-        while self._first_mark is not None and self._first_mark.before_xid <= look.horizon_xid:
+        while self._first_mark is not None and self._first_mark.before_xid <= sample.horizon_xid:
             self.head = self._first_mark.place
             self._first_mark, self._latest_mark = self._latest_mark, None
         return self.head is not None and (former is None or self.head.number > former.number)
 
     @property
-    def restless(self) -> bool:
+    def has_unsettled(self) -> bool:
         """Whether there are unsettled writes, or no settled position is known yet."""
         return self.head is None or self._last is None or self._last.number > self.head.number
 
 
-class Chunk(NamedTuple):
+class JournalChunk(NamedTuple):
     """A summary of a run of consecutive rows in the (xid, id) index."""
 
     first_xid: int
-    least_number: int
+    min_number: int
     greatest_number: int
 
 
-class Cut(NamedTuple):
+class PageBounds(NamedTuple):
     """A page of rows with `after < number <= last`, and the range of transaction ids that contains them."""
 
     first_xid: int
@@ -103,20 +104,20 @@ class Cut(NamedTuple):
     last: int
 
 
-def cuts(chunks: Sequence[Chunk], after: int, last: int) -> list[Cut]:
+def split_pages(chunks: Sequence[JournalChunk], after: int, last: int) -> list[PageBounds]:
     """Split a range of sequence numbers into contiguous pages of about one chunk each."""
-    least_ahead = [last + 1]
+    min_ahead = [last + 1]
     for chunk in reversed(chunks[1:]):
-        least_ahead.append(min(least_ahead[-1], chunk.least_number))
-    least_ahead.reverse()  # Item i is the minimum of all chunks after chunk i.
+        min_ahead.append(min(min_ahead[-1], chunk.min_number))
+    min_ahead.reverse()  # Item i is the minimum of all chunks after chunk i.
     pages, start = [], 0
-    for index, least in enumerate(least_ahead[: len(chunks)]):
+    for index, least in enumerate(min_ahead[: len(chunks)]):
         end = min(least - 1, last)
         if end <= after:
             continue
         while start < index and chunks[start].greatest_number <= after:
             start += 1
         last_xid = chunks[index + 1].first_xid if index + 1 < len(chunks) else None
-        pages.append(Cut(chunks[start].first_xid, last_xid, after, end))
+        pages.append(PageBounds(chunks[start].first_xid, last_xid, after, end))
         after = end
     return pages

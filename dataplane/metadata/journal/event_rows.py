@@ -7,13 +7,19 @@ from collections.abc import Sequence
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import JOURNAL, statement
-from dataplane.metadata.journal.horizon import SLACK
-from dataplane.metadata.journal.journal_reader import IN_PAGE, JournalReader, Stretch, bounds, within
+from dataplane.metadata.journal.horizon import TIME_SLACK
+from dataplane.metadata.journal.journal_reader import (
+    IN_PAGE,
+    JournalRange,
+    JournalReader,
+    page_bounds,
+    prune_partitions,
+)
 from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.metadata.tasks.lease_guard import Lease
 from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
 
-EVENTS_AT_ONCE = 5000
+EVENTS_PER_PAGE = 5000
 """The number of rows scanned per page, across all buckets. If all of them match, they take a few megabytes."""
 
 EVENTS = statement(
@@ -31,7 +37,7 @@ class EventRows:
         self._pool = pool
         self._reader = JournalReader(pool, name)
 
-    async def stretch(self) -> Stretch:
+    async def stretch(self) -> JournalRange:
         """Return the unread range. Configurations that are loaded after this call cover all of its events."""
         return await self._reader.stretch()
 
@@ -39,18 +45,18 @@ class EventRows:
         """Return whether there are unread rows, or the position is so old that polling from it is expensive."""
         stretch = await self._reader.stretch()
         since, now = stretch.after.created, stretch.last.created
-        is_old = since is None or now is None or now - since > SLACK
+        is_old = since is None or now is None or now - since > TIME_SLACK
         return not stretch.empty and (is_old or await self._reader.has_rows(stretch))
 
-    async def first_page(self, stretch: Stretch, *, limit: int = EVENTS_AT_ONCE) -> Stretch:
+    async def first_page(self, stretch: JournalRange, *, limit: int = EVENTS_PER_PAGE) -> JournalRange:
         return await self._reader.first_page(stretch, limit=limit)
 
-    async def events(self, page: Stretch, bucket_ids: Sequence[int]) -> list[JournalEvent]:
+    async def events(self, page: JournalRange, bucket_ids: Sequence[int]) -> list[JournalEvent]:
         """Return the page's events for the given buckets. The events of each key are in chronological order."""
-        parameters = {**bounds(page), "bucket_ids": Int8Array(bucket_ids)}
-        return [JournalEvent(*row) for row in await self._pool.read(within(EVENTS, page), parameters)]
+        parameters = {**page_bounds(page), "bucket_ids": Int8Array(bucket_ids)}
+        return [JournalEvent(*row) for row in await self._pool.read(prune_partitions(EVENTS, page), parameters)]
 
-    async def move(self, lease: Lease, page: Stretch, tasks: Sequence[NewTask] = ()) -> bool:
+    async def move(self, lease: Lease, page: JournalRange, tasks: Sequence[NewTask] = ()) -> bool:
         """Advance past the page and enqueue `tasks` in one transaction.
 
         Return False and change nothing if another process has already handled the page. Raises `LeaseLostError` if the

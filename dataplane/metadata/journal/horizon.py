@@ -15,14 +15,14 @@ from typing import Final
 
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_CURSOR, JOURNAL_SEQUENCE, Statement, statement
 
-SLACK: Final = timedelta(hours=1)
+TIME_SLACK: Final = timedelta(hours=1)
 """The maximum by which a row's creation time may precede that of earlier journal rows.
 
 It allows for long transactions and for the server's clock being set back.
 """
 
 ANY_TIME: Final = "created > '-infinity'::timestamptz"
-"""The placeholder condition that `made_since` replaces with time bounds."""
+"""The placeholder condition that `with_time_bounds` replaces with time bounds."""
 
 # The snapshot is taken before pg_stat_activity is read. Transactions below both bounds have ended and are visible to
 # later statements. Backends report only the low 32 bits of their transaction id.
@@ -54,7 +54,7 @@ def epoch_of(table: str) -> str:
         (SELECT timeline_id FROM pg_control_checkpoint()), '{table}'::regclass::oid))"""
 
 
-def look_at(table: str, sequence: str) -> str:
+def sample_query(table: str, sequence: str) -> str:
     """Return the query that samples the server's state for a reader that follows `table` by sequence number."""
     # A snapshot's xmax follows the last completed transaction, so newer ones may already be running.
     return f"""
@@ -70,9 +70,9 @@ def look_at(table: str, sequence: str) -> str:
         """
 
 
-LOOK = statement(look_at(JOURNAL, JOURNAL_SEQUENCE))
+SAMPLE = statement(sample_query(JOURNAL, JOURNAL_SEQUENCE))
 
-HOLDER = statement(
+OLDEST_WRITER = statement(
     """
     SELECT pid, backend_xid::text, extract(epoch FROM clock_timestamp() - xact_start)::float8, usename::text,
         application_name, client_addr::text, state
@@ -84,7 +84,9 @@ HOLDER = statement(
 """The query for the oldest open write transaction, which holds back the journal's readers."""
 
 
-def made_since(query: Statement, since: datetime | None, now: datetime | None, *, until_now: bool = False) -> bytes:
+def with_time_bounds(
+    query: Statement, since: datetime | None, now: datetime | None, *, until_now: bool = False
+) -> bytes:
     """Return `query` with time bounds that exclude the partitions that ended before `since`.
 
     The text changes only once an hour, so it can stay prepared. `until_now` also excludes future partitions. These
@@ -92,9 +94,9 @@ def made_since(query: Statement, since: datetime | None, now: datetime | None, *
     """
     bounds = []
     if since is not None and now is not None and since <= now:  # Otherwise the clock was set back.
-        bounds.append(f"created >= '{_hour(since - SLACK)}'::timestamptz")
+        bounds.append(f"created >= '{_hour(since - TIME_SLACK)}'::timestamptz")
     if until_now and now is not None:
-        bounds.append(f"created < '{_hour(now + 2 * SLACK)}'::timestamptz")
+        bounds.append(f"created < '{_hour(now + 2 * TIME_SLACK)}'::timestamptz")
     return query.replace(ANY_TIME.encode(), " AND ".join(bounds).encode()) if bounds else query
 
 

@@ -19,14 +19,14 @@ from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, statem
 from dataplane.metadata.journal.journal_periods import (
     Partition,
     Period,
-    expired,
-    misfits,
-    period_named,
-    too_many,
-    wanted_periods,
+    excess_periods,
+    expired_periods,
+    missing_periods,
+    parse_period,
     width_for,
+    wrong_width_periods,
 )
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
 logger = logging.getLogger(__name__)
 
@@ -34,7 +34,7 @@ RETENTION = timedelta(days=7)
 MAX_BYTES = 8 << 30
 MAX_EVERY_SECONDS = 3600.0
 
-REST = f"{JOURNAL}_rest"
+DEFAULT_PARTITION = f"{JOURNAL}_rest"
 """The default partition, which holds the rows of periods for which no partition was created in time."""
 
 NOW = statement("SELECT now()")
@@ -48,16 +48,16 @@ PARTITIONS = statement(
     """
 )
 
-ALONE = statement(f"SELECT pg_advisory_xact_lock(hashtextextended('{JOURNAL}', 0))")
+ADVISORY_LOCK = statement(f"SELECT pg_advisory_xact_lock(hashtextextended('{JOURNAL}', 0))")
 
 EXISTS = statement("SELECT to_regclass(%(name)s::text)::text")
 
 LATEST_NUMBER = statement(f"SELECT coalesce(pg_sequence_last_value('{JOURNAL_SEQUENCE}'::regclass), 0)")
 
-DROP_OLD_REST = statement(
+TRIM_DEFAULT_PARTITION = statement(
     f"""
-    DELETE FROM {REST} WHERE ctid = ANY (ARRAY(
-        SELECT ctid FROM {REST} WHERE created < %(before)s::timestamptz LIMIT %(limit)s::bigint
+    DELETE FROM {DEFAULT_PARTITION} WHERE ctid = ANY (ARRAY(
+        SELECT ctid FROM {DEFAULT_PARTITION} WHERE created < %(before)s::timestamptz LIMIT %(limit)s::bigint
     ))
     """
 )
@@ -86,26 +86,28 @@ class Journal:
         This is idempotent. Raises `LeaseLostError` if the lease was lost.
         """
         [(now,)] = await self._pool.fetch(NOW, {})
-        for period in misfits(now, self._width, [each.period for each in await self._partitions()]):
+        for period in wrong_width_periods(now, self._width, [each.period for each in await self._partitions()]):
             await self._change(lease, partial(_drop_if_empty, period=period), period)
         existing = await self._partitions()
-        for period in wanted_periods(now, self._width, [each.period for each in existing]):
+        for period in missing_periods(now, self._width, [each.period for each in existing]):
             await self._change(lease, partial(_add, period=period), period)
-        old = expired(now, self._retention, [each.period for each in existing])
+        old = expired_periods(now, self._retention, [each.period for each in existing])
         for period in old:
             await self._change(lease, partial(_drop, period=period), period)
-        for period in too_many(now, self._max_bytes, [each for each in existing if each.period not in old]):
+        for period in excess_periods(now, self._max_bytes, [each for each in existing if each.period not in old]):
             logger.warning(
                 "Journal over its size limit: dropping the oldest partition early",
                 extra={"partition": period.name, "max_bytes": self._max_bytes},
             )
             await self._change(lease, partial(_drop, period=period), period)
         before = now - self._retention
-        while await write_under(self._pool, lease, partial(_drop_rest, before=before), what="the journal"):
+        while await write_under_lease(
+            self._pool, lease, partial(_trim_default_partition, before=before), what="the journal"
+        ):
             pass
 
     async def _partitions(self) -> list[Partition]:
-        found = [(period_named(name), size) for name, size in await self._pool.fetch(PARTITIONS, {})]
+        found = [(parse_period(name), size) for name, size in await self._pool.fetch(PARTITIONS, {})]
         return [Partition(period, size) for period, size in found if period is not None]
 
     async def _change(self, lease: Lease, work: Callable[[Connection], Awaitable[None]], period: Period) -> None:
@@ -114,20 +116,20 @@ class Journal:
         The lock timeout is short, because writers queue behind the change.
         """
         try:
-            await write_under(self._pool, lease, work, what="the journal")
+            await write_under_lease(self._pool, lease, work, what="the journal")
         except OperationAborted:
             logger.warning("Journal partition is in use; retrying", extra={"partition": period.name})
 
 
-async def _alone(connection: Connection) -> None:
+async def _lock_partitions(connection: Connection) -> None:
     await connection.execute("SET LOCAL lock_timeout = '2s'")
-    await connection.execute(ALONE)
+    await connection.execute(ADVISORY_LOCK)
 
 
 async def _add(connection: Connection, period: Period) -> None:
     """Create a table and attach it as a partition. Unlike CREATE ... PARTITION OF, this does not block writers."""
     name, journal = sql.Identifier(period.name), sql.Identifier(JOURNAL)
-    await _alone(connection)
+    await _lock_partitions(connection)
     cursor = await connection.execute(EXISTS, {"name": period.name})
     if await cursor.fetchone() != (None,):
         return
@@ -147,13 +149,13 @@ async def _add(connection: Connection, period: Period) -> None:
 
 
 async def _drop(connection: Connection, period: Period) -> None:
-    await _alone(connection)
+    await _lock_partitions(connection)
     await connection.execute(sql.SQL("DROP TABLE IF EXISTS {}").format(sql.Identifier(period.name)))
 
 
 async def _drop_if_empty(connection: Connection, period: Period) -> None:
     """Drop a partition if it is empty. Writers are locked out during the check."""
-    await _alone(connection)
+    await _lock_partitions(connection)
     cursor = await connection.execute(EXISTS, {"name": period.name})
     if await cursor.fetchone() == (None,):
         return
@@ -164,5 +166,5 @@ async def _drop_if_empty(connection: Connection, period: Period) -> None:
         await connection.execute(sql.SQL("DROP TABLE {}").format(name))
 
 
-async def _drop_rest(connection: Connection, before: datetime) -> int:
-    return (await connection.execute(DROP_OLD_REST, {"before": before, "limit": 10_000})).rowcount
+async def _trim_default_partition(connection: Connection, before: datetime) -> int:
+    return (await connection.execute(TRIM_DEFAULT_PARTITION, {"before": before, "limit": 10_000})).rowcount

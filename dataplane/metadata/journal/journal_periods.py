@@ -14,7 +14,7 @@ from typing import NamedTuple
 from dataplane.metadata.database.tables import JOURNAL
 
 WIDTHS = (timedelta(minutes=1), timedelta(minutes=10), timedelta(hours=1), timedelta(days=1))
-PERIODS_KEPT = 24
+MIN_RETAINED_PERIODS = 24
 """The minimum number of periods that the retention spans, unless it is shorter than that many minutes."""
 
 PERIODS_AHEAD = 24
@@ -51,11 +51,11 @@ class Partition(NamedTuple):
 
 
 def width_for(retention: timedelta) -> timedelta:
-    fitting = [width for width in WIDTHS if width * PERIODS_KEPT <= retention]
+    fitting = [width for width in WIDTHS if width * MIN_RETAINED_PERIODS <= retention]
     return max(fitting, default=WIDTHS[0])
 
 
-def period_named(name: str) -> Period | None:
+def parse_period(name: str) -> Period | None:
     """Parse a partition name. Return None if it does not name a period."""
     match = _NAME.fullmatch(name)
     if match is None:
@@ -68,19 +68,21 @@ def period_named(name: str) -> Period | None:
     return Period(begin, begin + (timedelta(minutes=int(minutes)) if minutes else _DAY))
 
 
-def begin_of(names: Iterable[str], in_rest: datetime | None) -> datetime | None:
+def complete_since(names: Iterable[str], first_in_default: datetime | None) -> datetime | None:
     """Return the time from which the journal is complete, or None if none of the partition names is a period.
 
-    `in_rest` is the creation time of the first row in the default partition. If rows arrived before their partition was
-    created, the first partition may begin in the future.
+    `first_in_default` is the creation time of the first row in the default partition. If rows arrived before their
+    partition was created, the first partition may begin in the future.
     """
-    first = min((period.begin for name in names if (period := period_named(name))), default=None)
-    if first is None or in_rest is None or in_rest < first - _DAY:  # Rows in between may have been dropped.
+    first = min((period.begin for name in names if (period := parse_period(name))), default=None)
+    if (
+        first is None or first_in_default is None or first_in_default < first - _DAY
+    ):  # Rows in between may have been dropped.
         return first
-    return min(first, in_rest)
+    return min(first, first_in_default)
 
 
-def wanted_periods(now: datetime, width: timedelta, existing: Iterable[Period]) -> list[Period]:
+def missing_periods(now: datetime, width: timedelta, existing: Iterable[Period]) -> list[Period]:
     """Return the current and upcoming periods that overlap no existing partition."""
     first = now - (now - _EPOCH) % width
     periods = [Period(first + width * ahead, first + width * (ahead + 1)) for ahead in range(PERIODS_AHEAD + 1)]
@@ -88,22 +90,22 @@ def wanted_periods(now: datetime, width: timedelta, existing: Iterable[Period]) 
     return [period for period in periods if not any(period.overlaps(other) for other in taken)]
 
 
-def misfits(now: datetime, width: timedelta, existing: Iterable[Period]) -> list[Period]:
+def wrong_width_periods(now: datetime, width: timedelta, existing: Iterable[Period]) -> list[Period]:
     """Return the current and future periods of a different width, which were created for another retention."""
     return [period for period in existing if period.width != width and period.end > now]
 
 
-def expired(now: datetime, retention: timedelta, existing: Iterable[Period]) -> list[Period]:
+def expired_periods(now: datetime, retention: timedelta, existing: Iterable[Period]) -> list[Period]:
     return [period for period in existing if period.end <= now - retention]
 
 
-def too_many(now: datetime, max_bytes: int, existing: Sequence[Partition]) -> list[Period]:
+def excess_periods(now: datetime, max_bytes: int, existing: Sequence[Partition]) -> list[Period]:
     """Return the oldest periods to drop so that the rest fit in `max_bytes`. Only past periods are returned."""
     excess = sum(partition.size_bytes for partition in existing) - max_bytes
-    going = []
+    to_drop = []
     for partition in sorted(existing):
         if excess <= 0 or partition.period.end > now:
             break
-        going.append(partition.period)
+        to_drop.append(partition.period)
         excess -= partition.size_bytes
-    return going
+    return to_drop

@@ -14,10 +14,10 @@ from typing import Any, Final, NamedTuple
 
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_CURSOR, Statement, statement
-from dataplane.metadata.journal.horizon import ANY_TIME, POSITION, made_since
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
+from dataplane.metadata.journal.horizon import ANY_TIME, POSITION, with_time_bounds
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
-BEGIN = statement(
+CREATE_CURSOR = statement(
     f"""
     INSERT INTO {JOURNAL_CURSOR} (name, position_xid, position_id) VALUES (%(name)s::text, '0'::xid8, 0)
     ON CONFLICT (name) DO NOTHING
@@ -27,7 +27,10 @@ BEGIN = statement(
 _AFTER = f"{ANY_TIME} AND (xid, id) > (%(after_xid)s::text::xid8, %(after_id)s::bigint)"
 
 IN_PAGE: Final = f"{_AFTER} AND (xid, id) <= (%(last_xid)s::text::xid8, %(last_id)s::bigint)"
-"""The SQL condition that selects the rows of a page. Use it with `within` and the parameters from `bounds`."""
+"""The SQL condition that selects the rows of a page.
+
+Use it with `prune_partitions` and the parameters from `page_bounds`.
+"""
 
 LAST_OF_PAGE = statement(
     f"""
@@ -51,7 +54,7 @@ MOVE = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class JournalPosition:
     """A journal position. All rows up to and including it have been processed."""
 
     xid: str
@@ -60,11 +63,11 @@ class Place:
     """The approximate creation time of the row at this position, or None if it is unknown."""
 
 
-class Stretch(NamedTuple):
+class JournalRange(NamedTuple):
     """A readable range of the journal, from `after` (exclusive) to `last` (inclusive)."""
 
-    after: Place
-    last: Place
+    after: JournalPosition
+    last: JournalPosition
 
     @property
     def empty(self) -> bool:
@@ -76,18 +79,18 @@ class JournalReader:
         self._pool = pool
         self._name = name
 
-    async def stretch(self) -> Stretch:
+    async def stretch(self) -> JournalRange:
         """Return the range from the reader's position to the horizon."""
         found = await self._pool.read(POSITION, {"name": self._name})
         if not found:
-            await self._pool.execute(BEGIN, {"name": self._name})
+            await self._pool.execute(CREATE_CURSOR, {"name": self._name})
             found = await self._pool.read(POSITION, {"name": self._name})
         [(xid, number, created, now, horizon)] = found
-        after = Place(xid, number, created)
+        after = JournalPosition(xid, number, created)
         # As a position, the horizon precedes all rows of the oldest running transaction.
-        return Stretch(after, after if horizon == xid else Place(horizon, 0, now))
+        return JournalRange(after, after if horizon == xid else JournalPosition(horizon, 0, now))
 
-    async def first_page(self, stretch: Stretch, *, limit: int) -> Stretch:
+    async def first_page(self, stretch: JournalRange, *, limit: int) -> JournalRange:
         """Return the part of the range that holds its first `limit` rows, or the whole range if it has fewer."""
         parameters = {
             "after_xid": stretch.after.xid,
@@ -95,15 +98,17 @@ class JournalReader:
             "before_xid": stretch.last.xid,
             "limit": limit,
         }
-        found = await self._pool.read(within(LAST_OF_PAGE, stretch), parameters)
-        return Stretch(stretch.after, Place(*found[0])) if found else stretch
+        found = await self._pool.read(prune_partitions(LAST_OF_PAGE, stretch), parameters)
+        return JournalRange(stretch.after, JournalPosition(*found[0])) if found else stretch
 
-    async def has_rows(self, stretch: Stretch) -> bool:
+    async def has_rows(self, stretch: JournalRange) -> bool:
         """Return whether the range contains any rows, so that an idle reader can avoid writing its position."""
-        return not stretch.empty and bool(await self._pool.read(within(HAS_ROWS, stretch), bounds(stretch)))
+        return not stretch.empty and bool(
+            await self._pool.read(prune_partitions(HAS_ROWS, stretch), page_bounds(stretch))
+        )
 
     async def move(
-        self, lease: Lease, page: Stretch, work: Callable[[Connection], Awaitable[None]] | None = None
+        self, lease: Lease, page: JournalRange, work: Callable[[Connection], Awaitable[None]] | None = None
     ) -> bool:
         """Advance the position past `page` and run `work` in the same transaction.
 
@@ -114,16 +119,16 @@ class JournalReader:
         async def change(connection: Connection) -> bool:
             # Update the cursor first, because renumbering a restored journal locks cursors before rows.
             moved = await connection.execute(
-                MOVE, {**bounds(page), "last_created": page.last.created, "name": self._name}
+                MOVE, {**page_bounds(page), "last_created": page.last.created, "name": self._name}
             )
             if moved.rowcount and work is not None:
                 await work(connection)
             return bool(moved.rowcount)
 
-        return await write_under(self._pool, lease, change, what=f"the place of {self._name} in the journal")
+        return await write_under_lease(self._pool, lease, change, what=f"the place of {self._name} in the journal")
 
 
-def bounds(page: Stretch) -> dict[str, Any]:
+def page_bounds(page: JournalRange) -> dict[str, Any]:
     return {
         "after_xid": page.after.xid,
         "after_id": page.after.id,
@@ -132,6 +137,6 @@ def bounds(page: Stretch) -> dict[str, Any]:
     }
 
 
-def within(query: Statement, page: Stretch) -> bytes:
+def prune_partitions(query: Statement, page: JournalRange) -> bytes:
     """Return `query` restricted to the partitions that can contain rows of the page."""
-    return made_since(query, page.after.created, page.last.created)
+    return with_time_bounds(query, page.after.created, page.last.created)

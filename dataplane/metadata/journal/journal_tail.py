@@ -9,16 +9,23 @@ from typing import Any, Final
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import JOURNAL, statement
-from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped, Chunk, Cut, Look, cuts
-from dataplane.metadata.journal.horizon import ANY_TIME, LOOK, made_since
-from dataplane.metadata.journal.journal import REST
-from dataplane.metadata.journal.journal_periods import begin_of
+from dataplane.metadata.journal.change_order import (
+    ChangePosition,
+    ChangesDropped,
+    JournalChunk,
+    PageBounds,
+    TransactionSample,
+    split_pages,
+)
+from dataplane.metadata.journal.horizon import ANY_TIME, SAMPLE, with_time_bounds
+from dataplane.metadata.journal.journal import DEFAULT_PARTITION
+from dataplane.metadata.journal.journal_periods import complete_since
 from dataplane.metadata.tasks.kinds import JournalEvent
 
-ROWS_AT_ONCE: Final = 5_000
-SURELY_KEPT: Final = timedelta(seconds=5)
+ROWS_PER_PAGE: Final = 5_000
+ASSUME_RETAINED_AGE: Final = timedelta(seconds=5)
 """The age below which rows are assumed to be retained, without checking the partitions."""
-READING_TIME: Final = timedelta(minutes=10)
+READ_MARGIN: Final = timedelta(minutes=10)
 """The time for which the oldest position offered to a client remains valid."""
 
 _FOLLOWING = f"""
@@ -45,73 +52,73 @@ CHANGES = statement(
 
 PARTITION_NAMES = statement(
     f"""
-    SELECT now(), c.relname::text, (SELECT created FROM {REST} ORDER BY xid, id LIMIT 1)
+    SELECT now(), c.relname::text, (SELECT created FROM {DEFAULT_PARTITION} ORDER BY xid, id LIMIT 1)
     FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid
     WHERE i.inhparent = '{JOURNAL}'::regclass
     """
 )
 
-_GREATEST_XID: Final = 2**63 - 1
+_MAX_XID: Final = 2**63 - 1
 
 
-async def first_kept(pool: MetadataPool) -> tuple[datetime, datetime | None]:
+async def retention_start(pool: MetadataPool) -> tuple[datetime, datetime | None]:
     """Return the database's current time and the time from which the journal is complete."""
     found = await pool.read(PARTITION_NAMES, {})
-    now, _, in_rest = found[0]
-    return now, begin_of((name for _, name, _ in found), in_rest)
+    now, _, first_in_default = found[0]
+    return now, complete_since((name for _, name, _ in found), first_in_default)
 
 
 class JournalTail:
-    def __init__(self, pool: MetadataPool, *, retention: timedelta, rows_at_once: int = ROWS_AT_ONCE) -> None:
+    def __init__(self, pool: MetadataPool, *, retention: timedelta, rows_at_once: int = ROWS_PER_PAGE) -> None:
         self._pool = pool
         self._retention = retention
-        self._rows_at_once = rows_at_once
+        self._rows_per_page = rows_at_once
 
-    async def look(self) -> tuple[Look, str]:
+    async def look(self) -> tuple[TransactionSample, str]:
         """Return a sample of the server's state, and the epoch. Positions are valid only within one epoch."""
-        [(next_xid, horizon_xid, number, now, epoch)] = await self._pool.read(LOOK, {})
-        return Look(next_xid, horizon_xid, number, now), epoch
+        [(next_xid, horizon_xid, number, now, epoch)] = await self._pool.read(SAMPLE, {})
+        return TransactionSample(next_xid, horizon_xid, number, now), epoch
 
     async def changes(
-        self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
+        self, after: ChangePosition, last: int, bucket_ids: Sequence[int]
     ) -> AsyncIterator[tuple[int, list[JournalEvent]]]:
         """Yield the buckets' events in ordered pages, each with the sequence number up to which it is complete.
 
         `last` must be settled. Raises `ChangesDropped` instead of skipping events that are no longer retained.
         """
-        for cut in await self._cuts(after, last):
+        for page in await self._pages(after, last):
             parameters = {
-                **_following(after, cut),
-                "last_xid": str(_GREATEST_XID if cut.last_xid is None else cut.last_xid),
+                **_following(after, page),
+                "last_xid": str(_MAX_XID if page.last_xid is None else page.last_xid),
                 "bucket_ids": Int8Array(bucket_ids),
             }
-            rows = await self._pool.read(made_since(CHANGES, after.since, after.since), parameters)
-            if datetime.now(UTC) - after.since > SURELY_KEPT:
-                await self._require(after.since)
-            yield cut.last, [JournalEvent(*row) for row in rows]
+            rows = await self._pool.read(with_time_bounds(CHANGES, after.since, after.since), parameters)
+            if datetime.now(UTC) - after.since > ASSUME_RETAINED_AGE:
+                await self._require_retained(after.since)
+            yield page.last, [JournalEvent(*row) for row in rows]
 
-    async def _cuts(self, after: ChangePlace, last: int) -> list[Cut]:
-        whole = Cut(after.floor_xid, None, after.number, last)
-        if last - after.number <= self._rows_at_once:
+    async def _pages(self, after: ChangePosition, last: int) -> list[PageBounds]:
+        whole = PageBounds(after.floor_xid, None, after.number, last)
+        if last - after.number <= self._rows_per_page:
             return [whole] if last > after.number else []
-        parameters = {**_following(after, whole), "rows": self._rows_at_once}
-        rows = await self._pool.read(made_since(CHUNKS, after.since, after.since), parameters)
-        return cuts([Chunk(*row) for row in rows], after.number, last)
+        parameters = {**_following(after, whole), "rows": self._rows_per_page}
+        rows = await self._pool.read(with_time_bounds(CHUNKS, after.since, after.since), parameters)
+        return split_pages([JournalChunk(*row) for row in rows], after.number, last)
 
     async def kept_since(self) -> datetime:
         """Return a time from which the journal is complete, with a margin so that it stays complete for a while."""
-        now, kept_since = await self._kept()
-        return min(now, kept_since + READING_TIME)
+        now, kept_since = await self._retention_start()
+        return min(now, kept_since + READ_MARGIN)
 
-    async def _require(self, since: datetime) -> None:
-        _, kept_since = await self._kept()
+    async def _require_retained(self, since: datetime) -> None:
+        _, kept_since = await self._retention_start()
         if since < kept_since:
             raise ChangesDropped(kept_since)
 
-    async def _kept(self) -> tuple[datetime, datetime]:
-        now, first = await first_kept(self._pool)
+    async def _retention_start(self) -> tuple[datetime, datetime]:
+        now, first = await retention_start(self._pool)
         return now, max(now - self._retention, first or now - self._retention)
 
 
-def _following(after: ChangePlace, cut: Cut) -> dict[str, Any]:
-    return {"floor_xid": str(max(after.floor_xid, cut.first_xid)), "after": cut.after, "last": cut.last}
+def _following(after: ChangePosition, page: PageBounds) -> dict[str, Any]:
+    return {"floor_xid": str(max(after.floor_xid, page.first_xid)), "after": page.after, "last": page.last}

@@ -21,7 +21,7 @@ LONG_SECONDS = 10.0
 """The age from which a transaction is logged. The node's own transactions are shorter on a healthy database."""
 
 
-class Readers(NamedTuple):
+class ChangeReaders(NamedTuple):
     """The change readers of one database, as they appear in the warning and the metric."""
 
     database: str
@@ -29,15 +29,15 @@ class Readers(NamedTuple):
     held_seconds: Gauge
 
 
-OF_JOURNAL = Readers("regional", "notifications, usage and watches", metrics.JOURNAL_HELD_SECONDS)
-OF_RELATIONS = Readers("global", "watches of relationships", metrics.RELATION_CHANGES_HELD_SECONDS)
+JOURNAL_READERS = ChangeReaders("regional", "notifications, usage and watches", metrics.JOURNAL_HELD_SECONDS)
+RELATION_READERS = ChangeReaders("global", "watches of relationships", metrics.RELATION_CHANGES_HELD_SECONDS)
 
 
-class OpenWriters:
+class OpenTransactionMonitor:
     def __init__(
         self,
         find: Callable[[], Awaitable[Sequence[Any]]],
-        readers: Readers = OF_JOURNAL,
+        readers: ChangeReaders = JOURNAL_READERS,
         *,
         long_seconds: float = LONG_SECONDS,
         clock: Clock = SYSTEM_CLOCK,

@@ -27,7 +27,7 @@ RECOUNT = "recount"
 Its `position_id` is the last bucket that was counted. See `usage_recount.py`.
 """
 
-COUNT_AGAIN = f"""
+REQUEST_RECOUNT = f"""
     INSERT INTO {JOURNAL_CURSOR} (name, position_xid, position_id) VALUES ('{RECOUNT}', '0'::xid8, 0)
     ON CONFLICT (name) DO UPDATE SET position_xid = excluded.position_xid, position_id = excluded.position_id
     """
@@ -43,8 +43,8 @@ POSITION_IS_AHEAD = statement(
 ROW_IS_AHEAD = statement(f"SELECT EXISTS (SELECT FROM {JOURNAL} WHERE xid > pg_snapshot_xmax(pg_current_snapshot()))")
 
 # Lock the readers first, because a roll-up locks its position and then reads the journal.
-HOLD_READERS = statement(f"SELECT FROM {JOURNAL_CURSOR} ORDER BY name FOR UPDATE")
-HOLD_JOURNAL = f"LOCK TABLE {JOURNAL} IN ACCESS EXCLUSIVE MODE"
+LOCK_READERS = statement(f"SELECT FROM {JOURNAL_CURSOR} ORDER BY name FOR UPDATE")
+LOCK_JOURNAL = f"LOCK TABLE {JOURNAL} IN ACCESS EXCLUSIVE MODE"
 
 APPLY_USAGE = statement(
     f"""
@@ -60,7 +60,7 @@ APPLY_USAGE = statement(
     """
 )
 
-KEEP_UNREAD = f"""
+COPY_UNREAD = f"""
     CREATE TABLE {_KEPT} AS SELECT {_COLUMNS} FROM {JOURNAL}
     WHERE (xid, id) > (
         SELECT position_xid, position_id FROM (
@@ -72,7 +72,7 @@ KEEP_UNREAD = f"""
     )
     """
 
-NUMBER_AGAIN = (
+RENUMBER = (
     f"TRUNCATE {JOURNAL}",
     f"INSERT INTO {JOURNAL} ({_COLUMNS}) SELECT {_COLUMNS} FROM {_KEPT} ORDER BY id",
     f"DROP TABLE {_KEPT}",
@@ -108,13 +108,13 @@ class RestoredJournal:
             self._rows_seen = True
             return
         async with connection.transaction():
-            await connection.execute(HOLD_READERS)
-            await connection.execute(HOLD_JOURNAL)
+            await connection.execute(LOCK_READERS)
+            await connection.execute(LOCK_JOURNAL)
             if not await self._is_ahead(connection):
                 return
             await connection.execute(APPLY_USAGE)
-            kept = await connection.execute(KEEP_UNREAD)
-            for change in NUMBER_AGAIN:
+            kept = await connection.execute(COPY_UNREAD)
+            for change in RENUMBER:
                 await connection.execute(change)
             await connection.execute(MOVE_READERS)
         logger.warning(
@@ -124,8 +124,8 @@ class RestoredJournal:
         )
 
     async def _is_ahead(self, connection: Connection) -> bool:
-        for question in (POSITION_IS_AHEAD,) if self._rows_seen else (POSITION_IS_AHEAD, ROW_IS_AHEAD):
-            cursor = await connection.execute(question)
+        for query in (POSITION_IS_AHEAD,) if self._rows_seen else (POSITION_IS_AHEAD, ROW_IS_AHEAD):
+            cursor = await connection.execute(query)
             if await cursor.fetchone() == (True,):
                 return True
         return False

@@ -20,20 +20,20 @@ from dataplane.metadata.database.tables import (
 )
 from dataplane.metadata.journal.horizon import ANY_TIME
 from dataplane.metadata.journal.restored_journal import RECOUNT
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
 logger = logging.getLogger(__name__)
 
-LONGEST_COUNT_SECONDS = 6 * 3600
+COUNT_TIMEOUT_SECONDS = 6 * 3600
 """The timeout for counting one bucket. One core counts about a million versions per second."""
 
-WANTED = statement(f"SELECT position_id FROM {JOURNAL_CURSOR} WHERE name = '{RECOUNT}'")
+RECOUNT_POSITION = statement(f"SELECT position_id FROM {JOURNAL_CURSOR} WHERE name = '{RECOUNT}'")
 
 NEXT_BUCKET = statement(
     f"SELECT bucket_id FROM {BUCKET_STATE} WHERE bucket_id > %(after)s::bigint ORDER BY bucket_id LIMIT 1"
 )
 
-TAKE_TIME = f"SET LOCAL statement_timeout = '{LONGEST_COUNT_SECONDS}s'"
+EXTEND_TIMEOUT = f"SET LOCAL statement_timeout = '{COUNT_TIMEOUT_SECONDS}s'"
 
 DIFFERENCE = statement(
     f"""
@@ -73,15 +73,15 @@ CORRECT = statement(
 DONE = statement(f"DELETE FROM {JOURNAL_CURSOR} WHERE name = '{RECOUNT}' AND position_id = %(after)s::bigint")
 
 
-async def is_wanted(pool: MetadataPool) -> bool:
-    return bool(await pool.read(WANTED, {}))
+async def is_recount_pending(pool: MetadataPool) -> bool:
+    return bool(await pool.read(RECOUNT_POSITION, {}))
 
 
 async def recount(pool: MetadataPool, lease: Lease) -> None:
     """Recount all buckets if a recount is pending, resuming after an interruption. Raises `LeaseLostError`."""
     corrected = 0
-    while wanted := await pool.read(WANTED, {}):
-        position = {"after": wanted[0][0]}
+    while pending := await pool.read(RECOUNT_POSITION, {}):
+        position = {"after": pending[0][0]}
         following = await pool.read(NEXT_BUCKET, position)
         if not following:
             await _write(pool, lease, DONE, position)
@@ -97,13 +97,13 @@ async def _write(pool: MetadataPool, lease: Lease, query: bytes, parameters: dic
     async def write(connection: Connection) -> None:
         await connection.execute(query, parameters)
 
-    await write_under(pool, lease, write, what="the usage of buckets")
+    await write_under_lease(pool, lease, write, what="the usage of buckets")
 
 
 async def _difference(pool: MetadataPool, bucket_id: int) -> tuple[int, int]:
     async with pool.connection() as connection, connection.transaction():
-        with connection.expecting_silence(LONGEST_COUNT_SECONDS):
-            await connection.execute(TAKE_TIME)
+        with connection.extended_timeout(COUNT_TIMEOUT_SECONDS):
+            await connection.execute(EXTEND_TIMEOUT)
             cursor = await connection.execute(DIFFERENCE, {"bucket_id": bucket_id})
             [(versions, size)] = await cursor.fetchall()
             return versions, size

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from dataplane.contracts.tenant_limits import Held
+from dataplane.contracts.tenant_limits import QuotaUsage
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
@@ -18,9 +18,15 @@ from dataplane.metadata.database.tables import (
     UPLOAD_PART,
     statement,
 )
-from dataplane.metadata.journal.horizon import ANY_TIME, made_since
-from dataplane.metadata.journal.journal_reader import IN_PAGE, JournalReader, Stretch, bounds, within
-from dataplane.metadata.journal.usage_recount import is_wanted, recount
+from dataplane.metadata.journal.horizon import ANY_TIME, with_time_bounds
+from dataplane.metadata.journal.journal_reader import (
+    IN_PAGE,
+    JournalRange,
+    JournalReader,
+    page_bounds,
+    prune_partitions,
+)
+from dataplane.metadata.journal.usage_recount import is_recount_pending, recount
 from dataplane.metadata.tasks.lease_guard import Lease
 
 NAME = "usage"
@@ -45,7 +51,7 @@ READ = statement(
 SINCE = statement(f"SELECT position_created, now() FROM {JOURNAL_CURSOR} WHERE name = 'usage'")
 
 # Current usage is the sum of the roll-up, later journal rows, the parts of open uploads and PersonalDB entries.
-HELD = statement(
+CURRENT_USAGE = statement(
     f"""
     SELECT coalesce(sum(held.versions), 0)::bigint, coalesce(sum(held.bytes), 0)::bigint FROM (
         SELECT versions, bytes FROM {BUCKET_USAGE} WHERE bucket_id = ANY (%(bucket_ids)s::bigint[])
@@ -81,7 +87,7 @@ class UsageRows:
 
     async def is_due(self) -> bool:
         """Return whether `catch_up` has any work to do."""
-        return await self._reader.has_rows(await self._reader.stretch()) or await is_wanted(self._pool)
+        return await self._reader.has_rows(await self._reader.stretch()) or await is_recount_pending(self._pool)
 
     async def catch_up(self, lease: Lease, *, limit: int = 10_000) -> None:
         """Add the unread journal rows to the totals, `limit` rows at a time, then run any pending recount.
@@ -102,13 +108,13 @@ class UsageRows:
         rows = await self._pool.read(READ, {"bucket_ids": Int8Array(bucket_ids)})
         return {row[0]: BucketUsage(*row) for row in rows}
 
-    async def held(self, bucket_ids: Sequence[int]) -> Held:
+    async def held(self, bucket_ids: Sequence[int]) -> QuotaUsage:
         """Return the buckets' combined current usage, including upload parts and changes since the last roll-up."""
         found = await self._pool.read(SINCE, {})
-        held = made_since(HELD, *found[0], until_now=True) if found else HELD
+        held = with_time_bounds(CURRENT_USAGE, *found[0], until_now=True) if found else CURRENT_USAGE
         [row] = await self._pool.read(held, {"bucket_ids": Int8Array(bucket_ids)})
-        return Held(*row)
+        return QuotaUsage(*row)
 
 
-async def _apply(connection: Connection, page: Stretch) -> None:
-    await connection.execute(within(APPLY, page), bounds(page))
+async def _apply(connection: Connection, page: JournalRange) -> None:
+    await connection.execute(prune_partitions(APPLY, page), page_bounds(page))

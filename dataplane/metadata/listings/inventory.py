@@ -22,7 +22,7 @@ from dataplane.metadata.database.tables import (
     columns,
     statement,
 )
-from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, after, beyond
+from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, key_successor, prefix_end
 from dataplane.metadata.models import BlobRow, ObjectVersionRow, UploadPartRow, VersionPartRow
 from dataplane.metadata.versions.rows import (
     BLOB_FIELDS,
@@ -34,11 +34,11 @@ from dataplane.metadata.versions.rows import (
 )
 from dataplane.telemetry.metrics import DATABASE_LIST
 
-VERSIONS_AT_ONCE = 64
+VERSIONS_PER_PAGE = 64
 """The number of versions per page. Each can hold an inline body of up to 1 MiB in memory."""
 
-PARTS_AT_ONCE = 256
-UPLOADS_AT_ONCE = 64
+PARTS_PER_PAGE = 256
+UPLOADS_PER_PAGE = 64
 
 _SELECTED = f"""
     v.key, {columns(ObjectVersionRow, *VERSION_FIELDS, prefix="v.")}, {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}
@@ -50,7 +50,7 @@ _BLOB_OF_VERSION = f"""
     """
 
 
-def _stretch(kind: str, keys: str, order: str) -> str:
+def _range_query(kind: str, keys: str, order: str) -> str:
     return f"""
         (SELECT id, key FROM {OBJECT_VERSION} WHERE bucket_id = %(bucket_id)s::bigint AND {kind} AND {keys}
             ORDER BY {order} LIMIT %(limit)s::bigint)
@@ -64,10 +64,10 @@ _KEYS_BEYOND = "key >= %(start)s::text AND key < %(stop)s::text"
 PAGE_OF_VERSIONS = f"""
     (
         SELECT id, key FROM (
-            {_stretch("is_current", _REST_OF_KEY, "key")}
-            UNION ALL {_stretch("NOT is_current", _REST_OF_KEY, "key, id DESC")}
-            UNION ALL {_stretch("is_current", _KEYS_BEYOND, "key")}
-            UNION ALL {_stretch("NOT is_current", _KEYS_BEYOND, "key, id DESC")}
+            {_range_query("is_current", _REST_OF_KEY, "key")}
+            UNION ALL {_range_query("NOT is_current", _REST_OF_KEY, "key, id DESC")}
+            UNION ALL {_range_query("is_current", _KEYS_BEYOND, "key")}
+            UNION ALL {_range_query("NOT is_current", _KEYS_BEYOND, "key, id DESC")}
         ) found
         ORDER BY key, id DESC
         LIMIT %(limit)s::bigint
@@ -120,13 +120,11 @@ UPLOADS = statement(
 
 UPLOAD_PARTS = statement(_parts_of(UploadPartRow, UPLOAD_PART, "upload_row_id"))
 
-LIVING_BLOB = statement(
-    f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs > 0"
-)
+LIVE_BLOB = statement(f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs > 0")
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class InventoryCursor:
     """The position of a version scan. All earlier keys are done, as are the rows of `key` with id >= `below_id`."""
 
     key: str
@@ -134,7 +132,7 @@ class Place:
 
 
 @dataclass(frozen=True, slots=True)
-class UploadPlace:
+class UploadCursor:
     """The position of a scan over multipart uploads, which is the last upload returned."""
 
     key: str
@@ -149,13 +147,13 @@ class OpenUpload:
     created: datetime
 
 
-def page_parameters(bucket_id: int, prefix: str, place: Place | None, limit: int) -> dict[str, Any]:
+def page_parameters(bucket_id: int, prefix: str, place: InventoryCursor | None, limit: int) -> dict[str, Any]:
     return {
         "bucket_id": bucket_id,
         "key": place.key if place else "",
         "below_id": place.below_id if place else 0,
-        "start": after(place.key) if place else prefix,
-        "stop": beyond(prefix) or BEYOND_ANY_KEY,
+        "start": key_successor(place.key) if place else prefix,
+        "stop": prefix_end(prefix) or BEYOND_ANY_KEY,
         "limit": limit,
     }
 
@@ -167,7 +165,7 @@ class Inventory:
         self._pool = pool
 
     async def versions(
-        self, bucket_id: int, *, prefix: str = "", place: Place | None = None, limit: int = VERSIONS_AT_ONCE
+        self, bucket_id: int, *, prefix: str = "", place: InventoryCursor | None = None, limit: int = VERSIONS_PER_PAGE
     ) -> list[ObjectVersion]:
         """Return the versions and delete markers after `place`, by key and then newest first, or [] at the end."""
         parameters = page_parameters(bucket_id, prefix, place, limit)
@@ -179,13 +177,13 @@ class Inventory:
         rows = await self._pool.read(VERSION_OF_ROW, {"bucket_id": bucket_id, "row_id": row_id})
         return read_version(bucket_id, rows[0][0], rows[0][1:]) if rows else None
 
-    async def parts(self, row_id: int, *, after_number: int = 0, limit: int = PARTS_AT_ONCE) -> list[PartRecord]:
+    async def parts(self, row_id: int, *, after_number: int = 0, limit: int = PARTS_PER_PAGE) -> list[PartRecord]:
         """Return a page of a version's parts in order. It is empty at the end or if the version was deleted."""
         parameters = {"row_id": row_id, "after": after_number, "limit": limit}
         return [read_part(row) for row in await self._pool.read(PARTS, parameters, timed_as=DATABASE_LIST)]
 
     async def uploads(
-        self, bucket_id: int, *, prefix: str = "", place: UploadPlace | None = None, limit: int = UPLOADS_AT_ONCE
+        self, bucket_id: int, *, prefix: str = "", place: UploadCursor | None = None, limit: int = UPLOADS_PER_PAGE
     ) -> list[OpenUpload]:
         """Return the uploads in progress after `place`, ordered by key and then oldest first."""
         parameters = {
@@ -193,17 +191,19 @@ class Inventory:
             "key": place.key if place else "",
             "upload_id": place.upload_id if place else "",
             "start": place.key if place else prefix,
-            "stop": beyond(prefix) or BEYOND_ANY_KEY,
+            "stop": prefix_end(prefix) or BEYOND_ANY_KEY,
             "limit": limit,
         }
         return [OpenUpload(*row) for row in await self._pool.read(UPLOADS, parameters, timed_as=DATABASE_LIST)]
 
-    async def upload_parts(self, row_id: int, *, after_number: int = 0, limit: int = PARTS_AT_ONCE) -> list[PartRecord]:
+    async def upload_parts(
+        self, row_id: int, *, after_number: int = 0, limit: int = PARTS_PER_PAGE
+    ) -> list[PartRecord]:
         """Return a page of an upload's parts in order. It is empty at the end or if the upload has ended."""
         parameters = {"row_id": row_id, "after": after_number, "limit": limit}
         return [read_part(row) for row in await self._pool.read(UPLOAD_PARTS, parameters, timed_as=DATABASE_LIST)]
 
     async def blob(self, blob_id: UUID) -> BlobRecord | None:
         """Return the current record of a blob, or None if it is no longer referenced."""
-        rows = await self._pool.read(LIVING_BLOB, {"blob_id": blob_id})
+        rows = await self._pool.read(LIVE_BLOB, {"blob_id": blob_id})
         return read_blob(rows[0]) if rows else None

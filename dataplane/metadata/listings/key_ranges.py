@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple, TypeAlias
 
-from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, after, beyond
+from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, key_successor, prefix_end
 
 
 class KeyRange(NamedTuple):
@@ -19,24 +19,24 @@ class KeyRange(NamedTuple):
 
     @classmethod
     def below(cls, prefix: str) -> KeyRange:
-        return cls(prefix, beyond(prefix) or BEYOND_ANY_KEY)
+        return cls(prefix, prefix_end(prefix) or BEYOND_ANY_KEY)
 
     @classmethod
     def of_key(cls, key: str) -> KeyRange:
-        return cls(key, after(key))
+        return cls(key, key_successor(key))
 
     def rest(self, start: str) -> KeyRange | None:
         """Return the part of the range from `start` onward, or None if it is empty."""
         return KeyRange(max(self.start, start), self.stop) if start < self.stop else None
 
 
-Ranges: TypeAlias = tuple[KeyRange, ...]
+KeyRanges: TypeAlias = tuple[KeyRange, ...]
 
-ALL_KEYS: Final[Ranges] = (KeyRange.below(""),)
-NO_KEYS: Final[Ranges] = ()
+ALL_KEYS: Final[KeyRanges] = (KeyRange.below(""),)
+NO_KEYS: Final[KeyRanges] = ()
 
 
-def united(ranges: Iterable[KeyRange]) -> Ranges:
+def union(ranges: Iterable[KeyRange]) -> KeyRanges:
     """Return the union of arbitrary ranges, which may be unsorted and may overlap."""
     found: list[KeyRange] = []
     for each in sorted(ranges):
@@ -47,7 +47,7 @@ def united(ranges: Iterable[KeyRange]) -> Ranges:
     return tuple(found)
 
 
-def common(these: Ranges, those: Ranges) -> Ranges:
+def intersection(these: KeyRanges, those: KeyRanges) -> KeyRanges:
     found: list[KeyRange] = []
     one = other = 0
     while one < len(these) and other < len(those):
@@ -62,9 +62,9 @@ def common(these: Ranges, those: Ranges) -> Ranges:
     return tuple(found)
 
 
-def without(these: Ranges, those: Ranges) -> Ranges:
+def difference(these: KeyRanges, those: KeyRanges) -> KeyRanges:
     """Return the keys that are in `these` but not in `those`."""
     starts = ["", *(each.stop for each in those)]
     stops = [*(each.start for each in those), BEYOND_ANY_KEY]
     gaps = (KeyRange(start, stop) for start, stop in zip(starts, stops, strict=True) if start < stop)
-    return common(these, tuple(gaps))
+    return intersection(these, tuple(gaps))

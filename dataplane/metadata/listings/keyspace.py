@@ -17,12 +17,12 @@ Appended to a prefix, it sorts after all keys with that prefix.
 """
 
 
-def after(key: str) -> str:
+def key_successor(key: str) -> str:
     """Return the smallest key that is greater than `key`."""
     return key + "\x01"
 
 
-def beyond(prefix: str) -> str | None:
+def prefix_end(prefix: str) -> str | None:
     """Return the smallest key after all keys that start with `prefix`, or None if there is none, as for ""."""
     stem = prefix.rstrip(LAST_CODE_POINT)
     if not stem:
@@ -33,9 +33,9 @@ def beyond(prefix: str) -> str | None:
     return stem[:-1] + chr(code_point)
 
 
-def beyond_suffix(delimiter: str) -> str:
+def delimiter_end(delimiter: str) -> str:
     """Return the replacement for a common prefix's final `delimiter` that sorts after all keys with that prefix."""
-    return beyond(delimiter) or delimiter + BEYOND_ANY_KEY
+    return prefix_end(delimiter) or delimiter + BEYOND_ANY_KEY
 
 
 def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
@@ -46,7 +46,7 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
     return None if place < 0 else key[: place + len(delimiter)]
 
 
-def start_of(prefix: str, delimiter: str, marker: str) -> str:
+def page_start(prefix: str, delimiter: str, marker: str) -> str:
     """Return the start key of the page that follows `marker`, which is a key or a common prefix.
 
     A common prefix that sorts at or before the marker has already been listed, so a marker inside a common prefix skips
@@ -56,10 +56,10 @@ def start_of(prefix: str, delimiter: str, marker: str) -> str:
         return prefix
     rolled_up = common_prefix(marker, prefix, delimiter)
     if rolled_up is not None:
-        return rolled_up[: -len(delimiter)] + beyond_suffix(delimiter)
-    return after(marker)
+        return rolled_up[: -len(delimiter)] + delimiter_end(delimiter)
+    return key_successor(marker)
 
 
-def before_nul(marker: str) -> str:
+def truncate_at_nul(marker: str) -> str:
     """Truncate a marker at its first NUL. Keys contain no NUL, so the same keys follow it."""
     return marker.partition("\0")[0]

@@ -7,10 +7,10 @@ from typing import Any
 
 from dataplane.contracts.pages import ListedObject, ObjectPage
 from dataplane.contracts.values import BucketRecord
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement
-from dataplane.metadata.listings.keyspace import before_nul
-from dataplane.metadata.listings.skip_scan import walk_entries, walk_parameters
+from dataplane.metadata.listings.keyspace import truncate_at_nul
+from dataplane.metadata.listings.skip_scan import skip_scan_parameters, skip_scan_query
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.versions.rows import STANDARD, read_checksum
 from dataplane.telemetry.metrics import DATABASE_LIST
@@ -39,11 +39,11 @@ LIST_KEYS = statement(
     """
 )
 
-LIST_ENTRIES = statement(walk_entries(listed=_LISTED, relation=OBJECT_VERSION, condition=_LIVE))
+LIST_ENTRIES = statement(skip_scan_query(listed=_LISTED, relation=OBJECT_VERSION, condition=_LIVE))
 
 
 async def list_objects(
-    reads: Reads, bucket: BucketRecord, *, prefix: str, delimiter: str, after: str, limit: int
+    reads: DatabaseReader, bucket: BucketRecord, *, prefix: str, delimiter: str, after: str, limit: int
 ) -> ObjectPage:
     if limit <= 0 or "\0" in prefix:
         return ObjectPage((), (), None)
@@ -52,7 +52,7 @@ async def list_objects(
     parameters = {
         "bucket_id": bucket.id,
         "limit": limit + 1,
-        **walk_parameters(prefix, delimiter, before_nul(after)),
+        **skip_scan_parameters(prefix, delimiter, truncate_at_nul(after)),
     }
     if not delimiter:
         rows = await reads.read(LIST_KEYS, parameters, timed_as=DATABASE_LIST)

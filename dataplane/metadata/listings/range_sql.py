@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from dataplane.metadata.database.arrays import TextArray
-from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.key_ranges import KeyRanges
 
 IN_RANGES: Final = """
     EXISTS (
@@ -15,5 +15,5 @@ IN_RANGES: Final = """
 """The SQL condition that the column `key` is in one of the ranges given by `range_parameters`."""
 
 
-def range_parameters(ranges: Ranges) -> dict[str, Any]:
+def range_parameters(ranges: KeyRanges) -> dict[str, Any]:
     return {"starts": TextArray([each.start for each in ranges]), "stops": TextArray([each.stop for each in ranges])}

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, beyond, beyond_suffix, start_of
+from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, delimiter_end, page_start, prefix_end
 
 
-def first_from(start: str, *, listed: str, relation: str, condition: str, order: str = "key") -> str:
+def first_row_query(start: str, *, listed: str, relation: str, condition: str, order: str = "key") -> str:
     """Return the query for the first row whose key is `start` or greater."""
     return f"""
         SELECT {listed} FROM {relation}
@@ -38,7 +38,7 @@ def _entry(row: str, listed: str) -> str:
         """
 
 
-def walk_entries(*, listed: str, relation: str, condition: str, order: str = "key", sibling: str = "") -> str:
+def skip_scan_query(*, listed: str, relation: str, condition: str, order: str = "key", sibling: str = "") -> str:
     """Return the query for the entries of a page in order, with the columns `listed` and `rolled`.
 
     For relations with several rows per key, `sibling` is the query for the next row with the same key as the row
@@ -46,7 +46,7 @@ def walk_entries(*, listed: str, relation: str, condition: str, order: str = "ke
     """
 
     def from_start(start: str) -> str:
-        return first_from(start, listed=listed, relation=relation, condition=condition, order=order)
+        return first_row_query(start, listed=listed, relation=relation, condition=condition, order=order)
 
     step = from_start("walk.next")
     if sibling:
@@ -70,13 +70,13 @@ def walk_entries(*, listed: str, relation: str, condition: str, order: str = "ke
         """
 
 
-def walk_parameters(prefix: str, delimiter: str, marker: str) -> dict[str, Any]:
-    """Return the parameters of `walk_entries` and `first_from` for the page after the key or prefix `marker`."""
+def skip_scan_parameters(prefix: str, delimiter: str, marker: str) -> dict[str, Any]:
+    """Return the parameters of `skip_scan_query` and `first_row_query` for the page after `marker`."""
     return {
-        "start": start_of(prefix, delimiter, marker),
-        "stop": beyond(prefix) or BEYOND_ANY_KEY,
+        "start": page_start(prefix, delimiter, marker),
+        "stop": prefix_end(prefix) or BEYOND_ANY_KEY,
         "prefix_length": len(prefix),
         "delimiter": delimiter,
         "delimiter_length": len(delimiter),
-        "beyond_delimiter": beyond_suffix(delimiter) if delimiter else "",
+        "beyond_delimiter": delimiter_end(delimiter) if delimiter else "",
     }

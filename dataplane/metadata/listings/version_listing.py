@@ -14,13 +14,13 @@ from typing import Any
 from dataplane.contracts.pages import ListedVersion, VersionPage
 from dataplane.contracts.values import NULL_VERSION, BucketRecord
 from dataplane.errors import InvalidArgument
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement
-from dataplane.metadata.listings.keyspace import before_nul, common_prefix
-from dataplane.metadata.listings.skip_scan import walk_entries, walk_parameters
+from dataplane.metadata.listings.keyspace import common_prefix, truncate_at_nul
+from dataplane.metadata.listings.skip_scan import skip_scan_parameters, skip_scan_query
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.versions.rows import STANDARD, read_checksum
-from dataplane.metadata.versions.version_ids import created_of, is_version_id
+from dataplane.metadata.versions.version_ids import id_timestamp, is_version_id
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 _LISTED = columns(
@@ -43,9 +43,9 @@ _LISTED = columns(
 _KEY = 1
 
 _CURRENT = "bucket_id = %(bucket_id)s::bigint AND is_current"
-_PAST = "bucket_id = %(bucket_id)s::bigint AND NOT is_current"
+_NONCURRENT = "bucket_id = %(bucket_id)s::bigint AND NOT is_current"
 _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
-_GREATEST_ID = 2**63 - 1
+_MAX_ID = 2**63 - 1
 
 _KEYS = "key >= %(start)s::text AND key < %(stop)s::text"
 
@@ -55,7 +55,7 @@ LIST_VERSIONS = statement(
     SELECT {_LISTED}, 0 FROM (
         (SELECT {_LISTED} FROM {OBJECT_VERSION} WHERE {_CURRENT} AND {_KEYS} ORDER BY key LIMIT %(limit)s::bigint)
         UNION ALL
-        (SELECT {_LISTED} FROM {OBJECT_VERSION} WHERE {_PAST} AND {_KEYS} ORDER BY key, id DESC
+        (SELECT {_LISTED} FROM {OBJECT_VERSION} WHERE {_NONCURRENT} AND {_KEYS} ORDER BY key, id DESC
             LIMIT %(limit)s::bigint)
     ) page
     ORDER BY key, id DESC
@@ -64,13 +64,13 @@ LIST_VERSIONS = statement(
 )
 
 LIST_VERSION_ENTRIES = statement(
-    walk_entries(
+    skip_scan_query(
         listed=_LISTED,
         relation=OBJECT_VERSION,
         condition=_CURRENT,
         sibling=f"""
             SELECT {_LISTED} FROM {OBJECT_VERSION}
-            WHERE {_PAST} AND key = walk.key AND id < walk.id AND walk.rolled = 0
+            WHERE {_NONCURRENT} AND key = walk.key AND id < walk.id AND walk.rolled = 0
             ORDER BY id DESC
             LIMIT 1
             """,
@@ -85,7 +85,8 @@ REST_OF_KEY = statement(
     SELECT {_LISTED} FROM (
         (SELECT {_LISTED} FROM {OBJECT_VERSION} WHERE {_CURRENT} AND {_OLDER} LIMIT 1)
         UNION ALL
-        (SELECT {_LISTED} FROM {OBJECT_VERSION} WHERE {_PAST} AND {_OLDER} ORDER BY id DESC LIMIT %(limit)s::bigint)
+        (SELECT {_LISTED} FROM {OBJECT_VERSION} WHERE {_NONCURRENT} AND {_OLDER}
+         ORDER BY id DESC LIMIT %(limit)s::bigint)
     ) rest
     ORDER BY id DESC
     LIMIT %(limit)s::bigint
@@ -98,13 +99,13 @@ MARKER_ROW = statement(
         WHERE {_CURRENT} AND key = %(key)s::text AND version_id = %(version_id)s::text)
     UNION ALL
     (SELECT id FROM {OBJECT_VERSION}
-        WHERE {_PAST} AND key = %(key)s::text AND version_id = %(version_id)s::text)
+        WHERE {_NONCURRENT} AND key = %(key)s::text AND version_id = %(version_id)s::text)
     """
 )
 
 
 async def list_versions(
-    reads: Reads,
+    reads: DatabaseReader,
     bucket: BucketRecord,
     *,
     prefix: str,
@@ -118,8 +119,8 @@ async def list_versions(
         return VersionPage((), (), None, None)
     if "\0" in delimiter:
         delimiter = ""
-    marker = before_nul(after_key)
-    parameters = {"bucket_id": bucket.id, "limit": limit + 1, **walk_parameters(prefix, delimiter, marker)}
+    marker = truncate_at_nul(after_key)
+    parameters = {"bucket_id": bucket.id, "limit": limit + 1, **skip_scan_parameters(prefix, delimiter, marker)}
     rows: list[Sequence[Any]] = []
     if after_version_id is not None and marker.startswith(prefix) and not common_prefix(marker, prefix, delimiter):
         rest = {**parameters, "key": marker, **await _position(reads, bucket, marker, after_version_id)}
@@ -131,7 +132,7 @@ async def list_versions(
     return _page(rows, limit)
 
 
-async def _position(reads: Reads, bucket: BucketRecord, key: str, version_id: str) -> dict[str, Any]:
+async def _position(reads: DatabaseReader, bucket: BucketRecord, key: str, version_id: str) -> dict[str, Any]:
     """Return the query bounds for the versions of `key` that follow the version marker.
 
     The marker's version may no longer exist, for example if a client empties a bucket page by page. The creation time
@@ -145,7 +146,7 @@ async def _position(reads: Reads, bucket: BucketRecord, key: str, version_id: st
         return {"below_id": found[0][0], "before": _END_OF_TIME}
     if version_id != NULL_VERSION and not is_version_id(version_id):
         raise InvalidArgument("version-id-marker", version_id, "no version of this store can have this id")
-    return {"below_id": _GREATEST_ID, "before": created_of(version_id) or _END_OF_TIME}
+    return {"below_id": _MAX_ID, "before": id_timestamp(version_id) or _END_OF_TIME}
 
 
 def _page(rows: Sequence[Sequence[Any]], limit: int) -> VersionPage:

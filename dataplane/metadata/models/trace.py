@@ -13,7 +13,7 @@ class TraceWatcherRow(models.Model):
     id = models.BigAutoField(primary_key=True)
     until = models.DateTimeField(db_index=True)
     wanted = models.JSONField()
-    """The watcher's filter, as the fields of `dataplane.telemetry.live_trace.Wanted`."""
+    """The watcher's filter, as the fields of `dataplane.telemetry.live_trace.TraceFilter`."""
 
     class Meta:
         db_table = "trace_watcher"

@@ -17,7 +17,7 @@ from dataplane.metadata.models import BlobRow
 from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
 LEASE_NAME = "backup"
-INSTANT = "before"
+SNAPSHOT_TIME_KEY = "before"
 """The key of the snapshot time in the lease's cursor. Older blobs are held, or all blobs while it is null."""
 
 IS_HELD = statement(
@@ -25,12 +25,12 @@ IS_HELD = statement(
     SELECT EXISTS (
         SELECT FROM {LEASE} l, {BLOB} b
         WHERE l.name = '{LEASE_NAME}' AND l.expires > clock_timestamp() AND b.id = %(blob_id)s::uuid
-            AND b.created < coalesce((l.cursor ->> '{INSTANT}')::timestamptz, 'infinity')
+            AND b.created < coalesce((l.cursor ->> '{SNAPSHOT_TIME_KEY}')::timestamptz, 'infinity')
     )
     """
 )
 
-AS_THEY_ARE = statement(f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = ANY (%(blob_ids)s::uuid[])")
+CURRENT_BLOBS = statement(f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = ANY (%(blob_ids)s::uuid[])")
 
 
 class BackupRows:
@@ -43,5 +43,5 @@ class BackupRows:
 
     async def blobs(self, blob_ids: Sequence[UUID]) -> dict[UUID, BlobRecord]:
         """Return the current records of the given blobs, including unreferenced ones."""
-        rows = await self._pool.read(AS_THEY_ARE, {"blob_ids": UuidArray(blob_ids)})
+        rows = await self._pool.read(CURRENT_BLOBS, {"blob_ids": UuidArray(blob_ids)})
         return {blob.id: blob for blob in map(read_blob, rows)}

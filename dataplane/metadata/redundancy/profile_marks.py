@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, VERSION_PART, statement
-from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, Place, page_parameters
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
+from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, InventoryCursor, page_parameters
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.metadata.versions.rows import STANDARD
 
-VERSIONS_AT_ONCE = 100
+VERSIONS_PER_PAGE = 100
 """The number of versions per page. It is small because a version can have 10,000 parts."""
 
 MARK_PAGE = statement(
@@ -48,20 +48,22 @@ class ProfileMarks:
         self._pool = pool
         self._other_classes = TextArray(list(other_classes))
 
-    async def mark(self, lease: Lease, bucket_id: int, profile: Profile | None) -> None:
+    async def mark(self, lease: Lease, bucket_id: int, profile: ErasureProfile | None) -> None:
         """Set `profile` as the requested profile of the blobs of a bucket's versions. Raises `LeaseLostError`."""
-        place: Place | None = None
+        place: InventoryCursor | None = None
         wanted = None if profile is None else str(profile)
         while True:
-            parameters = page_parameters(bucket_id, "", place, VERSIONS_AT_ONCE) | {
+            parameters = page_parameters(bucket_id, "", place, VERSIONS_PER_PAGE) | {
                 "wanted": wanted,
                 "other_classes": self._other_classes,
             }
 
-            async def mark_page(connection: Connection, parameters: dict[str, object] = parameters) -> Place | None:
+            async def mark_page(
+                connection: Connection, parameters: dict[str, object] = parameters
+            ) -> InventoryCursor | None:
                 row = await (await connection.execute(MARK_PAGE, parameters)).fetchone()
-                return None if row is None else Place(*row)
+                return None if row is None else InventoryCursor(*row)
 
-            place = await write_under(self._pool, lease, mark_page, what="profile of a bucket")
+            place = await write_under_lease(self._pool, lease, mark_page, what="profile of a bucket")
             if place is None:
                 return

@@ -13,7 +13,7 @@ from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, statement
 from dataplane.metadata.tasks.kinds import TaskKind
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
 CHANGE_SHARDS = statement(
     f"""
@@ -27,7 +27,7 @@ CHANGE_SHARDS = statement(
 )
 
 # If the id was barred after the previous statement checked it, the conflict rolls back both statements.
-KEEP_OLD_SHARDS = statement(
+RELEASE_OLD_SHARDS = statement(
     f"""
     WITH old AS (
         INSERT INTO {BLOB} (id, size, segment_bytes, refs, k, m, stores, coded_as)
@@ -70,7 +70,7 @@ class RecodeRows:
         async def change(connection: Connection) -> bool:
             if not (await connection.execute(CHANGE_SHARDS, parameters)).rowcount:
                 return False
-            await connection.execute(KEEP_OLD_SHARDS, parameters)
+            await connection.execute(RELEASE_OLD_SHARDS, parameters)
             return True
 
-        return await write_under(self._pool, lease, change, what="blob coded anew")
+        return await write_under_lease(self._pool, lease, change, what="blob coded anew")

@@ -16,9 +16,7 @@ from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
 from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
-LIVING_BLOB = statement(
-    f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs > 0"
-)
+LIVE_BLOB = statement(f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs > 0")
 
 # This does nothing if the blob was moved, re-encoded or released in the meantime.
 MOVE_SHARDS = statement(
@@ -54,7 +52,7 @@ WAITING_SHARDS = statement(
 )
 
 
-class Request(Protocol):
+class RepairRequestLike(Protocol):
     """The interface of `dataplane.jobs.redundancy.repair_queue.RepairRequest`."""
 
     @property
@@ -80,9 +78,9 @@ class RepairRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def living_blob(self, blob_id: UUID) -> BlobRecord | None:
+    async def live_blob(self, blob_id: UUID) -> BlobRecord | None:
         """Return a blob's record, or None if its row is gone or it has no references."""
-        rows = await self._pool.read(LIVING_BLOB, {"blob_id": blob_id})
+        rows = await self._pool.read(LIVE_BLOB, {"blob_id": blob_id})
         return read_blob(rows[0]) if rows else None
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
@@ -95,7 +93,7 @@ class RepairRows:
         }
         return await self._pool.execute(MOVE_SHARDS, parameters) > 0
 
-    async def request_repairs(self, requests: Sequence[Request]) -> None:
+    async def request_repairs(self, requests: Sequence[RepairRequestLike]) -> None:
         """Enqueue one RepairBlob task per blob, merging it with any that is already queued."""
         tasks = [
             NewTask(

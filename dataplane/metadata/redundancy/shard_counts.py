@@ -1,6 +1,6 @@
 """Counts the shards on each store and those awaiting repair, from the database, over Django's connection.
 
-`HELD` scans the whole blob table, so it should be run infrequently.
+`COUNT_SHARDS` scans the whole blob table, so it should be run infrequently.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SEAL_BYTES, SHARD_HEADER
 from dataplane.metadata.database.tables import BLOB, TASK, statement
 from dataplane.metadata.tasks.kinds import TaskKind
 
-# This matches `Stripes.shard_bytes` to within one byte per segment.
+# This matches `StripeLayout.shard_bytes` to within one byte per segment.
 _SEGMENTS = "ceil(b.size::float8 / b.segment_bytes)"
 _SHARD_BYTES = f"""
     ({SHARD_HEADER_BYTES} + {FRAME_HEAD_BYTES} * {_SEGMENTS} + ceil((b.size + {SEAL_BYTES} * {_SEGMENTS}) / b.k))
@@ -23,7 +23,7 @@ _SHARD_BYTES = f"""
 
 # The subquery has one row per shard, and blobs are counted by their first shard. `spare` is the number of further
 # shards that a blob can lose.
-HELD = statement(
+COUNT_SHARDS = statement(
     f"""
     SELECT store, m, spare, count(*), sum(shard_bytes)::bigint, count(*) FILTER (WHERE shard = 1)
     FROM (
@@ -49,7 +49,7 @@ _NAMED_SHARDS = f"""
 """
 """The SQL for the shards named in repair tasks. Shards on lost stores are excluded and counted separately."""
 
-WAITING = statement(
+COUNT_QUEUED_SHARDS = statement(
     f"""
     SELECT shard.reason, count(*), sum({_SHARD_BYTES})::bigint
     FROM {_NAMED_SHARDS}
@@ -58,7 +58,7 @@ WAITING = statement(
 )
 
 # A blob on a lost store is already counted as degraded, but its queued repairs further reduce its spare shards.
-SHORT_BY_REPAIRS = statement(
+DEGRADED_BY_REPAIRS = statement(
     f"""
     SELECT
         count(*) FILTER (WHERE NOT on_lost),
@@ -80,17 +80,17 @@ SHORT_BY_REPAIRS = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class Amount:
+class ShardTotal:
     shards: int = 0
     bytes: int = 0
     """The approximate total size of the shard files."""
 
-    def __add__(self, other: Amount) -> Amount:
-        return Amount(self.shards + other.shards, self.bytes + other.bytes)
+    def __add__(self, other: ShardTotal) -> ShardTotal:
+        return ShardTotal(self.shards + other.shards, self.bytes + other.bytes)
 
 
 @dataclass(frozen=True, slots=True)
-class Shortage:
+class DegradedCounts:
     """The numbers of blobs with missing shards, by severity. Each count is a subset of the previous one."""
 
     degraded: int = 0
@@ -99,58 +99,58 @@ class Shortage:
     """The number of blobs that cannot tolerate the loss of another shard."""
     unreadable: int = 0
 
-    def __add__(self, other: Shortage) -> Shortage:
-        return Shortage(
+    def __add__(self, other: DegradedCounts) -> DegradedCounts:
+        return DegradedCounts(
             self.degraded + other.degraded,
             self.no_redundancy + other.no_redundancy,
             self.unreadable + other.unreadable,
         )
 
 
-NOTHING_SHORT = Shortage()
+NONE_DEGRADED = DegradedCounts()
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
-    stores: Mapping[int, Amount]
+class ShardCounts:
+    stores: Mapping[int, ShardTotal]
     """The amount held per store number. Stores without shards are omitted."""
     parity: Mapping[int, Mapping[int, int]]
     """The shard counts of each store, grouped by the number of parity shards of their blobs."""
-    short: Shortage
+    short: DegradedCounts
     """The blobs that lack shards because of lost stores."""
 
 
-def held(lost: Collection[int] = (), alias: str = "regional") -> Held:
+def count_shards(lost: Collection[int] = (), alias: str = "regional") -> ShardCounts:
     """Return each store's holdings and the shortage that the `lost` stores cause. Raises `django.db.Error`."""
-    stores: dict[int, Amount] = {}
+    stores: dict[int, ShardTotal] = {}
     parity: dict[int, dict[int, int]] = {}
-    short = NOTHING_SHORT
+    short = NONE_DEGRADED
     with connections[alias].cursor() as cursor:
-        cursor.execute(HELD.decode(), {"lost": sorted(lost)})
+        cursor.execute(COUNT_SHARDS.decode(), {"lost": sorted(lost)})
         for store, m, spare, shards, size, blobs in cursor.fetchall():
-            stores[store] = stores.get(store, Amount()) + Amount(int(shards), int(size))
+            stores[store] = stores.get(store, ShardTotal()) + ShardTotal(int(shards), int(size))
             of_store = parity.setdefault(store, {})
             of_store[m] = of_store.get(m, 0) + shards
             if spare is not None:
-                short += Shortage(blobs, blobs * (spare <= 0), blobs * (spare < 0))
-    return Held(stores, parity, short)
+                short += DegradedCounts(blobs, blobs * (spare <= 0), blobs * (spare < 0))
+    return ShardCounts(stores, parity, short)
 
 
-def waiting(lost: Collection[int] = (), alias: str = "regional") -> Mapping[RepairReason, Amount]:
+def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") -> Mapping[RepairReason, ShardTotal]:
     """Return the shards awaiting repair by reason, excluding those on `lost` stores. Raises `django.db.Error`."""
     with connections[alias].cursor() as cursor:
-        cursor.execute(WAITING.decode(), {"lost": sorted(lost)})
+        cursor.execute(COUNT_QUEUED_SHARDS.decode(), {"lost": sorted(lost)})
         known = set(RepairReason)
         return {
-            RepairReason(reason): Amount(int(count), int(size))
+            RepairReason(reason): ShardTotal(int(count), int(size))
             for reason, count, size in cursor.fetchall()
             if reason in known
         }
 
 
-def short_by_repairs(lost: Collection[int] = (), alias: str = "regional") -> Shortage:
+def degraded_by_repairs(lost: Collection[int] = (), alias: str = "regional") -> DegradedCounts:
     """Return the shortage that queued repairs add to that of the `lost` stores. Raises `django.db.Error`."""
     with connections[alias].cursor() as cursor:
-        cursor.execute(SHORT_BY_REPAIRS.decode(), {"lost": sorted(lost)})
+        cursor.execute(DEGRADED_BY_REPAIRS.decode(), {"lost": sorted(lost)})
         [row] = cursor.fetchall()
-    return Shortage(*map(int, row))
+    return DegradedCounts(*map(int, row))

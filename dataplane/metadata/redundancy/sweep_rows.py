@@ -61,7 +61,7 @@ BAR_BLOBS = statement(
     """
 )
 
-DELETE_AGAIN = statement(
+REQUEUE_DELETION = statement(
     f"""
     INSERT INTO {TASK} (kind, payload, key)
     SELECT '{TaskKind.DELETE_OBJECT}', jsonb_build_object('blob_id', b.id), b.id::text
@@ -92,7 +92,7 @@ class KnownBlob:
         return index < len(self.blob.stores) and self.blob.stores[index] == store
 
 
-class HealingRows:
+class RepairScanRows:
     """Reads and updates blob rows for store sweeps. Each process has one instance."""
 
     def __init__(self, pool: MetadataPool) -> None:
@@ -118,9 +118,9 @@ class HealingRows:
         rows = await self._pool.fetch(BAR_BLOBS, {"blob_ids": UuidArray(blob_ids), "keep_seconds": keep_seconds})
         return frozenset(row[0] for row in rows)
 
-    async def delete_again(self, blob_ids: Sequence[UUID]) -> int:
+    async def requeue_deletion(self, blob_ids: Sequence[UUID]) -> int:
         """Enqueue a DeleteObject task for each unreferenced blob that lacks one, and return the number added."""
-        return await self._pool.execute(DELETE_AGAIN, {"blob_ids": UuidArray(blob_ids)})
+        return await self._pool.execute(REQUEUE_DELETION, {"blob_ids": UuidArray(blob_ids)})
 
     async def waiting_repairs(self, limit: int) -> int:
         """Return the number of live RepairBlob tasks, counting at most `limit`."""

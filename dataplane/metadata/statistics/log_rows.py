@@ -12,9 +12,9 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import statement
 from dataplane.metadata.models.trace import LogLineRow
 
-KEPT_LINES: Final = 10_000
+RETAINED_LINES: Final = 10_000
 """The maximum number of log lines retained per node."""
-KEPT_DAYS: Final = 7
+RETENTION_DAYS: Final = 7
 _TABLE: Final = LogLineRow._meta.db_table
 
 ADD = statement(
@@ -27,10 +27,10 @@ ADD = statement(
     """
 )
 
-FORGET = statement(
+PRUNE = statement(
     f"""
-    DELETE FROM {_TABLE} WHERE at < now() - interval '{KEPT_DAYS} days' OR (node = %(node)s::text AND id <= (
-        SELECT id FROM {_TABLE} WHERE node = %(node)s::text ORDER BY id DESC OFFSET {KEPT_LINES} LIMIT 1
+    DELETE FROM {_TABLE} WHERE at < now() - interval '{RETENTION_DAYS} days' OR (node = %(node)s::text AND id <= (
+        SELECT id FROM {_TABLE} WHERE node = %(node)s::text ORDER BY id DESC OFFSET {RETAINED_LINES} LIMIT 1
     ))
     """
 )
@@ -64,5 +64,5 @@ class LogRows:
         )
 
     async def clean(self, node: str) -> None:
-        """Delete the expired lines of all nodes, and this node's lines in excess of `KEPT_LINES`."""
-        await self._pool.execute(FORGET, {"node": node})
+        """Delete the expired lines of all nodes, and this node's lines in excess of `RETAINED_LINES`."""
+        await self._pool.execute(PRUNE, {"node": node})

@@ -13,8 +13,8 @@ from typing import Final, NamedTuple, Protocol
 from dataplane.metadata.database.arrays import Int8Array, TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_USAGE, JOURNAL_CURSOR, STATISTICS, statement
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
-from dataplane.telemetry.traffic import REGION, Tally, bucket_subject, tenant_subject
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
+from dataplane.telemetry.traffic import REGION, RequestTotals, bucket_subject, tenant_subject
 
 MINUTES: Final = 10
 HOURS_MINUTES: Final = 240
@@ -25,12 +25,12 @@ EPOCH: Final = f"timestamptz '{_EPOCH}'"
 """The origin of all intervals, as SQL. Each row starts at a multiple of its length from this time."""
 
 
-def beginning(moment: datetime, minutes: int) -> datetime:
+def interval_start(moment: datetime, minutes: int) -> datetime:
     """Return the start of the interval of length `minutes` that contains `moment`."""
     return moment - (moment - _EPOCH) % timedelta(minutes=minutes)
 
 
-class _Age(NamedTuple):
+class _DownsampleStep(NamedTuple):
     """A downsampling step.
 
     Rows of `minutes` older than `after` are merged into rows of `into_minutes`, or deleted if that is 0.
@@ -40,22 +40,22 @@ class _Age(NamedTuple):
     into_minutes: int
     after: timedelta
 
-    def ends_before(self, now: datetime) -> datetime:
+    def cutoff(self, now: datetime) -> datetime:
         """Return the cutoff time for this step, aligned so that only complete intervals are merged."""
-        return beginning(now - self.after, self.into_minutes or self.minutes)
+        return interval_start(now - self.after, self.into_minutes or self.minutes)
 
 
-AGES: Final = (
-    _Age(MINUTES, HOURS_MINUTES, timedelta(hours=25)),
-    _Age(HOURS_MINUTES, DAY_MINUTES, timedelta(days=32)),
-    _Age(DAY_MINUTES, 0, timedelta(days=367)),
+DOWNSAMPLE_STEPS: Final = (
+    _DownsampleStep(MINUTES, HOURS_MINUTES, timedelta(hours=25)),
+    _DownsampleStep(HOURS_MINUTES, DAY_MINUTES, timedelta(days=32)),
+    _DownsampleStep(DAY_MINUTES, 0, timedelta(days=367)),
 )
 """The downsampling steps. Their ages slightly exceed the day, month and year that the charts show."""
 
-THINNED_AT_ONCE: Final = 20_000
+DOWNSAMPLE_BATCH_SIZE: Final = 20_000
 """The number of rows downsampled per transaction, which takes a few hundred milliseconds."""
 
-_SUM_OF_BOTH = """(
+_SUM_LATENCIES = """(
     SELECT array_agg(coalesce(mine, 0) + coalesce(new, 0) ORDER BY place)
     FROM unnest(s.latencies, excluded.latencies) WITH ORDINALITY AS class (mine, new, place)
 )"""
@@ -71,7 +71,7 @@ _ADD_UP = f"""
         stored_versions = coalesce(excluded.stored_versions, s.stored_versions),
         used_bytes = coalesce(excluded.used_bytes, s.used_bytes),
         capacity_bytes = coalesce(excluded.capacity_bytes, s.capacity_bytes),
-        latencies = {_SUM_OF_BOTH}
+        latencies = {_SUM_LATENCIES}
     """
 
 # All multi-row writers use key order, which prevents deadlocks.
@@ -133,13 +133,13 @@ _OLDEST = f"""
     DELETE FROM {STATISTICS} WHERE (subject, starts, minutes) IN (
         SELECT subject, starts, minutes FROM {STATISTICS}
         WHERE minutes = %(minutes)s::smallint AND starts < %(before)s::timestamptz
-        ORDER BY starts LIMIT {THINNED_AT_ONCE}
+        ORDER BY starts LIMIT {DOWNSAMPLE_BATCH_SIZE}
     )
     """
 
 DELETE = statement(_OLDEST)
 
-JOIN = statement(
+MERGE = statement(
     f"""
     WITH old AS (
         {_OLDEST} RETURNING *, date_bin(make_interval(mins => %(into_minutes)s::int), starts, {EPOCH}) AS start
@@ -190,7 +190,7 @@ class StatisticsRows:
     def __init__(self, pool: MetadataPool) -> None:
         self.pool = pool
 
-    async def add(self, sums: Mapping[tuple[datetime, str], Tally]) -> None:
+    async def add(self, sums: Mapping[tuple[datetime, str], RequestTotals]) -> None:
         """Add request tallies, keyed by the time at which they were counted and by subject."""
         subjects, tallies = list(sums), list(sums.values())
         await self.pool.execute(
@@ -229,26 +229,28 @@ class StatisticsRows:
             },
         )
 
-    async def has_old(self, now: datetime) -> bool:
-        """Return whether `thin` has any work to do."""
-        for age in AGES:
-            if await self.pool.read(IS_OLD, {"minutes": age.minutes, "before": age.ends_before(now)}):
+    async def needs_downsampling(self, now: datetime) -> bool:
+        """Return whether `downsample` has any work to do."""
+        for step in DOWNSAMPLE_STEPS:
+            if await self.pool.read(IS_OLD, {"minutes": step.minutes, "before": step.cutoff(now)}):
                 return True
         return False
 
-    async def thin(self, lease: Lease, now: datetime) -> None:
+    async def downsample(self, lease: Lease, now: datetime) -> None:
         """Merge old rows into longer intervals and delete the oldest. Raises `LeaseLostError`."""
-        for age in AGES:
-            parameters = {"minutes": age.minutes, "before": age.ends_before(now)}
+        for step in DOWNSAMPLE_STEPS:
+            parameters = {"minutes": step.minutes, "before": step.cutoff(now)}
             while await self.pool.read(IS_OLD, parameters):
 
-                async def join(connection: Connection, age: _Age = age, given: dict[str, object] = parameters) -> None:
-                    if age.into_minutes:
-                        await connection.execute(JOIN, {**given, "into_minutes": age.into_minutes})
+                async def merge(
+                    connection: Connection, step: _DownsampleStep = step, given: dict[str, object] = parameters
+                ) -> None:
+                    if step.into_minutes:
+                        await connection.execute(MERGE, {**given, "into_minutes": step.into_minutes})
                     else:
                         await connection.execute(DELETE, given)
 
-                await write_under(self.pool, lease, join, what="old statistics")
+                await write_under_lease(self.pool, lease, merge, what="old statistics")
 
 
 def _array(latencies: Sequence[int]) -> str:

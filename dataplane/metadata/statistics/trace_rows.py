@@ -21,15 +21,15 @@ ADD = statement(
     """
 )
 
-KEPT_SECONDS: Final = 30
+RETENTION_SECONDS: Final = 30
 """The retention time of traced requests. Watchers read them sooner than that."""
 
-FORGET = statement(f"DELETE FROM {TRACED} WHERE created < now() - interval '{KEPT_SECONDS} seconds'")
+PRUNE = statement(f"DELETE FROM {TRACED} WHERE created < now() - interval '{RETENTION_SECONDS} seconds'")
 
-FORGET_WATCHERS = statement(f"DELETE FROM {TRACE_WATCHER} WHERE until <= now()")
+PRUNE_WATCHERS = statement(f"DELETE FROM {TRACE_WATCHER} WHERE until <= now()")
 
 
-class Waiting(Protocol):
+class PendingTraces(Protocol):
     @property
     def lines(self) -> Sequence[Mapping[str, Any]]: ...
 
@@ -47,7 +47,7 @@ class TraceRows:
         """Return the filter of each active watcher, by watcher id."""
         return {row[0]: json.loads(row[1]) for row in await self._pool.read(WATCHERS, {})}
 
-    async def add(self, node: str, waiting: Mapping[int, Waiting]) -> None:
+    async def add(self, node: str, waiting: Mapping[int, PendingTraces]) -> None:
         """Store a node's traced requests, which are keyed by watcher id."""
         await self._pool.execute(
             ADD,
@@ -61,5 +61,5 @@ class TraceRows:
 
     async def clean(self) -> None:
         """Delete expired traces and expired watchers."""
-        await self._pool.execute(FORGET, {})
-        await self._pool.execute(FORGET_WATCHERS, {})
+        await self._pool.execute(PRUNE, {})
+        await self._pool.execute(PRUNE_WATCHERS, {})

@@ -29,7 +29,7 @@ class LeaseLostError(Exception):
     """The lease has expired or has another holder. Nothing was written."""
 
 
-HELD = f"""
+LEASE_CTE = f"""
     held AS MATERIALIZED (
         SELECT FROM {LEASE}
         WHERE name = %(lease_name)s::text AND token = %(lease_token)s::bigint AND expires > clock_timestamp()
@@ -41,7 +41,7 @@ HELD = f"""
 The transaction should be short, because the holder cannot renew the lease while it runs.
 """
 
-STILL_HELD = statement(f"WITH {HELD} SELECT FROM held")
+STILL_HELD = statement(f"WITH {LEASE_CTE} SELECT FROM held")
 
 
 def lease_parameters(lease: Lease) -> dict[str, Any]:
@@ -55,7 +55,7 @@ async def require_lease(connection: Connection, lease: Lease) -> None:
         raise LeaseLostError(f"the lease {lease.name!r} with the token {lease.token} is over; nothing was written")
 
 
-async def write_under(
+async def write_under_lease(
     pool: MetadataPool, lease: Lease, work: Callable[[Connection], Awaitable[Result]], *, what: str
 ) -> Result:
     """Run `work` in a transaction fenced by `lease`. Raises `LeaseLostError` or any error from `work`."""

@@ -95,16 +95,16 @@ class LeaseRows:
     async def renew(self, name: str, holder: str, token: int, ttl_seconds: float) -> bool:
         """Extend a lease. Return False if it was lost, in which case the work under it must stop."""
         parameters = {"name": name, "holder": holder, "token": token, "ttl_seconds": ttl_seconds}
-        return await self._in_thread(lambda: self._changes(RENEW, parameters))
+        return await self._in_thread(lambda: self._update(RENEW, parameters))
 
     async def release(self, name: str, holder: str, token: int) -> None:
         parameters = {"name": name, "holder": holder, "token": token}
-        await self._in_thread(lambda: self._changes(RELEASE, parameters))
+        await self._in_thread(lambda: self._update(RELEASE, parameters))
 
     async def save_cursor(self, name: str, holder: str, token: int, cursor: Any) -> bool:
         """Save the progress of the work for the next holder. Return False if the lease was lost."""
         parameters = {"name": name, "holder": holder, "token": token, "cursor": json.dumps(cursor)}
-        return await self._in_thread(lambda: self._changes(SAVE_CURSOR, parameters))
+        return await self._in_thread(lambda: self._update(SAVE_CURSOR, parameters))
 
     async def read_cursor(self, name: str) -> Any:
         """Return the progress that the last holder saved, or None."""
@@ -135,8 +135,8 @@ class LeaseRows:
 
     def _acquire(self, name: str, parameters: dict[str, Any]) -> int | None:
         try:
-            with self._alone(f"lease:{name}") as alone:
-                grace_seconds = 0.0 if alone else STUCK_LOCK_SECONDS
+            with self._alone(f"lease:{name}") as locked:
+                grace_seconds = 0.0 if locked else STUCK_LOCK_SECONDS
                 token = self._value(ACQUIRE, {**parameters, "grace_seconds": grace_seconds})
         except OperationalError as error:
             # The holder is currently writing under the lease.
@@ -172,7 +172,7 @@ class LeaseRows:
             row = cursor.fetchone()
         return None if row is None else row[0]
 
-    def _changes(self, query: Statement, parameters: dict[str, Any]) -> bool:
+    def _update(self, query: Statement, parameters: dict[str, Any]) -> bool:
         with self._cursor() as cursor:
             cursor.execute(query.decode(), parameters)
             return bool(cursor.rowcount > 0)
@@ -182,6 +182,6 @@ class LeaseRows:
         with transaction.atomic(using=self._alias), connections[self._alias].cursor() as cursor:
             cursor.execute(
                 f"SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'; "
-                f"SET LOCAL idle_in_transaction_session_timeout = '{session_settings.STANDSTILL}'"
+                f"SET LOCAL idle_in_transaction_session_timeout = '{session_settings.IDLE_TRANSACTION_TIMEOUT}'"
             )
             yield cursor

@@ -19,7 +19,7 @@ from dataplane.metadata.models import TaskRow
 if TYPE_CHECKING:  # The control plane inserts tasks without a pool.
     from dataplane.metadata.database.pool import Connection
 
-ROWS_AT_ONCE = 1000
+ROWS_PER_BATCH = 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +79,8 @@ ENQUEUE = statement(
 async def enqueue(connection: Connection, items: Iterable[NewTask]) -> None:
     """Enqueue tasks, merging those of the same kind and key. This works inside or outside a transaction."""
     merged = merge(items)
-    for start in range(0, len(merged), ROWS_AT_ONCE):
-        await connection.execute(ENQUEUE, enqueue_parameters(merged[start : start + ROWS_AT_ONCE]))
+    for start in range(0, len(merged), ROWS_PER_BATCH):
+        await connection.execute(ENQUEUE, enqueue_parameters(merged[start : start + ROWS_PER_BATCH]))
 
 
 def enqueue_parameters(items: Sequence[NewTask]) -> dict[str, PgArray]:
@@ -102,11 +102,11 @@ def merge(items: Iterable[NewTask]) -> list[NewTask]:
             keyless.append(item)
             continue
         earlier = merged.get((item.kind, item.key))
-        merged[item.kind, item.key] = item if earlier is None else _both(earlier, item)
+        merged[item.kind, item.key] = item if earlier is None else _merge_pair(earlier, item)
     return keyless + [merged[identity] for identity in sorted(merged)]
 
 
-def _both(earlier: NewTask, later: NewTask) -> NewTask:
+def _merge_pair(earlier: NewTask, later: NewTask) -> NewTask:
     payload = dict(earlier.payload)
     for name, value in later.payload.items():
         older = payload.get(name)

@@ -18,7 +18,7 @@ from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
 __all__ = ["ClaimedTask", "NewTask", "TaskCount", "TaskRows"]
 
 
-CRASH_WAIT_SECONDS = 3600.0
+MAX_CRASH_BACKOFF_SECONDS = 3600.0
 """The maximum backoff for a task whose worker died. See `_claim`."""
 
 
@@ -49,7 +49,7 @@ def _claim(limit: str) -> Statement:
                 WHERE t.kind = %(kind)s::text AND t.priority = level.priority AND NOT t.dead
                     AND t.due <= now() - make_interval(secs => %(settle_seconds)s::float8)
                     AND (t.holder IS NULL OR t.due <= now() - make_interval(
-                        secs => least({CRASH_WAIT_SECONDS}, power(2.0, least(t.attempts - t.forgiven, 30)) - 2)
+                        secs => least({MAX_CRASH_BACKOFF_SECONDS}, power(2.0, least(t.attempts - t.forgiven, 30)) - 2)
                     ))
                 ORDER BY t.due
                 LIMIT %(limit)s::bigint
@@ -72,7 +72,7 @@ KINDS_WITH_TASKS = statement(
 CLAIM = _claim("%(limit)s::bigint")
 
 # Claims of a kind with a global limit are serialized, so that each one sees the others.
-ALONE = statement("SELECT pg_advisory_xact_lock(hashtextextended('task:' || %(kind)s::text, 0))")
+LOCK_KIND = statement("SELECT pg_advisory_xact_lock(hashtextextended('task:' || %(kind)s::text, 0))")
 
 CLAIM_UP_TO = _claim(
     f"""
@@ -118,7 +118,7 @@ RENEW = statement(
     """
 )
 
-GIVE_BACK = statement(
+RELEASE = statement(
     f"""
     UPDATE {TASK} SET holder = NULL, due = now() + make_interval(secs => %(seconds)s::float8), forgiven = forgiven + 1,
         last_error = coalesce(%(reason)s::text, last_error)
@@ -126,7 +126,7 @@ GIVE_BACK = statement(
     """
 )
 
-END_WAITS = statement(
+MAKE_DUE = statement(
     f"""
     UPDATE {TASK} SET due = clock_timestamp()
     WHERE id IN (
@@ -186,10 +186,10 @@ class TaskRows:
         if items:
             await self._pool.transaction(lambda connection: enqueue(connection, items), what="tasks")
 
-    async def end_waits(self, kind: str, keys: Sequence[str]) -> None:
+    async def make_due(self, kind: str, keys: Sequence[str]) -> None:
         """Make these tasks due now if they are waiting for a retry. Enqueuing them again does not do that."""
         if keys:
-            await self._pool.execute(END_WAITS, {"kind": kind, "keys": TextArray(list(keys))})
+            await self._pool.execute(MAKE_DUE, {"kind": kind, "keys": TextArray(list(keys))})
 
     async def claim(
         self, kind: str, limit: int, lease_seconds: float, settle_seconds: float = 0.0, total: int | None = None
@@ -253,17 +253,17 @@ class TaskRows:
         }
         return await self._pool.execute(FAIL, parameters) > 0
 
-    async def give_back(self, task: ClaimedTask, reason: str | None = None, seconds: float = 0.0) -> bool:
+    async def release(self, task: ClaimedTask, reason: str | None = None, seconds: float = 0.0) -> bool:
         """Make the task due in `seconds`, as if it had not been claimed. Return False if it was lost."""
-        shown = reason and reason.replace("\0", "\\0")
-        parameters = {"id": task.id, "attempts": task.attempts, "reason": shown, "seconds": seconds}
-        return await self._pool.execute(GIVE_BACK, parameters) > 0
+        escaped = reason and reason.replace("\0", "\\0")
+        parameters = {"id": task.id, "attempts": task.attempts, "reason": escaped, "seconds": seconds}
+        return await self._pool.execute(RELEASE, parameters) > 0
 
     async def counts(self) -> list[TaskCount]:
         return [TaskCount(*row) for row in await self._pool.read(COUNTS, {})]
 
 
 async def _claim_up_to(connection: Connection, parameters: dict[str, Any]) -> list[tuple[Any, ...]]:
-    await connection.execute(ALONE, {"kind": parameters["kind"]})
+    await connection.execute(LOCK_KIND, {"kind": parameters["kind"]})
     cursor = await connection.execute(CLAIM_UP_TO, parameters, binary=True)
     return await cursor.fetchall()

@@ -23,17 +23,17 @@ Result = TypeVar("Result")
 
 MAX_HELD: Final = 10_000
 """The maximum number of leases held at once in a bucket. Concurrent acquisitions can exceed it."""
-KEPT_SECONDS: Final = 3600.0
+RETENTION_SECONDS: Final = 3600.0
 """The time for which an expired row is retained. Tokens still increase if the clock is set back by that much."""
-FORGOTTEN: Final = 4
+PRUNE_BATCH_SIZE: Final = 4
 """The number of old rows deleted with each acquisition, so that rows are removed faster than they are added."""
-ACQUISITIONS_AT_ONCE: Final = 2
+ACQUIRE_CONCURRENCY: Final = 2
 """The limit on concurrent acquisitions per process. Each holds a connection while it waits for fenced writes."""
 MAX_WAITING: Final = 1024
 
 _NAMED = "bucket_id = %(bucket_id)s::bigint AND name = %(name)s::text"
 _HELD = f"{_NAMED} AND token = %(token)s::bigint AND expires > clock_timestamp()"
-_END = "clock_timestamp() + make_interval(secs => %(ttl_seconds)s::float8)"
+_EXPIRY = "clock_timestamp() + make_interval(secs => %(ttl_seconds)s::float8)"
 # Object keys use positive seeds, so a key and a lease with the same name do not share a lock.
 _LOCK = "hashtextextended(%(name)s::text, -(%(bucket_id)s::bigint))"
 
@@ -48,7 +48,7 @@ _HOLDER = f"""
 
 LAST_HOLDER = statement(_HOLDER)
 
-HOLD_LAST_HOLDER = statement(f"{_HOLDER} FOR UPDATE")
+LOCK_LAST_HOLDER = statement(f"{_HOLDER} FOR UPDATE")
 
 COUNT_HELD = statement(
     f"""
@@ -58,18 +58,20 @@ COUNT_HELD = statement(
     """
 )
 
-TAKE = statement(
+ACQUIRE = statement(
     f"""
     INSERT INTO {USER_LEASE} AS l (bucket_id, name, owner, attempt, token, acquired, expires)
     VALUES (%(bucket_id)s::bigint, %(name)s::text, %(owner)s::text, %(attempt)s::text,
-        (extract(epoch FROM clock_timestamp()) * 1000000)::bigint, clock_timestamp(), {_END})
+        (extract(epoch FROM clock_timestamp()) * 1000000)::bigint, clock_timestamp(), {_EXPIRY})
     ON CONFLICT (bucket_id, name) DO UPDATE SET owner = excluded.owner, attempt = excluded.attempt,
         token = greatest(l.token + 1, excluded.token), acquired = excluded.acquired, expires = excluded.expires
     RETURNING owner, token, acquired, expires
     """
 )
 
-RENEW = statement(f"UPDATE {USER_LEASE} SET expires = {_END} WHERE {_HELD} RETURNING owner, token, acquired, expires")
+RENEW = statement(
+    f"UPDATE {USER_LEASE} SET expires = {_EXPIRY} WHERE {_HELD} RETURNING owner, token, acquired, expires"
+)
 
 RELEASE = statement(f"UPDATE {USER_LEASE} SET expires = clock_timestamp() WHERE {_HELD}")
 
@@ -84,7 +86,7 @@ LIST_HELD = statement(
     """
 )
 
-FORGET = statement(
+PRUNE = statement(
     f"""
     DELETE FROM {USER_LEASE} WHERE (bucket_id, name) IN (
         SELECT bucket_id, name FROM {USER_LEASE} WHERE expires < now() - make_interval(secs => %(kept_seconds)s::float8)
@@ -109,7 +111,7 @@ class UserLeases:
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
-        self._at_once = asyncio.Semaphore(ACQUISITIONS_AT_ONCE)
+        self._slots = asyncio.Semaphore(ACQUIRE_CONCURRENCY)
         self._waiting = 0
 
     async def acquire(
@@ -130,20 +132,20 @@ class UserLeases:
         async def take(connection: Connection) -> UserLease:
             async with connection.pipeline():
                 await connection.execute(LOCK_LEASE, parameters)
-                last = await connection.execute(HOLD_LAST_HOLDER, parameters, binary=True)
-            if (same := _same(name, attempt, await last.fetchone())) is not None:
+                last = await connection.execute(LOCK_LAST_HOLDER, parameters, binary=True)
+            if (same := _check_holder(name, attempt, await last.fetchone())) is not None:
                 return same
             held = await connection.execute(COUNT_HELD, {"bucket_id": bucket.id, "limit": MAX_HELD}, binary=True)
             if (await held.fetchone() or [0])[0] >= MAX_HELD:
                 raise QuotaExceeded(f"The number of leases held in the bucket {bucket.name!r}", MAX_HELD)
-            taken = await (await connection.execute(TAKE, parameters, binary=True)).fetchone()
+            taken = await (await connection.execute(ACQUIRE, parameters, binary=True)).fetchone()
             assert taken is not None, "nobody else has the lock"
-            await connection.execute(FORGET, {"kept_seconds": KEPT_SECONDS, "limit": FORGOTTEN})
+            await connection.execute(PRUNE, {"kept_seconds": RETENTION_SECONDS, "limit": PRUNE_BATCH_SIZE})
             return UserLease(name, *taken)
 
         # Most requests find the lease held. Check that first, without a lock that would block fenced writes.
         last = await self._pool.read(LAST_HOLDER, parameters)
-        if last and (same := _same(name, attempt, last[0])) is not None:
+        if last and (same := _check_holder(name, attempt, last[0])) is not None:
             return same
         return await self._alone(lambda: self._pool.transaction(take, what=f"the lease {name!r}"))
 
@@ -169,13 +171,13 @@ class UserLeases:
             raise Overloaded("The queue of leases")
         self._waiting += 1
         try:
-            async with self._at_once:
+            async with self._slots:
                 return await work()
         finally:
             self._waiting -= 1
 
 
-def _same(name: str, attempt: str, row: Sequence[Any] | None) -> UserLease | None:
+def _check_holder(name: str, attempt: str, row: Sequence[Any] | None) -> UserLease | None:
     """Return the lease if `attempt` already acquired it, or None if it is free. Otherwise raise `LeaseHeld`."""
     if row is None:
         return None

@@ -10,14 +10,14 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from dataplane.contracts.guards import original_of
+from dataplane.contracts.guards import original_version_id
 from dataplane.contracts.pages import PartPage
 from dataplane.contracts.values import (
     NULL_VERSION,
     BucketRecord,
     ChecksumAlgorithm,
     ChecksumType,
-    Committed,
+    CommitResult,
     NewVersion,
     ObjectAttributes,
     PartRecord,
@@ -35,14 +35,20 @@ from dataplane.metadata.versions.blob_refs import (
     RELEASE_BLOBS,
     RELEASE_UPLOAD_PARTS,
     blob_parameters,
-    owe_shards,
+    enqueue_owed_shards,
     share_blobs,
 )
-from dataplane.metadata.versions.commit import committed, content_columns, place, require, write
+from dataplane.metadata.versions.commit import (
+    commit_result,
+    content_columns,
+    plan_version,
+    require_preconditions,
+    write_version,
+)
 from dataplane.metadata.versions.group_payloads import require_unreferenced
 from dataplane.metadata.versions.guards import require_guards
-from dataplane.metadata.versions.key_lock import hold_key
-from dataplane.metadata.versions.object_lock import retained
+from dataplane.metadata.versions.key_lock import lock_key
+from dataplane.metadata.versions.object_lock import with_default_retention
 from dataplane.metadata.versions.rows import (
     ATTRIBUTE_FIELDS,
     BLOB_FIELDS,
@@ -83,7 +89,7 @@ FIND_UPLOAD = statement(
     """
 )
 
-HOLD_UPLOAD = statement(
+LOCK_UPLOAD = statement(
     f"""
     SELECT id, key, completed, result_version_id, result_etag, created FROM {UPLOAD}
     WHERE upload_id = %(upload_id)s::text AND bucket_id = %(bucket_id)s::bigint
@@ -169,7 +175,7 @@ FINISH_UPLOAD = statement(
 DROP_UPLOAD = statement(f"DELETE FROM {UPLOAD} WHERE id = %(upload_row_id)s::bigint")
 
 # Unlike the volatile `clock_timestamp()`, `now()` can be used in an index condition.
-FORGET_FINISHED = statement(
+PRUNE_COMPLETED = statement(
     f"""
     DELETE FROM {UPLOAD} WHERE id = ANY (ARRAY(
         SELECT id FROM {UPLOAD}
@@ -236,12 +242,12 @@ async def put_part(
     owed_shards: Sequence[int] = (),
 ) -> PartRecord:
     """Store a part in the caller's transaction. A part with the same number is replaced and its blob released."""
-    upload_row_id = (await _hold_open(connection, bucket, upload_id))[0]
+    upload_row_id = (await _lock_open_upload(connection, bucket, upload_id))[0]
     if shared:
         await share_blobs(connection, [part.blob.id])
     else:
         await connection.execute(ADD_BLOBS, blob_parameters([part.blob]))
-    await owe_shards(connection, part.blob, owed_shards)
+    await enqueue_owed_shards(connection, part.blob, owed_shards)
     parameters = {
         "upload_row_id": upload_row_id,
         "number": part.number,
@@ -270,19 +276,21 @@ async def list_parts(pool: MetadataPool, bucket: BucketRecord, upload_id: str, *
 
 async def complete_upload(
     connection: Connection, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions
-) -> Committed:
+) -> CommitResult:
     """Commit the listed parts as a version and release the others. Must be called inside a transaction.
 
     A repeated completion needs no parts, because the caller can no longer list them. Raises InvalidPart if a part
     differs from the one that `new` was computed from, and ChangedSince if the conditions match an object that was
     written after the upload began.
     """
-    held = await hold_key(connection, bucket, new.key, original_of(conditions) or NULL_VERSION)
-    upload_row_id, key, completed, result_version_id, result_etag, begun = await _hold(connection, bucket, upload_id)
+    locked = await lock_key(connection, bucket, new.key, original_version_id(conditions) or NULL_VERSION)
+    upload_row_id, key, completed, result_version_id, result_etag, begun = await _lock_upload(
+        connection, bucket, upload_id
+    )
     if key != new.key:
         raise NoSuchUpload(upload_id)
     if completed is not None and result_etag == new.etag:
-        return Committed(result_version_id, completed)
+        return CommitResult(result_version_id, completed)
     if completed is not None or not new.parts:
         raise NoSuchUpload(upload_id)
     kept = {
@@ -294,16 +302,16 @@ async def complete_upload(
     cursor = await connection.execute(MISSING_PART, kept, binary=True)
     if (missing := await cursor.fetchone()) is not None:
         raise InvalidPart(missing[0], "it was never uploaded, or has been replaced since; list the parts and try again")
-    await require_guards(connection, held.bucket_id, held.current, conditions)
-    require(held, conditions)
-    await require_unreferenced(connection, held, new)
+    await require_guards(connection, locked.bucket_id, locked.current, conditions)
+    require_preconditions(locked, conditions)
+    await require_unreferenced(connection, locked, new)
     # A lease fence alone sets no condition on the object that is replaced.
-    if WriteConditions.__bool__(conditions) and held.current is not None and held.current.created > begun:
+    if WriteConditions.__bool__(conditions) and locked.current is not None and locked.current.created > begun:
         raise ChangedSince(key, "If-Match" if conditions.if_match is not None else "If-None-Match")
-    new = retained(new, held.default_retention, held.now, conditions)
-    placing = place(held, JournalKind.COMPLETE_UPLOAD, content_columns(new), conditions)
-    version_row_id = await write(connection, held, placing)
-    result = committed(held, placing)
+    new = with_default_retention(new, locked.default_retention, locked.now, conditions)
+    plan = plan_version(locked, JournalKind.COMPLETE_UPLOAD, content_columns(new), conditions)
+    version_row_id = await write_version(connection, locked, plan)
+    result = commit_result(locked, plan)
     await connection.execute(MOVE_PARTS, {**kept, "version_row_id": version_row_id})
     await connection.execute(RELEASE_UPLOAD_PARTS, kept)
     await connection.execute(
@@ -320,20 +328,20 @@ async def complete_upload(
 
 async def abort_upload(connection: Connection, bucket: BucketRecord, upload_id: str) -> None:
     """Delete an open upload and release its parts. Must be called inside a transaction."""
-    upload_row_id = (await _hold_open(connection, bucket, upload_id))[0]
+    upload_row_id = (await _lock_open_upload(connection, bucket, upload_id))[0]
     await connection.execute(RELEASE_UPLOAD_PARTS, {"upload_row_id": upload_row_id, "kept_numbers": Int8Array([])})
     await connection.execute(DROP_UPLOAD, {"upload_row_id": upload_row_id})
 
 
-async def _hold_open(connection: Connection, bucket: BucketRecord, upload_id: str) -> tuple[Any, ...]:
-    row = await _hold(connection, bucket, upload_id)
+async def _lock_open_upload(connection: Connection, bucket: BucketRecord, upload_id: str) -> tuple[Any, ...]:
+    row = await _lock_upload(connection, bucket, upload_id)
     if row[2] is not None:
         raise NoSuchUpload(upload_id)
     return row
 
 
-async def _hold(connection: Connection, bucket: BucketRecord, upload_id: str) -> tuple[Any, ...]:
-    cursor = await connection.execute(HOLD_UPLOAD, {"upload_id": upload_id, "bucket_id": bucket.id}, binary=True)
+async def _lock_upload(connection: Connection, bucket: BucketRecord, upload_id: str) -> tuple[Any, ...]:
+    cursor = await connection.execute(LOCK_UPLOAD, {"upload_id": upload_id, "bucket_id": bucket.id}, binary=True)
     row = await cursor.fetchone()
     if row is None:
         raise NoSuchUpload(upload_id)

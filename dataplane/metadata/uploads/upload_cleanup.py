@@ -13,8 +13,8 @@ from functools import partial
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, UPLOAD, UPLOAD_PART, statement
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
-from dataplane.metadata.uploads.multipart import DROP_UPLOAD, FORGET_FINISHED
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
+from dataplane.metadata.uploads.multipart import DROP_UPLOAD, PRUNE_COMPLETED
 from dataplane.metadata.versions.blob_refs import RELEASE_UPLOAD_PARTS
 
 # Unlike the volatile `clock_timestamp()`, `now()` can be used in an index condition.
@@ -28,7 +28,7 @@ OLD_UPLOADS = statement(
     """
 )
 
-UPLOADS_OF_RETIRED = statement(
+UPLOADS_OF_DELETED_BUCKET = statement(
     f"""
     SELECT u.id FROM {UPLOAD} u
     WHERE u.bucket_id = %(bucket_id)s::bigint AND u.completed IS NULL
@@ -37,7 +37,7 @@ UPLOADS_OF_RETIRED = statement(
     """
 )
 
-HOLD_OPEN = statement(f"SELECT FROM {UPLOAD} WHERE id = %(upload_row_id)s::bigint AND completed IS NULL FOR UPDATE")
+LOCK_OPEN = statement(f"SELECT FROM {UPLOAD} WHERE id = %(upload_row_id)s::bigint AND completed IS NULL FOR UPDATE")
 
 # This runs after the upload's row is locked, so that it sees a part that was being stored.
 RECENT_PART = statement(
@@ -56,7 +56,7 @@ class OldUpload:
     created: datetime
 
 
-class UploadUpkeep:
+class UploadCleanup:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
@@ -75,7 +75,7 @@ class UploadUpkeep:
 
         Return whether it was aborted. Raises `LeaseLostError`.
         """
-        return await write_under(
+        return await write_under_lease(
             self._pool,
             lease,
             lambda connection: _abort(connection, upload.row_id, idle_seconds=idle_seconds),
@@ -84,32 +84,32 @@ class UploadUpkeep:
 
     async def abort(self, lease: Lease, upload_row_id: int) -> bool:
         """Abort an upload for a lifecycle rule. Return False if it has already ended. Raises `LeaseLostError`."""
-        return await write_under(
+        return await write_under_lease(
             self._pool, lease, partial(_abort, upload_row_id=upload_row_id), what="an upload that a rule aborts"
         )
 
-    async def abort_of_retired(self, bucket_id: int, *, limit: int) -> int:
+    async def abort_for_deleted_bucket(self, bucket_id: int, *, limit: int) -> int:
         """Abort up to `limit` uploads of a deleted bucket and return their number, which is 0 for a live bucket."""
-        rows = await self._pool.read(UPLOADS_OF_RETIRED, {"bucket_id": bucket_id, "limit": limit})
+        rows = await self._pool.read(UPLOADS_OF_DELETED_BUCKET, {"bucket_id": bucket_id, "limit": limit})
         for (row_id,) in rows:
             await self._pool.transaction(partial(_abort, upload_row_id=row_id), what=f"uploads of bucket {bucket_id}")
         return len(rows)
 
-    async def forget_finished(self, lease: Lease, *, older_than_seconds: float, limit: int) -> int:
+    async def prune_completed(self, lease: Lease, *, older_than_seconds: float, limit: int) -> int:
         """Delete old records of completed uploads and return their number. Raises `LeaseLostError`."""
 
-        async def forget(connection: Connection) -> int:
+        async def prune(connection: Connection) -> int:
             cursor = await connection.execute(
-                FORGET_FINISHED, {"older_than_seconds": older_than_seconds, "limit": limit}
+                PRUNE_COMPLETED, {"older_than_seconds": older_than_seconds, "limit": limit}
             )
             return cursor.rowcount
 
-        return await write_under(self._pool, lease, forget, what="finished uploads")
+        return await write_under_lease(self._pool, lease, prune, what="finished uploads")
 
 
 async def _abort(connection: Connection, upload_row_id: int, *, idle_seconds: float | None = None) -> bool:
     parameters = {"upload_row_id": upload_row_id, "idle_seconds": idle_seconds}
-    if not (await connection.execute(HOLD_OPEN, parameters)).rowcount:
+    if not (await connection.execute(LOCK_OPEN, parameters)).rowcount:
         return False
     if idle_seconds is not None and (await connection.execute(RECENT_PART, parameters)).rowcount:
         return False

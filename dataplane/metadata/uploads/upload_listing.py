@@ -7,10 +7,10 @@ from typing import Any
 
 from dataplane.contracts.pages import UploadPage
 from dataplane.contracts.values import BucketRecord, UploadRecord
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import UPLOAD, columns, statement
-from dataplane.metadata.listings.keyspace import before_nul, common_prefix
-from dataplane.metadata.listings.skip_scan import walk_entries, walk_parameters
+from dataplane.metadata.listings.keyspace import common_prefix, truncate_at_nul
+from dataplane.metadata.listings.skip_scan import skip_scan_parameters, skip_scan_query
 from dataplane.metadata.models import UploadRow
 from dataplane.metadata.uploads.multipart import UPLOAD_FIELDS, read_upload
 from dataplane.telemetry.metrics import DATABASE_LIST
@@ -29,7 +29,7 @@ LIST_UPLOADS = statement(
 )
 
 LIST_UPLOAD_ENTRIES = statement(
-    walk_entries(
+    skip_scan_query(
         listed=_LISTED,
         relation=UPLOAD,
         condition=_OPEN,
@@ -54,7 +54,7 @@ REST_OF_KEY = statement(
 
 
 async def list_uploads(
-    reads: Reads,
+    reads: DatabaseReader,
     bucket: BucketRecord,
     *,
     prefix: str,
@@ -68,11 +68,11 @@ async def list_uploads(
         return UploadPage((), (), None, None)
     if "\0" in delimiter:
         delimiter = ""
-    marker = before_nul(after_key)
-    parameters = {"bucket_id": bucket.id, "limit": limit + 1, **walk_parameters(prefix, delimiter, marker)}
+    marker = truncate_at_nul(after_key)
+    parameters = {"bucket_id": bucket.id, "limit": limit + 1, **skip_scan_parameters(prefix, delimiter, marker)}
     rows: list[Sequence[Any]] = []
     if after_upload_id and marker.startswith(prefix) and not common_prefix(marker, prefix, delimiter):
-        rest = {**parameters, "key": marker, "after_upload_id": before_nul(after_upload_id)}
+        rest = {**parameters, "key": marker, "after_upload_id": truncate_at_nul(after_upload_id)}
         rows = [(*row, 0) for row in await reads.read(REST_OF_KEY, rest, timed_as=DATABASE_LIST)]
     if len(rows) <= limit:
         parameters["limit"] = limit + 1 - len(rows)

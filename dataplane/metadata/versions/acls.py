@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.key_lock import hold_key
-from dataplane.metadata.versions.row_updates import change_row, require_same
+from dataplane.metadata.versions.key_lock import lock_key
+from dataplane.metadata.versions.row_updates import require_unchanged, update_statement
 
-SET_ACL = change_row("acl = %(acl)s::text", JournalKind.ACL)
+SET_ACL = update_statement("acl = %(acl)s::text", JournalKind.ACL)
 
 
 async def put_acl(connection: Connection, bucket: BucketRecord, version: ObjectVersion, acl: str) -> None:
@@ -17,5 +17,5 @@ async def put_acl(connection: Connection, bucket: BucketRecord, version: ObjectV
     The request was authorized against `version`, so this fails if it has been replaced. The new one may have another
     owner.
     """
-    held = await hold_key(connection, bucket, version.key, version.version_id)
-    await connection.execute(SET_ACL, {"row_id": require_same(held, version).id, "acl": acl or None})
+    locked = await lock_key(connection, bucket, version.key, version.version_id)
+    await connection.execute(SET_ACL, {"row_id": require_unchanged(locked, version).id, "acl": acl or None})

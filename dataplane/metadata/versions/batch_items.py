@@ -14,7 +14,7 @@ from dataplane.metadata.versions.blob_refs import blob_parameters
 from dataplane.metadata.versions.rows import json_or_none, other_headers, storage_class_or_none
 
 
-class Refusal(enum.Enum):
+class BatchFallback(enum.Enum):
     """The reason why a batch could not handle an item. Nothing was written for that item."""
 
     BUCKET = "the bucket is not an unversioned one"

@@ -48,7 +48,7 @@ def _occurrences(references: str) -> str:
         """
 
 
-def give_back(references: str) -> str:
+def release_ctes(references: str) -> str:
     """Return CTEs that release one blob reference for each row of the relation `references`, by its `blob_id`."""
     return f"""
         , {_occurrences(references)}
@@ -106,7 +106,7 @@ SHARE_BLOBS = statement(
 )
 
 # Lock in id order. Otherwise two copies that each reference the blobs that the other releases would deadlock.
-HOLD_BLOBS = statement(
+LOCK_BLOBS = statement(
     f"""
     SELECT FROM {BLOB}
     WHERE id = ANY (%(blob_ids)s::uuid[] || ARRAY(
@@ -120,7 +120,7 @@ HOLD_BLOBS = statement(
 RELEASE_BLOBS = statement(
     f"""
     WITH given AS (SELECT unnest(%(blob_ids)s::uuid[]) AS blob_id)
-    {give_back("given")}
+    {release_ctes("given")}
     SELECT count(*) FROM released
     """
 )
@@ -130,7 +130,7 @@ RELEASE_VERSION_PARTS = statement(
     WITH gone AS (
         DELETE FROM {VERSION_PART} WHERE version_row_id = ANY (%(version_row_ids)s::bigint[]) RETURNING blob_id
     )
-    {give_back("gone")}
+    {release_ctes("gone")}
     SELECT count(*) FROM released
     """
 )
@@ -141,7 +141,7 @@ RELEASE_UPLOAD_PARTS = statement(
         DELETE FROM {UPLOAD_PART} WHERE upload_row_id = %(upload_row_id)s::bigint RETURNING number, blob_id
     )
     , unused AS (SELECT blob_id FROM gone WHERE number <> ALL (%(kept_numbers)s::bigint[]::smallint[]))
-    {give_back("unused")}
+    {release_ctes("unused")}
     SELECT count(*) FROM released
     """
 )
@@ -165,7 +165,7 @@ RELEASED_BLOB = statement(
     f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0"
 )
 
-FORGET_BLOB = statement(f"DELETE FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0")
+DELETE_BLOB_ROW = statement(f"DELETE FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0")
 
 
 async def share_blobs(connection: Connection, blob_ids: Sequence[UUID]) -> None:
@@ -175,7 +175,7 @@ async def share_blobs(connection: Connection, blob_ids: Sequence[UUID]) -> None:
         raise OperationAborted("the source of the copy: it was deleted meanwhile")
 
 
-async def owe_shards(connection: Connection, blob: BlobRecord, shards: Sequence[int]) -> None:
+async def enqueue_owed_shards(connection: Connection, blob: BlobRecord, shards: Sequence[int]) -> None:
     """Enqueue a repair task for the shards that were not durable when the write was acknowledged."""
     if shards:
         blob_id = str(blob.id)
@@ -196,6 +196,6 @@ async def released_blob(pool: MetadataPool, blob_id: UUID) -> BlobRecord | None:
     return read_blob(rows[0]) if rows else None
 
 
-async def forget_blob(pool: MetadataPool, blob_id: UUID) -> None:
+async def delete_blob_row(pool: MetadataPool, blob_id: UUID) -> None:
     """Delete the row of an unreferenced blob. This is idempotent."""
-    await pool.execute(FORGET_BLOB, {"blob_id": blob_id})
+    await pool.execute(DELETE_BLOB_ROW, {"blob_id": blob_id})

@@ -6,11 +6,11 @@ from dataplane.metadata.database.tables import Statement, statement
 
 TOKEN_SECONDS = 86_400.0
 """The minimum time for which a token is stored. Clients retry within minutes."""
-TOKENS_FORGOTTEN = 4
+TOKEN_PRUNE_LIMIT = 4
 """The number of expired tokens deleted per new token, which limits the table to about one day of requests."""
 
 
-def forgetting(table: str) -> Statement:
+def prune_statement(table: str) -> Statement:
     """Return the statement that deletes up to `limit` tokens older than `older_than_seconds` from `table`."""
     return statement(
         f"""

@@ -10,12 +10,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from dataplane.contracts.guards import Guards, import_of, original_of
+from dataplane.contracts.guards import WriteGuards, import_of, original_version_id
 from dataplane.contracts.values import (
     NULL_VERSION,
     BlobRecord,
     BucketRecord,
-    Committed,
+    CommitResult,
     NewVersion,
     PartRecord,
     Versioning,
@@ -24,7 +24,7 @@ from dataplane.contracts.values import (
 )
 from dataplane.errors import PreconditionFailed
 from dataplane.metadata.database.arrays import Int8Array, TextArray, UuidArray
-from dataplane.metadata.database.pool import Connection, RacedError
+from dataplane.metadata.database.pool import Connection, WriteRaceError
 from dataplane.metadata.database.tables import (
     JOURNAL,
     JOURNAL_SEQUENCE,
@@ -37,21 +37,21 @@ from dataplane.metadata.models import ObjectVersionRow, VersionPartRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.blob_refs import (
     ADD_BLOBS,
-    HOLD_BLOBS,
+    LOCK_BLOBS,
     RELEASE_BLOBS,
     RELEASE_VERSION_PARTS,
     blob_parameters,
-    owe_shards,
+    enqueue_owed_shards,
     share_blobs,
 )
 from dataplane.metadata.versions.conditions import require_for_write
 from dataplane.metadata.versions.group_payloads import require_unreferenced
-from dataplane.metadata.versions.guards import keep_put, require_guards
-from dataplane.metadata.versions.key_lock import TICK, HeldKey, HeldRow, hold_key
-from dataplane.metadata.versions.object_lock import retained
-from dataplane.metadata.versions.replicas import admit_import, is_latest, raise_newer
+from dataplane.metadata.versions.guards import require_guards, save_put_token
+from dataplane.metadata.versions.key_lock import TICK, LockedKey, LockedRow, lock_key
+from dataplane.metadata.versions.object_lock import with_default_retention
+from dataplane.metadata.versions.replicas import admit_import, is_latest, renumber_newer
 from dataplane.metadata.versions.rows import attribute_parameters, checksum_parameters, checksum_type_or_none
-from dataplane.metadata.versions.version_ids import created_of, new_id
+from dataplane.metadata.versions.version_ids import id_timestamp, new_id
 
 _JOURNAL_KINDS = {
     WriteKind.PUT: JournalKind.PUT,
@@ -59,7 +59,7 @@ _JOURNAL_KINDS = {
     WriteKind.FORM: JournalKind.FORM,
 }
 
-_FRESH_TYPES = {
+_COLUMN_TYPES = {
     "bucket_id": "bigint",
     "key": "text",
     "version_id": "text",
@@ -104,8 +104,8 @@ WRITE_VERSION = statement(
             (SELECT count(*) FROM demoted) AS demoted
     )
     , fresh AS (
-        INSERT INTO {OBJECT_VERSION} ({columns(ObjectVersionRow, *_FRESH_TYPES, "change")})
-        SELECT {", ".join(f"%({name})s::{kind}" for name, kind in _FRESH_TYPES.items())}, nextval('{JOURNAL_SEQUENCE}')
+        INSERT INTO {OBJECT_VERSION} ({columns(ObjectVersionRow, *_COLUMN_TYPES, "change")})
+        SELECT {", ".join(f"%({name})s::{kind}" for name, kind in _COLUMN_TYPES.items())}, nextval('{JOURNAL_SEQUENCE}')
         FROM room WHERE room.removed + room.demoted >= 0
         ON CONFLICT (bucket_id, key) WHERE is_current DO NOTHING
         RETURNING id, change
@@ -140,19 +140,21 @@ ADD_PARTS = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class Placing:
+class VersionPlan:
     """A new version row and the existing rows of its key that it removes or makes noncurrent."""
 
     version_id: str
-    removed: tuple[HeldRow, ...]
-    demoted: HeldRow | None
+    removed: tuple[LockedRow, ...]
+    demoted: LockedRow | None
     journal_kind: JournalKind
     columns: Mapping[str, Any] = field(default_factory=dict)
     is_current: bool = True
     """Whether the row becomes current. This is False for a replica or import older than the current version."""
 
 
-def place(held: HeldKey, kind: JournalKind, columns: Mapping[str, Any], conditions: WriteConditions) -> Placing:
+def plan_version(
+    held: LockedKey, kind: JournalKind, columns: Mapping[str, Any], conditions: WriteConditions
+) -> VersionPlan:
     """Decide how a new version fits among the existing versions of its key.
 
     With versioning enabled, the current version becomes noncurrent. Otherwise the null version is replaced. For a
@@ -165,52 +167,54 @@ def place(held: HeldKey, kind: JournalKind, columns: Mapping[str, Any], conditio
         replaced, latest = admit_import(held, imported, is_marker="delete_marker" in columns)
         hidden = current if latest and current is not replaced else None
         values = {"created": imported.created, **columns}
-        return Placing(imported.version_id, (replaced,) if replaced else (), hidden, kind, values, is_current=latest)
-    if isinstance(conditions, Guards) and (replica_of := conditions.replica_of) is not None:
-        created = created_of(replica_of) or created
+        return VersionPlan(
+            imported.version_id, (replaced,) if replaced else (), hidden, kind, values, is_current=latest
+        )
+    if isinstance(conditions, WriteGuards) and (replica_of := conditions.replica_of) is not None:
+        created = id_timestamp(replica_of) or created
         columns = {**columns, "replication": None if conditions.is_moved else ReplicationStatus.REPLICA}
         if held.versioning is Versioning.ENABLED:
             latest = is_latest(held, replica_of, created)
             values = {"created": created, **columns}
-            return Placing(replica_of, (), current if latest else None, kind, values, is_current=latest)
+            return VersionPlan(replica_of, (), current if latest else None, kind, values, is_current=latest)
         if conditions.is_moved and current is not None and current.created > created:
             raise PreconditionFailed("the imported version is not older than the one that it replaces")
     if current is not None and current.created >= created:
         created = current.created + TICK
     values = {"created": created, **columns}
     if held.versioning is Versioning.ENABLED:
-        return Placing(new_id(created), (), current, kind, values)
+        return VersionPlan(new_id(created), (), current, kind, values)
     replaced = held.null_version
     if replaced is not None:
         held.require_removable(replaced)
     demoted = current if current is not replaced else None
-    return Placing(NULL_VERSION, (replaced,) if replaced else (), demoted, kind, values)
+    return VersionPlan(NULL_VERSION, (replaced,) if replaced else (), demoted, kind, values)
 
 
-async def write(connection: Connection, held: HeldKey, placing: Placing) -> int:
+async def write_version(connection: Connection, held: LockedKey, plan: VersionPlan) -> int:
     """Insert the new row, release what it replaces and return its id. Raises RacedError if a concurrent put won."""
     parameters = {
         **_NO_CONTENT,
-        **placing.columns,
+        **plan.columns,
         "bucket_id": held.bucket_id,
         "key": held.key,
-        "version_id": placing.version_id,
-        "is_current": placing.is_current,
-        "removed_row_ids": Int8Array([row.id for row in placing.removed]),
-        "demoted_row_id": placing.demoted.id if placing.demoted else None,
-        "journal_kind": placing.journal_kind.value,
+        "version_id": plan.version_id,
+        "is_current": plan.is_current,
+        "removed_row_ids": Int8Array([row.id for row in plan.removed]),
+        "demoted_row_id": plan.demoted.id if plan.demoted else None,
+        "journal_kind": plan.journal_kind.value,
     }
     cursor = await connection.execute(WRITE_VERSION, parameters, binary=True)
     row = await cursor.fetchone()
     if row is None:
-        raise RacedError
-    await release_content(connection, placing.removed)
-    if not placing.is_current:
-        await raise_newer(connection, held, row[0], placing.version_id, placing.columns["created"])
+        raise WriteRaceError
+    await release_content(connection, plan.removed)
+    if not plan.is_current:
+        await renumber_newer(connection, held, row[0], plan.version_id, plan.columns["created"])
     return int(row[0])
 
 
-async def release_content(connection: Connection, removed: Sequence[HeldRow]) -> None:
+async def release_content(connection: Connection, removed: Sequence[LockedRow]) -> None:
     """Release the blob references of rows that were deleted in this transaction."""
     blob_ids = [row.blob_id for row in removed if row.blob_id is not None]
     if blob_ids:
@@ -220,7 +224,7 @@ async def release_content(connection: Connection, removed: Sequence[HeldRow]) ->
         await connection.execute(RELEASE_VERSION_PARTS, {"version_row_ids": Int8Array(in_parts)})
 
 
-_NO_CONTENT: dict[str, Any] = dict.fromkeys(_FRESH_TYPES) | {
+_NO_CONTENT: dict[str, Any] = dict.fromkeys(_COLUMN_TYPES) | {
     "delete_marker": False,
     "size": 0,
     "etag": "",
@@ -230,25 +234,25 @@ _NO_CONTENT: dict[str, Any] = dict.fromkeys(_FRESH_TYPES) | {
 
 async def commit_version(
     connection: Connection, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions
-) -> Committed:
+) -> CommitResult:
     """Check the conditions of an unbatched put and write its version. Must be called inside a transaction."""
-    held = await hold_key(connection, bucket, new.key, original_of(conditions) or NULL_VERSION)
-    await require_guards(connection, held.bucket_id, held.current, conditions)
-    require(held, conditions)
-    await require_unreferenced(connection, held, new)
-    new = retained(new, held.default_retention, held.now, conditions)
-    placing = place(held, _JOURNAL_KINDS[new.kind], content_columns(new), conditions)
+    locked = await lock_key(connection, bucket, new.key, original_version_id(conditions) or NULL_VERSION)
+    await require_guards(connection, locked.bucket_id, locked.current, conditions)
+    require_preconditions(locked, conditions)
+    await require_unreferenced(connection, locked, new)
+    new = with_default_retention(new, locked.default_retention, locked.now, conditions)
+    plan = plan_version(locked, _JOURNAL_KINDS[new.kind], content_columns(new), conditions)
     # Add references before releasing any, because a copy onto itself shares the blobs of the version it replaces.
-    await _refer(connection, new, placing.removed)
-    row_id = await write(connection, held, placing)
+    await _add_blob_references(connection, new, plan.removed)
+    row_id = await write_version(connection, locked, plan)
     if new.parts:
         await connection.execute(ADD_PARTS, {"version_row_id": row_id} | part_parameters(new.parts))
-    outcome = committed(held, placing)
-    await keep_put(connection, new, conditions, outcome)
+    outcome = commit_result(locked, plan)
+    await save_put_token(connection, new, conditions, outcome)
     return outcome
 
 
-def require(held: HeldKey, conditions: WriteConditions) -> None:
+def require_preconditions(held: LockedKey, conditions: WriteConditions) -> None:
     current = held.current
     if current is None or current.delete_marker:
         require_for_write(conditions, held.key, exists=False, etag="", created=None, size=0)
@@ -258,9 +262,9 @@ def require(held: HeldKey, conditions: WriteConditions) -> None:
         )
 
 
-def committed(held: HeldKey, placing: Placing) -> Committed:
-    version_id = None if held.versioning is Versioning.UNVERSIONED else placing.version_id
-    return Committed(version_id, placing.columns["created"])
+def commit_result(held: LockedKey, plan: VersionPlan) -> CommitResult:
+    version_id = None if held.versioning is Versioning.UNVERSIONED else plan.version_id
+    return CommitResult(version_id, plan.columns["created"])
 
 
 def content_columns(new: NewVersion) -> dict[str, Any]:
@@ -279,23 +283,23 @@ def content_columns(new: NewVersion) -> dict[str, Any]:
     }
 
 
-async def _refer(connection: Connection, new: NewVersion, replaced: Sequence[HeldRow]) -> None:
+async def _add_blob_references(connection: Connection, new: NewVersion, replaced: Sequence[LockedRow]) -> None:
     """Add the blob references of the new version or its parts. Raises OperationAborted if a shared blob is gone."""
     blobs: list[BlobRecord] = [new.blob] if new.blob is not None else [part.blob for part in new.parts]
     if not blobs:
         return
     if new.shared:
         shared = [blob.id for blob in blobs]
-        held = {
+        locked = {
             "blob_ids": UuidArray([*shared, *(row.blob_id for row in replaced if row.blob_id is not None)]),
             "version_row_ids": Int8Array([row.id for row in replaced if row.part_count]),
         }
-        await connection.execute(HOLD_BLOBS, held)
+        await connection.execute(LOCK_BLOBS, locked)
         await share_blobs(connection, shared)
     else:
         await connection.execute(ADD_BLOBS, blob_parameters(blobs))
     if new.blob is not None:
-        await owe_shards(connection, new.blob, new.owed_shards)
+        await enqueue_owed_shards(connection, new.blob, new.owed_shards)
 
 
 def part_parameters(parts: Sequence[PartRecord]) -> dict[str, Any]:

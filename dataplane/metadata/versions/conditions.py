@@ -48,16 +48,16 @@ def require_for_rename(
     changed = None if created is None else created.replace(microsecond=0)
     since, until = conditions.if_modified_since, conditions.if_unmodified_since
     if conditions.if_match is not None:
-        if not exists or not _has(conditions.if_match, etag):
+        if not exists or not _matches_etag(conditions.if_match, etag):
             raise PreconditionFailed("If-Match")
     elif until is not None and changed is not None and changed > until:
         raise PreconditionFailed("If-Unmodified-Since")
     if conditions.if_none_match is not None:
-        if exists and _has(conditions.if_none_match, etag):
+        if exists and _matches_etag(conditions.if_none_match, etag):
             raise PreconditionFailed("If-None-Match")
     elif since is not None and (changed is None or changed <= since):
         raise PreconditionFailed("If-Modified-Since")
 
 
-def _has(etags: tuple[str, ...], etag: str) -> bool:
+def _matches_etag(etags: tuple[str, ...], etag: str) -> bool:
     return etag in etags or etags == (ANY_ETAG,)

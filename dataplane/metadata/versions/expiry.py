@@ -16,17 +16,17 @@ from dataplane.errors import ObjectLocked
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import OBJECT_VERSION, TASK, columns, statement
-from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, Place, page_parameters
+from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, InventoryCursor, page_parameters
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus, TaskKind
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
-from dataplane.metadata.versions.key_lock import hold_key
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
+from dataplane.metadata.versions.key_lock import lock_key
 from dataplane.metadata.versions.put_batch_versioned import LOCK_KEYS
-from dataplane.metadata.versions.removal import delete_held
-from dataplane.metadata.versions.row_updates import change_row
+from dataplane.metadata.versions.removal import delete_locked
+from dataplane.metadata.versions.row_updates import update_statement
 from dataplane.telemetry.metrics import DATABASE_LIST
 
-_SEEN_FIELDS = (
+_SCANNED_FIELDS = (
     "id",
     "change",
     "key",
@@ -54,9 +54,9 @@ _UNREPLICATED = f"""
     END
 """
 
-SEEN_VERSIONS = statement(
+SCAN_VERSIONS = statement(
     f"""
-    SELECT {columns(ObjectVersionRow, *_SEEN_FIELDS, prefix="v.")},
+    SELECT {columns(ObjectVersionRow, *_SCANNED_FIELDS, prefix="v.")},
         v.legal_hold IS TRUE OR coalesce(v.retain_until > now(), false),
         v.delete_marker AND v.is_current AND NOT EXISTS (
             SELECT FROM {OBJECT_VERSION} p WHERE p.bucket_id = v.bucket_id AND p.key = v.key AND NOT p.is_current
@@ -67,11 +67,11 @@ SEEN_VERSIONS = statement(
     """
 )
 
-SET_STORAGE_CLASS = change_row("storage_class = %(storage_class)s::text", JournalKind.STORAGE_CLASS)
+SET_STORAGE_CLASS = update_statement("storage_class = %(storage_class)s::text", JournalKind.STORAGE_CLASS)
 
 
 @dataclass(frozen=True, slots=True)
-class SeenVersion:
+class ScannedVersion:
     row_id: int
     change: int
     """The journal id of the version's last change. Replacing or tagging the version changes it."""
@@ -92,16 +92,16 @@ class SeenVersion:
 
 
 @dataclass(frozen=True, slots=True)
-class Change:
-    """A lifecycle action. With `for_good`, it deletes this version permanently. Otherwise it deletes the key."""
+class LifecycleChange:
+    """A lifecycle action. With `permanent`, it deletes this version permanently. Otherwise it deletes the key."""
 
-    seen: SeenVersion
-    for_good: bool = False
+    seen: ScannedVersion
+    permanent: bool = False
     storage_class: str = ""
     """The target storage class of a transition. If it is set, the version is relabeled instead of deleted."""
 
 
-class Outcome(enum.Enum):
+class LifecycleOutcome(enum.Enum):
     DONE = "done"
     CHANGED = "changed"
     """Nothing was done, because the version has changed since it was scanned."""
@@ -117,39 +117,45 @@ class ExpiryRows:
         """Return the time on the database's clock, which dates versions and uploads."""
         return await self._pool.now()
 
-    async def versions(self, bucket_id: int, *, prefix: str, place: Place | None, limit: int) -> list[SeenVersion]:
+    async def versions(
+        self, bucket_id: int, *, prefix: str, place: InventoryCursor | None, limit: int
+    ) -> list[ScannedVersion]:
         """Return the versions after `place`, by key and then newest first, or an empty list at the end."""
         parameters = page_parameters(bucket_id, prefix, place, limit)
-        return [SeenVersion(*row) for row in await self._pool.read(SEEN_VERSIONS, parameters, timed_as=DATABASE_LIST)]
+        return [
+            ScannedVersion(*row) for row in await self._pool.read(SCAN_VERSIONS, parameters, timed_as=DATABASE_LIST)
+        ]
 
-    async def change(self, lease: Lease, bucket: BucketRecord, changes: Sequence[Change]) -> list[Outcome]:
+    async def change(
+        self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]
+    ) -> list[LifecycleOutcome]:
         """Apply the changes in one transaction and return one outcome for each, in order.
 
         Raises NoSuchBucket, OperationAborted or `LeaseLostError`, in which case nothing was changed.
         """
 
-        async def work(connection: Connection) -> list[Outcome]:
+        async def work(connection: Connection) -> list[LifecycleOutcome]:
             # Lock the keys in the same order as batched puts do. Locking each one again later costs nothing.
             keys = [change.seen.key for change in changes]
             locks = {"bucket_id": Int8Array([bucket.id] * len(keys)), "key": TextArray(keys)}
             await connection.execute(LOCK_KEYS, locks)
             return [await _change(connection, bucket, change) for change in changes]
 
-        return await write_under(self._pool, lease, work, what=f"the bucket {bucket.name!r}")
+        return await write_under_lease(self._pool, lease, work, what=f"the bucket {bucket.name!r}")
 
 
-async def _change(connection: Connection, bucket: BucketRecord, change: Change) -> Outcome:
+async def _change(connection: Connection, bucket: BucketRecord, change: LifecycleChange) -> LifecycleOutcome:
     seen = change.seen
-    held = await hold_key(connection, bucket, seen.key, seen.version_id)
-    row = held.version(seen.version_id)
+    locked = await lock_key(connection, bucket, seen.key, seen.version_id)
+    row = locked.version(seen.version_id)
     if row is None or (row.id, row.change, row.is_current) != (seen.row_id, seen.change, seen.is_current):
-        return Outcome.CHANGED
+        return LifecycleOutcome.CHANGED
     if change.storage_class:
         await connection.execute(SET_STORAGE_CLASS, {"row_id": row.id, "storage_class": change.storage_class})
-        return Outcome.DONE
+        return LifecycleOutcome.DONE
     try:
-        item = DeleteItem(seen.key, seen.version_id if change.for_good else None)
-        await delete_held(connection, held, item, expired=True)
+        item = DeleteItem(seen.key, seen.version_id if change.permanent else None)
+        await delete_locked(connection, locked, item, expired=True)
     except ObjectLocked:
-        return Outcome.LOCKED
-    return Outcome.DONE
+        return LifecycleOutcome.LOCKED
+    return LifecycleOutcome.DONE

@@ -13,11 +13,11 @@ from typing import Final
 
 from dataplane.contracts.seals import SealKind
 from dataplane.contracts.values import Checksum, ChecksumAlgorithm, NewVersion
-from dataplane.crypto.object_keys import ObjectKey
+from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.errors import ObjectLocked
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import PERSONALDB_ENTRY, PERSONALDB_GROUP, statement
-from dataplane.metadata.versions.key_lock import HeldKey
+from dataplane.metadata.versions.key_lock import LockedKey
 
 _PAYLOAD_KEY: Final = re.compile(r"(?P<group>.+)/(?P<kind>changeset|schema|snapshot)-(?P<hash>[0-9a-f]{64})", re.DOTALL)
 
@@ -37,7 +37,7 @@ def is_payload_key(key: str) -> bool:
     return key[-65:-64] == "-" and _PAYLOAD_KEY.fullmatch(key) is not None
 
 
-async def require_unreferenced(connection: Connection, held: HeldKey, replacement: NewVersion | None = None) -> None:
+async def require_unreferenced(connection: Connection, held: LockedKey, replacement: NewVersion | None = None) -> None:
     """Raise `ObjectLocked` if a group needs the key's current object and `replacement` is not equivalent to it."""
     current = held.current
     if current is None or current.delete_marker or (match := _PAYLOAD_KEY.fullmatch(held.key)) is None:
@@ -66,5 +66,5 @@ def _is_ordinary(new: NewVersion) -> bool:
 
 def _has_sha256(new: NewVersion, digest: str) -> bool:
     seal = new.attributes.seal
-    checksum = new.checksum if seal is None else ObjectKey(seal.object_key).show(new.checksum)
+    checksum = new.checksum if seal is None else ObjectCipher(seal.object_key).show(new.checksum)
     return checksum == Checksum(ChecksumAlgorithm.SHA256, base64.b64encode(bytes.fromhex(digest)).decode())

@@ -5,14 +5,14 @@ The key's lock serializes two puts with the same token. If their keys differ, th
 
 from __future__ import annotations
 
-from dataplane.contracts.guards import FormerPut, Guards, PutBefore, PutToken
-from dataplane.contracts.values import BucketRecord, Committed, NewVersion, WriteConditions
+from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
+from dataplane.contracts.values import BucketRecord, CommitResult, NewVersion, WriteConditions
 from dataplane.errors import PreconditionFailed, TokenReused
-from dataplane.metadata.database.pool import Connection, MetadataPool, RacedError
+from dataplane.metadata.database.pool import Connection, MetadataPool, WriteRaceError
 from dataplane.metadata.database.tables import OBJECT_VERSION, PUT_TOKEN, statement
 from dataplane.metadata.tasks.user_lease_rows import require_fence
-from dataplane.metadata.versions.client_tokens import TOKEN_SECONDS, TOKENS_FORGOTTEN, forgetting
-from dataplane.metadata.versions.key_lock import HeldRow
+from dataplane.metadata.versions.client_tokens import TOKEN_PRUNE_LIMIT, TOKEN_SECONDS, prune_statement
+from dataplane.metadata.versions.key_lock import LockedRow
 
 USER_METADATA = statement(f"SELECT user_metadata FROM {OBJECT_VERSION} WHERE id = %(row_id)s::bigint")
 
@@ -23,7 +23,7 @@ PUT_OF_TOKEN = statement(
     """
 )
 
-KEEP_PUT = statement(
+SAVE_TOKEN = statement(
     f"""
     INSERT INTO {PUT_TOKEN} (bucket_id, token, request, version_id, etag, size, written, key)
     VALUES (%(bucket_id)s::bigint, %(token)s::text, %(request)s::bytea, %(version_id)s::text, %(etag)s::text,
@@ -32,29 +32,29 @@ KEEP_PUT = statement(
     """
 )
 
-FORGET_PUTS = forgetting(PUT_TOKEN)
+PRUNE_TOKENS = prune_statement(PUT_TOKEN)
 
 
-async def former_put(pool: MetadataPool, bucket: BucketRecord, token: PutToken) -> FormerPut | None:
+async def previous_put(pool: MetadataPool, bucket: BucketRecord, token: PutToken) -> RecordedPut | None:
     """Return the result of an earlier put with this token, or None. Raises `TokenReused` if the request differed."""
     rows = await pool.read(PUT_OF_TOKEN, {"bucket_id": bucket.id, "token": token.token})
-    return _former(token, rows[0]) if rows else None
+    return _read_previous_put(token, rows[0]) if rows else None
 
 
 async def require_guards(
-    connection: Connection, bucket_id: int, row: HeldRow | None, conditions: WriteConditions
+    connection: Connection, bucket_id: int, row: LockedRow | None, conditions: WriteConditions
 ) -> None:
     """Check the native API's conditions against `row`, the version that is being overwritten or deleted.
 
     Raises `PreconditionFailed`, `TokenReused`, `PutBefore` or `LeaseLost`.
     """
-    if not isinstance(conditions, Guards):
+    if not isinstance(conditions, WriteGuards):
         return
     if conditions.token is not None:
         parameters = {"bucket_id": bucket_id, "token": conditions.token.token}
         found = await (await connection.execute(PUT_OF_TOKEN, parameters, binary=True)).fetchone()
         if found is not None:
-            raise PutBefore(_former(conditions.token, found))
+            raise PutBefore(_read_previous_put(conditions.token, found))
     if conditions.fence is not None:
         await require_fence(connection, bucket_id, conditions.fence)
     if not conditions.needs_object:
@@ -70,11 +70,13 @@ async def require_guards(
             raise PreconditionFailed("metadata")
 
 
-async def keep_put(connection: Connection, new: NewVersion, conditions: WriteConditions, committed: Committed) -> None:
+async def save_put_token(
+    connection: Connection, new: NewVersion, conditions: WriteConditions, committed: CommitResult
+) -> None:
     """Store the put's result under its idempotency token, if any. Call this after the write, in its transaction."""
-    if not isinstance(conditions, Guards) or conditions.token is None:
+    if not isinstance(conditions, WriteGuards) or conditions.token is None:
         return
-    kept = {
+    parameters = {
         "bucket_id": new.bucket_id,
         "token": conditions.token.token,
         "request": conditions.token.request,
@@ -84,13 +86,13 @@ async def keep_put(connection: Connection, new: NewVersion, conditions: WriteCon
         "written": committed.last_modified,
         "key": new.key,
     }
-    if not (await connection.execute(KEEP_PUT, kept)).rowcount:
-        raise RacedError  # A put of another key stored this token first. The retry will find it.
-    await connection.execute(FORGET_PUTS, {"older_than_seconds": TOKEN_SECONDS, "limit": TOKENS_FORGOTTEN})
+    if not (await connection.execute(SAVE_TOKEN, parameters)).rowcount:
+        raise WriteRaceError  # A put of another key stored this token first. The retry will find it.
+    await connection.execute(PRUNE_TOKENS, {"older_than_seconds": TOKEN_SECONDS, "limit": TOKEN_PRUNE_LIMIT})
 
 
-def _former(token: PutToken, row: tuple[object, ...]) -> FormerPut:
+def _read_previous_put(token: PutToken, row: tuple[object, ...]) -> RecordedPut:
     request, *rest = row
     if bytes(request) != token.request:  # type: ignore[call-overload]
         raise TokenReused(token.token)
-    return FormerPut(*rest)  # type: ignore[arg-type]
+    return RecordedPut(*rest)  # type: ignore[arg-type]

@@ -11,15 +11,15 @@ from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
-from dataplane.contracts.guards import ImportedVersion, Observed
+from dataplane.contracts.guards import ImportedVersion, ObservedVersion
 from dataplane.contracts.values import NULL_VERSION
-from dataplane.metadata.versions.version_ids import can_keep
+from dataplane.metadata.versions.version_ids import can_preserve_id
 
 _FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention", "noncurrent"))
 _EARLIEST: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-def write_import(imported: ImportedVersion) -> str:
+def format_import_header(imported: ImportedVersion) -> str:
     fields = {"id": imported.version_id or "null", "created": imported.created.isoformat()}
     for name, observed in (("current", imported.current), ("replaces", imported.replaces)):
         if observed is not None:
@@ -31,7 +31,7 @@ def write_import(imported: ImportedVersion) -> str:
     return urlencode(fields)
 
 
-def read_import(value: str) -> ImportedVersion:
+def parse_import_header(value: str) -> ImportedVersion:
     """Parse the header. Raises ValueError with a sentence for the caller."""
     pairs = parse_qsl(value, keep_blank_values=True)
     fields = dict(pairs)
@@ -41,7 +41,7 @@ def read_import(value: str) -> ImportedVersion:
         raise ValueError("The only value of default-retention is skip, and that of noncurrent is true.")
     created = _time("created", fields["created"])
     is_null = fields["id"] == "null"
-    if not is_null and not can_keep(fields["id"], created):
+    if not is_null and not can_preserve_id(fields["id"], created):
         raise ValueError("A version with this time cannot have this id.")
     if not is_null and "replaces" in fields:
         raise ValueError("Only the null version can be replaced.")
@@ -55,11 +55,11 @@ def read_import(value: str) -> ImportedVersion:
     )
 
 
-def _observed(fields: dict[str, str], name: str) -> Observed | None:
+def _observed(fields: dict[str, str], name: str) -> ObservedVersion | None:
     if name not in fields:
         return None
     time, _, etag = fields[name].partition("/")
-    return Observed(_time(name, time), etag)
+    return ObservedVersion(_time(name, time), etag)
 
 
 def _time(name: str, text: str) -> datetime:

@@ -20,7 +20,7 @@ from dataplane.metadata.versions.rows import DEFAULT_RETENTION_FIELDS, read_defa
 TICK = timedelta(microseconds=1)
 """The minimum time between consecutive versions of a key, so that `created` orders them."""
 
-_HELD_FIELDS = (
+_FIELDS = (
     "id",
     "version_id",
     "is_current",
@@ -35,12 +35,12 @@ _HELD_FIELDS = (
     "legal_hold",
     "change",
 )
-_HELD = columns(ObjectVersionRow, *_HELD_FIELDS)
+_COLUMNS = columns(ObjectVersionRow, *_FIELDS)
 _OF_KEY = "bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text"
 
 LOCK_KEY = statement("SELECT pg_advisory_xact_lock(hashtextextended(%(key)s::text, %(bucket_id)s::bigint))")
 
-HOLD_BUCKET = statement(
+LOCK_BUCKET = statement(
     f"""
     SELECT versioning, object_lock, clock_timestamp(), {columns(BucketStateRow, *DEFAULT_RETENTION_FIELDS)}
     FROM {BUCKET_STATE}
@@ -49,16 +49,16 @@ HOLD_BUCKET = statement(
     """
 )
 
-HOLD_ROWS = statement(
+LOCK_ROWS = statement(
     f"""
     WITH current AS (
-        SELECT {_HELD} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND is_current FOR UPDATE
+        SELECT {_COLUMNS} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND is_current FOR UPDATE
     )
     , past_null AS (
-        SELECT {_HELD} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = '' AND {INDEXED_BY_ID} FOR UPDATE
+        SELECT {_COLUMNS} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = '' AND {INDEXED_BY_ID} FOR UPDATE
     )
     , named AS (
-        SELECT {_HELD} FROM {OBJECT_VERSION}
+        SELECT {_COLUMNS} FROM {OBJECT_VERSION}
         WHERE {_OF_KEY} AND version_id = %(version_id)s::text AND version_id <> '' AND {INDEXED_BY_ID}
         FOR UPDATE
     )
@@ -68,7 +68,7 @@ HOLD_ROWS = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class HeldRow:
+class LockedRow:
     """A version whose row is locked until the transaction ends."""
 
     id: int
@@ -97,7 +97,7 @@ class HeldRow:
 
 
 @dataclass(frozen=True, slots=True)
-class HeldKey:
+class LockedKey:
     """A locked key, with its bucket's state and its relevant rows. `now` is the database's time."""
 
     bucket_id: int
@@ -106,27 +106,27 @@ class HeldKey:
     object_lock: bool
     now: datetime
     default_retention: DefaultRetention | None
-    rows: tuple[HeldRow, ...]
+    rows: tuple[LockedRow, ...]
 
     @property
-    def current(self) -> HeldRow | None:
+    def current(self) -> LockedRow | None:
         return next((row for row in self.rows if row.is_current), None)
 
     @property
-    def null_version(self) -> HeldRow | None:
+    def null_version(self) -> LockedRow | None:
         return self.version(NULL_VERSION)
 
-    def require_removable(self, row: HeldRow, *, bypass_governance: bool = False) -> None:
+    def require_removable(self, row: LockedRow, *, bypass_governance: bool = False) -> None:
         """Raise ObjectLocked if a legal hold or a retention protects `row`."""
         if row.is_protected(self.now, bypass_governance=bypass_governance):
             raise ObjectLocked(self.key, row.version_id)
 
-    def version(self, version_id: str) -> HeldRow | None:
-        """Return the row with this id, or None. `hold_key` loads only the current, null and requested versions."""
+    def version(self, version_id: str) -> LockedRow | None:
+        """Return the row with this id, or None. `lock_key` loads only the current, null and requested versions."""
         return next((row for row in self.rows if row.version_id == version_id), None)
 
 
-async def hold_key(connection: Connection, bucket: BucketRecord, key: str, version_id: str = NULL_VERSION) -> HeldKey:
+async def lock_key(connection: Connection, bucket: BucketRecord, key: str, version_id: str = NULL_VERSION) -> LockedKey:
     """Lock a key and load its current, null and requested versions.
 
     Call this first in a transaction. Raises NoSuchBucket.
@@ -135,18 +135,18 @@ async def hold_key(connection: Connection, bucket: BucketRecord, key: str, versi
     # Each statement has a snapshot of its own, so those after the lock see what its last holder did.
     async with connection.pipeline():
         await connection.execute(LOCK_KEY, parameters)
-        state = await connection.execute(HOLD_BUCKET, parameters, binary=True)
-        rows = await connection.execute(HOLD_ROWS, parameters, binary=True)
-    held = await state.fetchone()
-    if held is None:
+        state = await connection.execute(LOCK_BUCKET, parameters, binary=True)
+        rows = await connection.execute(LOCK_ROWS, parameters, binary=True)
+    bucket_row = await state.fetchone()
+    if bucket_row is None:
         raise NoSuchBucket(bucket.name)
-    versioning, object_lock, now, *default = held
-    return HeldKey(
+    versioning, object_lock, now, *default = bucket_row
+    return LockedKey(
         bucket.id,
         key,
         Versioning(versioning),
         object_lock,
         now,
         read_default_retention(default),
-        tuple(HeldRow(*row) for row in await rows.fetchall()),
+        tuple(LockedRow(*row) for row in await rows.fetchall()),
     )

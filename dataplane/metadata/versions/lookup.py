@@ -28,7 +28,7 @@ from dataplane.telemetry.metrics import DATABASE_LOOKUP
 
 
 @dataclass(frozen=True, slots=True)
-class Lookup:
+class KeyLookup:
     """A request to look up a key. If `content` is false, neither the inline body nor the parts are read."""
 
     bucket_id: int
@@ -114,17 +114,17 @@ PARTS = statement(
 )
 
 
-def is_whole(found: ObjectVersion) -> bool:
+def has_all_parts(found: ObjectVersion) -> bool:
     """Return False if a multipart version was replaced between the queries for its row and for its parts."""
     return found.blob is not None or found.inline is not None or len(found.parts) == found.part_count
 
 
-def read_row(item: Lookup, row: Sequence[Any]) -> ObjectVersion:
+def read_row(item: KeyLookup, row: Sequence[Any]) -> ObjectVersion:
     found = read_version(item.bucket_id, item.key, row[1:])
     return replace(found, in_versioned_bucket=True) if row[0] else found
 
 
-async def current_batch(pool: MetadataPool, batch: Sequence[Lookup]) -> list[ObjectVersion | None]:
+async def current_batch(pool: MetadataPool, batch: Sequence[KeyLookup]) -> list[ObjectVersion | None]:
     """Return the current version of each key in input order, with None for keys that have none."""
     found: list[ObjectVersion | None] = [None] * len(batch)
     if len(batch) == 1:
@@ -147,7 +147,7 @@ async def current_batch(pool: MetadataPool, batch: Sequence[Lookup]) -> list[Obj
     return await _with_parts(pool, found, [item.content for item in batch])
 
 
-async def version(pool: MetadataPool, item: Lookup, version_id: str) -> ObjectVersion | None:
+async def version(pool: MetadataPool, item: KeyLookup, version_id: str) -> ObjectVersion | None:
     """Return the version with the given id, current or not, or None. The id "" denotes the null version."""
     parameters: dict[str, Any] = {"bucket_id": item.bucket_id, "key": item.key, "content": item.content}
     if version_id != NULL_VERSION:
@@ -162,7 +162,10 @@ async def version(pool: MetadataPool, item: Lookup, version_id: str) -> ObjectVe
 async def _with_parts(
     pool: MetadataPool, versions: Sequence[ObjectVersion | None], wanted: Sequence[bool]
 ) -> list[ObjectVersion | None]:
-    """Return the versions with their parts loaded. A concurrently replaced version lacks parts (see `is_whole`)."""
+    """Return the versions with their parts loaded.
+
+    A concurrently replaced version lacks parts (see `has_all_parts`).
+    """
     complete = list(versions)
     places = [
         place

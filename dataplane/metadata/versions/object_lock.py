@@ -1,6 +1,6 @@
 """Applies the default Object Lock retention to new versions, and changes a version's retention or legal hold.
 
-Locks are enforced by `key_lock.HeldKey.require_removable`. Every delete and overwrite either calls it or uses a
+Locks are enforced by `key_lock.LockedKey.require_removable`. Every delete and overwrite either calls it or uses a
 statement that does not touch locked versions.
 """
 
@@ -22,17 +22,17 @@ from dataplane.contracts.values import (
 from dataplane.errors import ObjectLockDisabled, ObjectLocked
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
-from dataplane.metadata.versions.row_updates import change_row, require_object
+from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
+from dataplane.metadata.versions.row_updates import require_object, update_statement
 
-SET_RETENTION = change_row(
+SET_RETENTION = update_statement(
     "retain_until = %(retain_until)s::timestamptz, lock_mode = %(lock_mode)s::text", JournalKind.LOCK
 )
 
-SET_LEGAL_HOLD = change_row("legal_hold = %(legal_hold)s::boolean", JournalKind.LOCK)
+SET_LEGAL_HOLD = update_statement("legal_hold = %(legal_hold)s::boolean", JournalKind.LOCK)
 
 
-def retained(
+def with_default_retention(
     new: NewVersion, default: DefaultRetention | None, now: datetime, conditions: WriteConditions = NO_CONDITIONS
 ) -> NewVersion:
     """Return `new` with the bucket's default retention, unless it has its own or is imported without one."""
@@ -58,8 +58,8 @@ async def put_retention(
 
     An active retention can be extended. Any other change requires the governance bypass.
     """
-    held, row = await _hold_object(connection, bucket, key, version_id)
-    if row.is_retained(held.now, bypass_governance=bypass_governance) and not _prolongs(retention, row):
+    locked, row = await _lock_version(connection, bucket, key, version_id)
+    if row.is_retained(locked.now, bypass_governance=bypass_governance) and not _extends(retention, row):
         raise ObjectLocked(key, row.version_id)
     parameters = {
         "row_id": row.id,
@@ -73,20 +73,20 @@ async def put_legal_hold(
     connection: Connection, bucket: BucketRecord, key: str, version_id: str | None, *, on: bool
 ) -> None:
     """Set or clear a version's legal hold. Must be called inside a transaction."""
-    _, row = await _hold_object(connection, bucket, key, version_id)
+    _, row = await _lock_version(connection, bucket, key, version_id)
     await connection.execute(SET_LEGAL_HOLD, {"row_id": row.id, "legal_hold": on})
 
 
-async def _hold_object(
+async def _lock_version(
     connection: Connection, bucket: BucketRecord, key: str, version_id: str | None
-) -> tuple[HeldKey, HeldRow]:
-    held = await hold_key(connection, bucket, key, version_id or NULL_VERSION)
-    if not held.object_lock:
+) -> tuple[LockedKey, LockedRow]:
+    locked = await lock_key(connection, bucket, key, version_id or NULL_VERSION)
+    if not locked.object_lock:
         raise ObjectLockDisabled(bucket.name)
-    return held, require_object(held, version_id)
+    return locked, require_object(locked, version_id)
 
 
-def _prolongs(retention: Retention | None, row: HeldRow) -> bool:
+def _extends(retention: Retention | None, row: LockedRow) -> bool:
     return (
         retention is not None
         and row.retain_until is not None

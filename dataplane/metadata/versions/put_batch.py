@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.values import ChecksumType, Committed, NewVersion, WriteKind
+from dataplane.contracts.values import ChecksumType, CommitResult, NewVersion, WriteKind
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
     BLOB,
@@ -28,14 +28,14 @@ from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.batch_items import (
     ITEM_TYPES,
-    Refusal,
+    BatchFallback,
     cast_items,
     identity,
     item_blob_parameters,
     item_parameters,
     unnest_items,
 )
-from dataplane.metadata.versions.blob_refs import give_back, new_blobs
+from dataplane.metadata.versions.blob_refs import new_blobs, release_ctes
 from dataplane.telemetry.metrics import DATABASE_PUT
 
 
@@ -81,7 +81,7 @@ def _put_statement(*, with_blobs: bool) -> Statement:
             FROM upsert
         )
         , replaced AS (SELECT released_blob_id AS blob_id FROM upsert WHERE released_blob_id IS NOT NULL)
-        {give_back("replaced")}
+        {release_ctes("replaced")}
         SELECT
             (SELECT now FROM clock),
             ARRAY(SELECT bucket_id FROM state),
@@ -98,7 +98,7 @@ PUT_INLINE = _put_statement(with_blobs=False)
 PUT_ANY = _put_statement(with_blobs=True)
 
 
-def is_plain(new: NewVersion) -> bool:
+def is_batchable(new: NewVersion) -> bool:
     """Return whether a put is eligible for the unversioned batch."""
     attributes = new.attributes
     return not (
@@ -115,7 +115,7 @@ def is_plain(new: NewVersion) -> bool:
     )
 
 
-async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Committed | Refusal]:
+async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[CommitResult | BatchFallback]:
     """Commit a batch of puts and return one outcome for each, in order. Each bucket and key must be unique."""
     # Every writer locks rows in this order, so batches cannot deadlock.
     order = sorted(range(len(batch)), key=lambda place: identity(batch[place]))
@@ -126,11 +126,11 @@ async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Com
         else (PUT_INLINE, item_parameters(items))
     )
     [(now, bucket_ids, refused)] = await pool.fetch(query, parameters, timed_as=DATABASE_PUT)
-    committed: Committed | Refusal = Committed(None, now)
+    committed: CommitResult | BatchFallback = CommitResult(None, now)
     outcomes = [committed] * len(items)
     if refused:
-        hot_buckets = set(bucket_ids)
+        unversioned_buckets = set(bucket_ids)
         for place in refused:
             bucket_id = items[place - 1].bucket_id
-            outcomes[order[place - 1]] = Refusal.ROW if bucket_id in hot_buckets else Refusal.BUCKET
+            outcomes[order[place - 1]] = BatchFallback.ROW if bucket_id in unversioned_buckets else BatchFallback.BUCKET
     return outcomes

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from dataplane.contracts.values import Committed, NewVersion, Versioning, WriteKind
+from dataplane.contracts.values import CommitResult, NewVersion, Versioning, WriteKind
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, PgArray, TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
@@ -26,7 +26,7 @@ from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.batch_items import (
     ITEM_TYPES,
-    Refusal,
+    BatchFallback,
     cast_items,
     item_blob_parameters,
     item_parameters,
@@ -35,7 +35,7 @@ from dataplane.metadata.versions.batch_items import (
 from dataplane.metadata.versions.blob_refs import new_blobs
 from dataplane.metadata.versions.group_payloads import is_payload_key
 from dataplane.metadata.versions.key_lock import TICK
-from dataplane.metadata.versions.object_lock import retained
+from dataplane.metadata.versions.object_lock import with_default_retention
 from dataplane.metadata.versions.rows import DEFAULT_RETENTION_FIELDS, checksum_type_or_none, read_default_retention
 from dataplane.metadata.versions.version_ids import new_id
 from dataplane.telemetry.metrics import DATABASE_PUT
@@ -59,7 +59,7 @@ LOCK_KEYS = statement(
     """
 )
 
-HOLD_BUCKETS = statement(
+LOCK_BUCKETS = statement(
     f"""
     SELECT bucket_id, clock_timestamp(), {columns(BucketStateRow, *DEFAULT_RETENTION_FIELDS)} FROM {BUCKET_STATE}
     WHERE bucket_id = ANY (%(bucket_ids)s::bigint[]) AND NOT deleted AND versioning = {Versioning.ENABLED:d}
@@ -99,7 +99,7 @@ PUT_VERSIONS = statement(
 )
 
 
-def is_plain(new: NewVersion) -> bool:
+def is_batchable(new: NewVersion) -> bool:
     """Return whether a put is eligible for the versioned batch."""
     attributes = new.attributes
     return not (
@@ -113,45 +113,45 @@ def is_plain(new: NewVersion) -> bool:
     )
 
 
-async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Committed | Refusal]:
+async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[CommitResult | BatchFallback]:
     """Commit a batch of puts and return one outcome for each, in order. Each bucket and key must be unique."""
     return await pool.transaction(partial(_put, batch=batch), what="the keys of a batch", timed_as=DATABASE_PUT)
 
 
-async def _put(connection: Connection, batch: Sequence[NewVersion]) -> list[Committed | Refusal]:
-    held = {
+async def _put(connection: Connection, batch: Sequence[NewVersion]) -> list[CommitResult | BatchFallback]:
+    keys = {
         "bucket_ids": Int8Array(sorted({item.bucket_id for item in batch})),
         "bucket_id": Int8Array([item.bucket_id for item in batch]),
         "key": TextArray([item.key for item in batch]),
     }
-    await connection.execute(LOCK_KEYS, held)
-    state = await connection.execute(HOLD_BUCKETS, held, binary=True)
+    await connection.execute(LOCK_KEYS, keys)
+    state = await connection.execute(LOCK_BUCKETS, keys, binary=True)
     buckets = {bucket_id: (now, read_default_retention(default)) for bucket_id, now, *default in await state.fetchall()}
-    cursor = await connection.execute(CURRENT_ROWS, held, binary=True)
+    cursor = await connection.execute(CURRENT_ROWS, keys, binary=True)
     current = {place - 1: (row_id, created) for place, row_id, created in await cursor.fetchall()}
-    outcomes: list[Committed | Refusal] = []
+    outcomes: list[CommitResult | BatchFallback] = []
     items: list[NewVersion] = []
     demoted: list[int] = []
     for place, item in enumerate(batch):
         found = buckets.get(item.bucket_id)
         if found is None:
-            outcomes.append(Refusal.BUCKET)
+            outcomes.append(BatchFallback.BUCKET)
             continue
         created, default_retention = found
-        items.append(retained(item, default_retention, created))
+        items.append(with_default_retention(item, default_retention, created))
         if place in current:
             row_id, predecessor_created = current[place]
             demoted.append(row_id)
             created = max(created, predecessor_created + TICK)
-        outcomes.append(Committed(new_id(created), created))
+        outcomes.append(CommitResult(new_id(created), created))
     if items:
-        written = [outcome for outcome in outcomes if isinstance(outcome, Committed)]
+        written = [outcome for outcome in outcomes if isinstance(outcome, CommitResult)]
         parameters = _parameters(items, written) | {"demoted_row_ids": Int8Array(demoted)}
         await connection.execute(PUT_VERSIONS, parameters)
     return outcomes
 
 
-def _parameters(items: Sequence[NewVersion], written: Sequence[Committed]) -> dict[str, Any]:
+def _parameters(items: Sequence[NewVersion], written: Sequence[CommitResult]) -> dict[str, Any]:
     attributes = [item.attributes for item in items]
     more: dict[str, PgArray] = {
         "version_id": TextArray([outcome.version_id for outcome in written]),

@@ -9,20 +9,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dataplane.contracts.guards import import_of, original_of
-from dataplane.contracts.values import NULL_VERSION, BucketRecord, Deleted, DeleteItem, Versioning
+from dataplane.contracts.guards import import_of, original_version_id
+from dataplane.contracts.values import NULL_VERSION, BucketRecord, DeleteItem, DeleteResult, Versioning
 from dataplane.errors import NoSuchKey, NoSuchVersion
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
-from dataplane.metadata.versions.batch_items import Refusal
-from dataplane.metadata.versions.blob_refs import give_back
-from dataplane.metadata.versions.commit import place, release_content, write
+from dataplane.metadata.versions.batch_items import BatchFallback
+from dataplane.metadata.versions.blob_refs import release_ctes
+from dataplane.metadata.versions.commit import plan_version, release_content, write_version
 from dataplane.metadata.versions.conditions import require_match
 from dataplane.metadata.versions.group_payloads import is_payload_key, require_unreferenced
 from dataplane.metadata.versions.guards import require_guards
-from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
+from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
 from dataplane.metadata.versions.version_ids import is_well_formed
 from dataplane.telemetry.metrics import DATABASE_DELETE
 
@@ -58,7 +58,7 @@ DELETE_ROWS = statement(
         SELECT change, bucket_id, size, -size, -1, {JournalKind.DELETE:d}, key, '', etag FROM gone
     )
     , dropped AS (SELECT blob_id FROM gone WHERE blob_id IS NOT NULL)
-    {give_back("dropped")}
+    {release_ctes("dropped")}
     SELECT ARRAY(SELECT bucket_id FROM state), ARRAY(SELECT place FROM found WHERE simple),
         ARRAY(SELECT place FROM found WHERE NOT simple),
         CASE WHEN (SELECT count(*) FROM found) < cardinality(%(key)s::text[]) THEN ARRAY(
@@ -100,7 +100,7 @@ class PlainDelete:
     key: str
 
 
-def is_plain(item: DeleteItem) -> bool:
+def is_batchable(item: DeleteItem) -> bool:
     return not item.conditions and item.version_id in (None, NULL_VERSION) and not is_payload_key(item.key)
 
 
@@ -108,11 +108,11 @@ def identity(item: PlainDelete) -> tuple[int, str]:
     return item.bucket_id, item.key
 
 
-async def delete_batch(pool: MetadataPool, batch: Sequence[PlainDelete]) -> list[bool | Refusal]:
+async def delete_batch(pool: MetadataPool, batch: Sequence[PlainDelete]) -> list[bool | BatchFallback]:
     """Delete a batch of keys. Return, in input order, whether each object existed or why it was not handled."""
     order = sorted(range(len(batch)), key=lambda index: identity(batch[index]))
     items = [batch[index] for index in order]
-    [(hot_buckets, gone, refused, replaced)] = await pool.fetch(
+    [(unversioned_buckets, gone, refused, replaced)] = await pool.fetch(
         DELETE_ROWS,
         {
             "bucket_ids": Int8Array(sorted({item.bucket_id for item in items})),
@@ -121,36 +121,40 @@ async def delete_batch(pool: MetadataPool, batch: Sequence[PlainDelete]) -> list
         },
         timed_as=DATABASE_DELETE,
     )
-    outcomes: list[bool | Refusal] = [False] * len(items)
+    outcomes: list[bool | BatchFallback] = [False] * len(items)
     for number in gone:
         outcomes[order[number - 1]] = True
     for number in [*refused, *(replaced or ())]:
-        outcomes[order[number - 1]] = Refusal.ROW
+        outcomes[order[number - 1]] = BatchFallback.ROW
     for index, item in zip(order, items, strict=True):
-        if item.bucket_id not in hot_buckets:
-            outcomes[index] = Refusal.BUCKET
+        if item.bucket_id not in unversioned_buckets:
+            outcomes[index] = BatchFallback.BUCKET
     return outcomes
 
 
-async def delete_key(connection: Connection, bucket: BucketRecord, item: DeleteItem) -> Deleted:
+async def delete_key(connection: Connection, bucket: BucketRecord, item: DeleteItem) -> DeleteResult:
     """Lock a key and perform a delete of any kind. Must be called inside a transaction.
 
     Raises ObjectLocked, PreconditionFailed, NoSuchBucket, NoSuchKey if If-Match finds no current object, and
     NoSuchVersion for an id that no version can have had.
     """
-    named = item.version_id or original_of(item.conditions) or NULL_VERSION
-    held = await hold_key(connection, bucket, item.key, named)
-    return await delete_held(connection, held, item)
+    named = item.version_id or original_version_id(item.conditions) or NULL_VERSION
+    locked = await lock_key(connection, bucket, item.key, named)
+    return await delete_locked(connection, locked, item)
 
 
-async def delete_held(connection: Connection, held: HeldKey, item: DeleteItem, *, expired: bool = False) -> Deleted:
+async def delete_locked(
+    connection: Connection, held: LockedKey, item: DeleteItem, *, expired: bool = False
+) -> DeleteResult:
     """Perform a delete on a key that was locked with the item's version id.
 
     Errors are raised before anything is changed. `expired` records the delete in the journal as a lifecycle expiration.
     """
     unversioned = held.versioning is Versioning.UNVERSIONED
     if item.version_id is None and (not unversioned or import_of(item.conditions) is not None):
-        return await _hide(connection, held, item, JournalKind.EXPIRED_MARKER if expired else JournalKind.DELETE_MARKER)
+        return await _add_delete_marker(
+            connection, held, item, JournalKind.EXPIRED_MARKER if expired else JournalKind.DELETE_MARKER
+        )
     version_id = NULL_VERSION if item.version_id is None else item.version_id
     row = held.version(version_id)
     await require_guards(connection, held.bucket_id, row, item.conditions)
@@ -163,37 +167,39 @@ async def delete_held(connection: Connection, held: HeldKey, item: DeleteItem, *
     if row.is_current:
         await require_unreferenced(connection, held)
     await _remove(connection, held, row, JournalKind.EXPIRED if expired else JournalKind.DELETE)
-    return Deleted(item.version_id, delete_marker=row.delete_marker)
+    return DeleteResult(item.version_id, delete_marker=row.delete_marker)
 
 
-async def _hide(connection: Connection, held: HeldKey, item: DeleteItem, kind: JournalKind) -> Deleted:
+async def _add_delete_marker(
+    connection: Connection, locked: LockedKey, item: DeleteItem, kind: JournalKind
+) -> DeleteResult:
     """Create a delete marker. If versioning is suspended, it replaces the null version."""
-    current = held.current
+    current = locked.current
     existed = current is not None and not current.delete_marker
-    await require_guards(connection, held.bucket_id, current, item.conditions)
-    if item.conditions and original_of(item.conditions) is None:
+    await require_guards(connection, locked.bucket_id, current, item.conditions)
+    if item.conditions and original_version_id(item.conditions) is None:
         if current is None or not existed:
             return _nothing_to_delete(item)
         require_match(item.conditions, etag=current.etag, created=current.created, size=current.size)
-    await require_unreferenced(connection, held)
+    await require_unreferenced(connection, locked)
     replication = ReplicationStatus.EXCLUDED if kind is JournalKind.EXPIRED_MARKER else None
-    placing = place(held, kind, {"delete_marker": True, "replication": replication}, item.conditions)
-    await write(connection, held, placing)
-    return Deleted(placing.version_id, delete_marker=True, existed=existed)
+    placing = plan_version(locked, kind, {"delete_marker": True, "replication": replication}, item.conditions)
+    await write_version(connection, locked, placing)
+    return DeleteResult(placing.version_id, delete_marker=True, existed=existed)
 
 
-def _nothing_to_delete(item: DeleteItem) -> Deleted:
+def _nothing_to_delete(item: DeleteItem) -> DeleteResult:
     """Return the result of deleting an object that does not exist.
 
     Deletes are idempotent, except that If-Match raises NoSuchKey, so that only one of two callers succeeds.
     """
     if item.version_id is None and item.conditions.if_match is not None:
         raise NoSuchKey(item.key)
-    return Deleted(item.version_id, existed=False)
+    return DeleteResult(item.version_id, existed=False)
 
 
-async def _remove(connection: Connection, held: HeldKey, row: HeldRow, kind: JournalKind) -> None:
+async def _remove(connection: Connection, locked: LockedKey, row: LockedRow, kind: JournalKind) -> None:
     await connection.execute(REMOVE_VERSION, {"row_id": row.id, "journal_kind": kind.value})
     await release_content(connection, [row])
-    if row.is_current and held.versioning is not Versioning.UNVERSIONED:
-        await connection.execute(PROMOTE, {"bucket_id": held.bucket_id, "key": held.key})
+    if row.is_current and locked.versioning is not Versioning.UNVERSIONED:
+        await connection.execute(PROMOTE, {"bucket_id": locked.bucket_id, "key": locked.key})

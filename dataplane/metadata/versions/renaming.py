@@ -8,16 +8,16 @@ from __future__ import annotations
 
 from psycopg import errors as pg
 
-from dataplane.contracts.values import BucketRecord, Rename, Versioning
+from dataplane.contracts.values import BucketRecord, RenameRequest, Versioning
 from dataplane.errors import NoSuchKey, OperationAborted, TokenReused, VersioningUnwanted
-from dataplane.metadata.database.pool import Connection, MetadataPool, RacedError
+from dataplane.metadata.database.pool import Connection, MetadataPool, WriteRaceError
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, RENAME_TOKEN, statement
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.client_tokens import TOKEN_SECONDS, TOKENS_FORGOTTEN, forgetting
+from dataplane.metadata.versions.client_tokens import TOKEN_PRUNE_LIMIT, TOKEN_SECONDS, prune_statement
 from dataplane.metadata.versions.commit import release_content
 from dataplane.metadata.versions.conditions import require_for_rename
 from dataplane.metadata.versions.group_payloads import require_unreferenced
-from dataplane.metadata.versions.key_lock import HeldKey, HeldRow, hold_key
+from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
 from dataplane.metadata.versions.rows import json_or_none
 from dataplane.metadata.versions.seal_column import seal_fields
 
@@ -48,7 +48,7 @@ REQUEST_OF_TOKEN = statement(
     f"SELECT request FROM {RENAME_TOKEN} WHERE bucket_id = %(bucket_id)s::bigint AND token = %(token)s::text"
 )
 
-KEEP_TOKEN = statement(
+SAVE_TOKEN = statement(
     f"""
     INSERT INTO {RENAME_TOKEN} (bucket_id, token, request)
     VALUES (%(bucket_id)s::bigint, %(token)s::text, %(request)s::bytea)
@@ -56,7 +56,7 @@ KEEP_TOKEN = statement(
     """
 )
 
-FORGET_TOKENS = forgetting(RENAME_TOKEN)
+PRUNE_TOKENS = prune_statement(RENAME_TOKEN)
 
 
 async def was_renamed(pool: MetadataPool, bucket: BucketRecord, token: str, request: bytes) -> bool:
@@ -65,38 +65,38 @@ async def was_renamed(pool: MetadataPool, bucket: BucketRecord, token: str, requ
     return bool(rows) and _is_same(rows[0][0], token, request)
 
 
-async def rename(connection: Connection, bucket: BucketRecord, wanted: Rename) -> None:
+async def rename(connection: Connection, bucket: BucketRecord, wanted: RenameRequest) -> None:
     """Rename an object in the caller's transaction. Raises the errors listed for `MetadataStore.rename`."""
     source = wanted.source
     # Lock the keys in a fixed order, so that two renames cannot deadlock.
-    held = {key: await hold_key(connection, bucket, key) for key in sorted({source.key, wanted.key})}
-    if held[source.key].versioning is not Versioning.UNVERSIONED:
+    locked = {key: await lock_key(connection, bucket, key) for key in sorted({source.key, wanted.key})}
+    if locked[source.key].versioning is not Versioning.UNVERSIONED:
         raise VersioningUnwanted(bucket.name)
     if wanted.token and await _is_done(connection, bucket, wanted):
         return
-    row = _same_row(held[source.key], wanted)
-    replaced = held[wanted.key].current
+    row = _require_source_row(locked[source.key], wanted)
+    replaced = locked[wanted.key].current
     if replaced is None:
         require_for_rename(wanted.conditions, exists=False)
     else:
         require_for_rename(wanted.conditions, exists=True, etag=replaced.etag, created=replaced.created)
     if wanted.key != source.key:
-        for each in held.values():
+        for each in locked.values():
             await require_unreferenced(connection, each)
         await _move(connection, wanted, row, replaced)
 
 
-async def _is_done(connection: Connection, bucket: BucketRecord, wanted: Rename) -> bool:
+async def _is_done(connection: Connection, bucket: BucketRecord, operation: RenameRequest) -> bool:
     """Return whether an earlier attempt completed this rename. If not, store the token in this transaction."""
-    parameters = {"bucket_id": bucket.id, "token": wanted.token, "request": wanted.request}
-    if (await connection.execute(KEEP_TOKEN, parameters)).rowcount:
-        forgotten = {"older_than_seconds": TOKEN_SECONDS, "limit": TOKENS_FORGOTTEN}
-        await connection.execute(FORGET_TOKENS, forgotten)
+    parameters = {"bucket_id": bucket.id, "token": operation.token, "request": operation.request}
+    if (await connection.execute(SAVE_TOKEN, parameters)).rowcount:
+        expiry = {"older_than_seconds": TOKEN_SECONDS, "limit": TOKEN_PRUNE_LIMIT}
+        await connection.execute(PRUNE_TOKENS, expiry)
         return False
     found = await (await connection.execute(REQUEST_OF_TOKEN, parameters, binary=True)).fetchone()
     if found is None:
-        raise RacedError  # The token was just pruned.
-    return _is_same(found[0], wanted.token, wanted.request)
+        raise WriteRaceError  # The token was just pruned.
+    return _is_same(found[0], operation.token, operation.request)
 
 
 def _is_same(known: bytes, token: str, request: bytes) -> bool:
@@ -105,27 +105,27 @@ def _is_same(known: bytes, token: str, request: bytes) -> bool:
     return True
 
 
-def _same_row(held: HeldKey, wanted: Rename) -> HeldRow:
+def _require_source_row(locked: LockedKey, operation: RenameRequest) -> LockedRow:
     """Return the source's row, after checking that it is the version against which the rename was authorized."""
-    row = held.current
+    row = locked.current
     if row is None:
-        raise NoSuchKey(held.key)
-    if row.id != wanted.source.row_id or row.created != wanted.source.last_modified:
-        raise OperationAborted(f"the key {held.key!r}")
+        raise NoSuchKey(locked.key)
+    if row.id != operation.source.row_id or row.created != operation.source.last_modified:
+        raise OperationAborted(f"the key {locked.key!r}")
     return row
 
 
-async def _move(connection: Connection, wanted: Rename, row: HeldRow, replaced: HeldRow | None) -> None:
+async def _move(connection: Connection, operation: RenameRequest, row: LockedRow, replaced: LockedRow | None) -> None:
     parameters = {
         "row_id": row.id,
         "replaced_row_id": replaced.id if replaced else None,
-        "key": wanted.key,
-        "old_key": wanted.source.key,
-        "seal": None if wanted.seal is None else json_or_none(seal_fields(wanted.seal)),
+        "key": operation.key,
+        "old_key": operation.source.key,
+        "seal": None if operation.seal is None else json_or_none(seal_fields(operation.seal)),
     }
     try:
         await connection.execute(MOVE, parameters)
     except pg.UniqueViolation:
-        raise RacedError from None  # A batched put, which does not lock the key, came first.
+        raise WriteRaceError from None  # A batched put, which does not lock the key, came first.
     if replaced is not None:
         await release_content(connection, [replaced])

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dataplane.contracts.guards import ImportedVersion, Observed
+from dataplane.contracts.guards import ImportedVersion, ObservedVersion
 from dataplane.contracts.values import NULL_VERSION, Versioning
 from dataplane.errors import PreconditionFailed
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import OBJECT_VERSION, VERSION_PART, statement
-from dataplane.metadata.versions.key_lock import HeldKey, HeldRow
+from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
 
 _NEWER = f"""
     SELECT id FROM {OBJECT_VERSION}
@@ -23,7 +23,7 @@ _NEWER = f"""
     """
 
 # The subquery is sorted before ids are taken, so that they keep their order.
-RAISE_NEWER = statement(
+RENUMBER_NEWER = statement(
     f"""
     WITH raised AS MATERIALIZED (
         SELECT id, nextval('{OBJECT_VERSION}_id_seq') AS fresh FROM ({_NEWER}) AS newer
@@ -36,7 +36,7 @@ RAISE_NEWER = statement(
 )
 
 
-def is_latest(held: HeldKey, version_id: str, created: datetime) -> bool:
+def is_latest(held: LockedKey, version_id: str, created: datetime) -> bool:
     """Return whether an arriving replica is the newest version. Raises `PreconditionFailed` if it already exists."""
     if held.version(version_id) is not None:
         raise PreconditionFailed("the version is not replicated yet")
@@ -44,7 +44,7 @@ def is_latest(held: HeldKey, version_id: str, created: datetime) -> bool:
     return current is None or (current.created, current.version_id) < (created, version_id)
 
 
-def admit_import(held: HeldKey, imported: ImportedVersion, *, is_marker: bool) -> tuple[HeldRow | None, bool]:
+def admit_import(held: LockedKey, imported: ImportedVersion, *, is_marker: bool) -> tuple[LockedRow | None, bool]:
     """Return the row that an imported version replaces, and whether the version becomes current.
 
     Raises `PreconditionFailed` if it would replace or hide anything but what the importer named, and `ObjectLocked`.
@@ -67,11 +67,13 @@ def admit_import(held: HeldKey, imported: ImportedVersion, *, is_marker: bool) -
     return replaced, latest
 
 
-def _observed(row: HeldRow) -> Observed:
-    return Observed(row.created.replace(microsecond=0), row.etag)
+def _observed(row: LockedRow) -> ObservedVersion:
+    return ObservedVersion(row.created.replace(microsecond=0), row.etag)
 
 
-async def raise_newer(connection: Connection, held: HeldKey, row_id: int, version_id: str, created: datetime) -> None:
+async def renumber_newer(
+    connection: Connection, held: LockedKey, row_id: int, version_id: str, created: datetime
+) -> None:
     """Give new row ids to the versions that are newer than the replica just written as `row_id`."""
     parameters = {
         "bucket_id": held.bucket_id,
@@ -80,4 +82,4 @@ async def raise_newer(connection: Connection, held: HeldKey, row_id: int, versio
         "version_id": version_id,
         "created": created,
     }
-    await connection.execute(RAISE_NEWER, parameters)
+    await connection.execute(RENUMBER_NEWER, parameters)

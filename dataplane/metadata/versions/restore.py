@@ -7,12 +7,12 @@ from datetime import datetime
 from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.key_lock import hold_key
-from dataplane.metadata.versions.row_updates import change_row, require_same
+from dataplane.metadata.versions.key_lock import lock_key
+from dataplane.metadata.versions.row_updates import require_unchanged, update_statement
 
 _ASSIGNMENT = "restored_until = %(until)s::timestamptz"
-BEGIN_RESTORE = change_row(_ASSIGNMENT, JournalKind.RESTORE_BEGUN)
-END_RESTORE = change_row(_ASSIGNMENT, JournalKind.RESTORED)
+BEGIN_RESTORE = update_statement(_ASSIGNMENT, JournalKind.RESTORE_BEGUN)
+END_RESTORE = update_statement(_ASSIGNMENT, JournalKind.RESTORED)
 
 
 async def restore(connection: Connection, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
@@ -20,7 +20,7 @@ async def restore(connection: Connection, bucket: BucketRecord, version: ObjectV
 
     Two journal rows are written, so that subscribers are notified of both the start and the completion.
     """
-    held = await hold_key(connection, bucket, version.key, version.version_id)
-    parameters = {"row_id": require_same(held, version).id, "until": until}
+    locked = await lock_key(connection, bucket, version.key, version.version_id)
+    parameters = {"row_id": require_unchanged(locked, version).id, "until": until}
     await connection.execute(BEGIN_RESTORE, parameters)
     await connection.execute(END_RESTORE, parameters)

@@ -6,7 +6,7 @@ from dataplane.contracts.values import ObjectVersion, Versioning
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, OperationAborted
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, Statement, statement
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
-from dataplane.metadata.versions.key_lock import HeldKey, HeldRow
+from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
 
 REPLICATED_CHANGES = frozenset((JournalKind.TAGS, JournalKind.NO_TAGS, JournalKind.LOCK, JournalKind.ACL))
 """The kinds of in-place changes that are propagated to replicas."""
@@ -16,7 +16,7 @@ PENDING_AGAIN = f"""
 """
 
 
-def change_row(assignments: str, kind: JournalKind) -> Statement:
+def update_statement(assignments: str, kind: JournalKind) -> Statement:
     """Return the statement that changes the locked row `row_id`. A replicated version becomes pending again."""
     if kind in REPLICATED_CHANGES:
         assignments = f"{assignments}, {PENDING_AGAIN}"
@@ -33,7 +33,7 @@ def change_row(assignments: str, kind: JournalKind) -> Statement:
     )
 
 
-def require_object(held: HeldKey, version_id: str | None) -> HeldRow:
+def require_object(held: LockedKey, version_id: str | None) -> LockedRow:
     """Return the row of the given version, or of the current one if `version_id` is None.
 
     Raises NoSuchKey, NoSuchVersion, MarkerNotAllowed or InvalidArgument.
@@ -50,7 +50,7 @@ def require_object(held: HeldKey, version_id: str | None) -> HeldRow:
     return row
 
 
-def require_same(held: HeldKey, version: ObjectVersion) -> HeldRow:
+def require_unchanged(held: LockedKey, version: ObjectVersion) -> LockedRow:
     """Return the row of a version that was looked up earlier. Raises OperationAborted if it is gone or replaced."""
     row = held.version(version.version_id)
     if row is None or row.created != version.last_modified:

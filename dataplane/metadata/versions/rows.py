@@ -20,13 +20,13 @@ from dataplane.contracts.values import (
     ChecksumType,
     DefaultRetention,
     Encryption,
+    ErasureProfile,
     InlineBody,
     LockMode,
     ObjectAttributes,
     ObjectHeaders,
     ObjectVersion,
     PartRecord,
-    Profile,
 )
 from dataplane.erasure.profile import parse_profile
 from dataplane.metadata.versions.seal_column import read_seal, seal_fields
@@ -143,7 +143,7 @@ def read_blob(row: Sequence[Any]) -> BlobRecord:
     return BlobRecord(
         blob_id,
         size,
-        Profile(k, m),
+        ErasureProfile(k, m),
         segment_bytes,
         tuple(stores),
         Encryption(key_id, wrapped_key) if key_id is not None else None,

@@ -7,19 +7,19 @@ from collections.abc import Mapping
 from dataplane.contracts.values import NULL_VERSION, BucketRecord, Versioning
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.versions.key_lock import hold_key
-from dataplane.metadata.versions.row_updates import change_row, require_object
+from dataplane.metadata.versions.key_lock import lock_key
+from dataplane.metadata.versions.row_updates import require_object, update_statement
 from dataplane.metadata.versions.rows import json_or_none
 
-SET_TAGS = change_row("tags = %(tags)s::text::jsonb", JournalKind.TAGS)
-DROP_TAGS = change_row("tags = NULL", JournalKind.NO_TAGS)
+SET_TAGS = update_statement("tags = %(tags)s::text::jsonb", JournalKind.TAGS)
+DROP_TAGS = update_statement("tags = NULL", JournalKind.NO_TAGS)
 
 
 async def put_tags(
     connection: Connection, bucket: BucketRecord, key: str, version_id: str | None, tags: Mapping[str, str]
 ) -> str | None:
     """Replace a version's tags in the caller's transaction. Return its id, or None in an unversioned bucket."""
-    held = await hold_key(connection, bucket, key, version_id or NULL_VERSION)
-    row = require_object(held, version_id)
+    locked = await lock_key(connection, bucket, key, version_id or NULL_VERSION)
+    row = require_object(locked, version_id)
     await connection.execute(SET_TAGS if tags else DROP_TAGS, {"row_id": row.id, "tags": json_or_none(tags)})
-    return None if held.versioning is Versioning.UNVERSIONED else row.version_id
+    return None if locked.versioning is Versioning.UNVERSIONED else row.version_id

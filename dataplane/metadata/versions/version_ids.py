@@ -26,16 +26,16 @@ _OPAQUE_ID = re.compile(r"[A-Za-z0-9._-]{31,32}")
 
 
 def new_id(created: datetime) -> str:
-    return _written((created - _EPOCH) // _MICROSECOND, secrets.randbits(_RANDOM_BITS))
+    return _encode((created - _EPOCH) // _MICROSECOND, secrets.randbits(_RANDOM_BITS))
 
 
 def derived_id(created: datetime, seed: str) -> str:
     """Return a deterministic id, the same at every replication destination, for a version whose id has no time."""
     digest = int.from_bytes(hashlib.sha256(f"{created.isoformat()} {seed}".encode()).digest())
-    return _written((created - _EPOCH) // _MICROSECOND, digest >> 256 - _RANDOM_BITS)
+    return _encode((created - _EPOCH) // _MICROSECOND, digest >> 256 - _RANDOM_BITS)
 
 
-def created_of(identifier: str) -> datetime | None:
+def id_timestamp(identifier: str) -> datetime | None:
     """Return the time encoded in an id, or None if `new_id` cannot have generated it."""
     if len(identifier) != ID_LENGTH or identifier != identifier.lower():
         return None
@@ -56,24 +56,24 @@ def is_well_formed(identifier: str) -> bool:
 
     AWS's ids have no structure that could be checked, and clients expect an error for a made-up one.
     """
-    return created_of(identifier) is not None or _UUID.fullmatch(identifier) is not None
+    return id_timestamp(identifier) is not None or _UUID.fullmatch(identifier) is not None
 
 
-def can_keep(identifier: str, created: datetime) -> bool:
+def can_preserve_id(identifier: str, created: datetime) -> bool:
     """Return whether a version that was created at this time can keep this id.
 
     Listings resume at the time that an id carries, so an id that looks like ours must carry the right one.
     """
-    return is_version_id(identifier) and created_of(identifier) in (None, created)
+    return is_version_id(identifier) and id_timestamp(identifier) in (None, created)
 
 
 def replica_id(identifier: str, created: datetime, name: str) -> str:
     """Return the id of a version's replica, which must carry its time. `name` is `bucket/key` of the original."""
-    if created_of(identifier) is not None:
+    if id_timestamp(identifier) is not None:
         return identifier
     return derived_id(created, f"{name} {identifier}" if identifier else name)
 
 
-def _written(microseconds: int, rest: int) -> str:
+def _encode(microseconds: int, rest: int) -> str:
     number = microseconds << _RANDOM_BITS | rest
     return base64.b32hexencode(number.to_bytes((_TIME_BITS + _RANDOM_BITS) // 8)).decode().lower()

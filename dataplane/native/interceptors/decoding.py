@@ -22,22 +22,24 @@ class _Undecodable:
         self.size_bytes = size_bytes
 
 
-def forgiving(decode: Callable[..., Any] | None) -> Callable[..., Any] | None:
-    """Wrap `decode` to return a placeholder on failure, which `checked` and `CheckedMessages` turn into an error."""
+def lenient_decoder(decode: Callable[..., Any] | None) -> Callable[..., Any] | None:
+    """Wrap `decode` to return a placeholder on failure, which `require_decoded` and `CheckedMessages` turn into an
+    error.
+    """
     if decode is None:
         return None
 
     @wraps(decode)
-    def decode_or_note(data: Any) -> Any:
+    def decode_or_placeholder(data: Any) -> Any:
         try:
             return decode(data)
         except DecodeError:
             return _Undecodable(sum(map(len, data)) if isinstance(data, tuple) else len(data))
 
-    return decode_or_note
+    return decode_or_placeholder
 
 
-def checked(message: Any) -> Any:
+def require_decoded(message: Any) -> Any:
     if isinstance(message, _Undecodable):
         raise InvalidArgument("message", f"{message.size_bytes} bytes", "this is no message of the method's type")
     return message
@@ -51,4 +53,4 @@ class CheckedMessages:
         return self
 
     async def __anext__(self) -> Any:
-        return checked(await self._next())
+        return require_decoded(await self._next())

@@ -8,21 +8,21 @@ from typing import Any, Final
 
 import grpc
 
-from dataplane.telemetry.metric_values import counting, observing
+from dataplane.telemetry.metric_values import fast_inc, fast_observe
 from dataplane.telemetry.metrics import NATIVE_REQUEST_SECONDS, NATIVE_REQUESTS
 
 _NAMES: Final = {status.value[0]: status.name for status in grpc.StatusCode}
-_LABELS_KEPT: Final = 1024
+_LABEL_CACHE_SIZE: Final = 1024
 
 
-@lru_cache(_LABELS_KEPT)
+@lru_cache(_LABEL_CACHE_SIZE)
 def _requests(method: str, code: str) -> Callable[[float], None]:
-    return counting(NATIVE_REQUESTS.labels(method, code))
+    return fast_inc(NATIVE_REQUESTS.labels(method, code))
 
 
-@lru_cache(_LABELS_KEPT)
+@lru_cache(_LABEL_CACHE_SIZE)
 def _seconds(method: str) -> Callable[[float], None]:
-    return observing(NATIVE_REQUEST_SECONDS.labels(method))
+    return fast_observe(NATIVE_REQUEST_SECONDS.labels(method))
 
 
 def count_call(method: str, code: str, seconds: float) -> None:
@@ -30,7 +30,7 @@ def count_call(method: str, code: str, seconds: float) -> None:
     _seconds(method)(seconds)
 
 
-def name_of(code: Any, default: grpc.StatusCode = grpc.StatusCode.OK) -> str:
+def status_name(code: Any, default: grpc.StatusCode = grpc.StatusCode.OK) -> str:
     """Return the name of a context's status code, which may be a `StatusCode`, its number, or unset."""
     if isinstance(code, grpc.StatusCode):
         return code.name

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 REQUEST_ID_KEY: Final = "x-request-id"
-_HARMLESS_ID = re.compile(r"[A-Za-z0-9._:-]{1,64}").fullmatch
+_SAFE_ID = re.compile(r"[A-Za-z0-9._:-]{1,64}").fullmatch
 
 request_id: contextvars.ContextVar[str] = contextvars.ContextVar("native_request_id", default="")
 """The request id of the current call. It is set in the call's own task."""
@@ -17,6 +17,6 @@ request_id: contextvars.ContextVar[str] = contextvars.ContextVar("native_request
 
 def choose_request_id(metadata: Iterable[tuple[str, str | bytes]]) -> str:
     for name, value in metadata:
-        if name == REQUEST_ID_KEY and isinstance(value, str) and _HARMLESS_ID(value):
+        if name == REQUEST_ID_KEY and isinstance(value, str) and _SAFE_ID(value):
             return value
     return secrets.token_hex(8).upper()

@@ -8,7 +8,7 @@ from typing import Any
 
 from dataplane.access.tokens import LIFETIME_SECONDS, granted_scopes, issue_token
 from dataplane.errors import InvalidCredential
-from dataplane.native.authentication import Callers
+from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from dataplane.runtime.clock import Clock
 
@@ -16,7 +16,7 @@ logger = logging.getLogger(__name__)
 
 
 class AuthServicer(auth_pb2_grpc.AuthServiceServicer):
-    def __init__(self, callers: Callers, jwt_secret: str, clock: Clock) -> None:
+    def __init__(self, callers: CallAuthenticator, jwt_secret: str, clock: Clock) -> None:
         self._callers = callers
         self._jwt_secret = jwt_secret
         self._clock = clock

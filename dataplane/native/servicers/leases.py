@@ -9,19 +9,19 @@ from dataplane.contracts.guards import Fence
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.tasks.user_lease_rows import UserLease
-from dataplane.native.authentication import Callers
-from dataplane.native.authorizer import Authorizer, Wanted
-from dataplane.native.object_messages import page_size_of, read_token, require_key, write_token
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.authorizer import AccessRequest, Authorizer
+from dataplane.native.object_messages import decode_page_token, encode_page_token, page_size_of, require_key
 from dataplane.native.v1 import leases_pb2 as messages
 from dataplane.native.v1 import leases_pb2_grpc
 
-SHORTEST_SECONDS: Final = 1.0
-LONGEST_SECONDS: Final = 3600.0
+MIN_TTL_SECONDS: Final = 1.0
+MAX_TTL_SECONDS: Final = 3600.0
 MAX_OWNER_CHARACTERS: Final = 256
 _TOKEN: Final = re.compile(r"[!-~]{0,64}")
 
 
-class Leases(Protocol):
+class UserLeaseStore(Protocol):
     """The lease store, implemented by `dataplane.metadata.tasks.user_lease_rows.UserLeases`."""
 
     async def acquire(
@@ -42,7 +42,7 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
     the journal.
     """
 
-    def __init__(self, callers: Callers, authorizer: Authorizer, leases: Leases) -> None:
+    def __init__(self, callers: CallAuthenticator, authorizer: Authorizer, leases: UserLeaseStore) -> None:
         self._callers = callers
         self._authorizer = authorizer
         self._leases = leases
@@ -70,20 +70,20 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
         return messages.ReleaseLeaseResponse()
 
     async def ListLeases(self, request: messages.ListLeasesRequest, context: Any) -> messages.ListLeasesResponse:
-        size, after = page_size_of(request.page_size), read_token(request.page_token)
+        size, after = page_size_of(request.page_size), decode_page_token(request.page_token)
         if "\0" in request.prefix:
             raise InvalidArgument("prefix", request.prefix[:100], "no name has a NUL character")
         caller = await self._callers.caller(context)
         # This needs the right to list keys. ListObjectsV2 is not used, because it also admits callers who may see only
         # some keys.
-        wanted = Wanted(
+        access = AccessRequest(
             caller, "ListenNotification", request.bucket, query={"prefix": request.prefix}, logged_as="REST.GET.LEASES"
         )
-        bucket = await self._authorizer.check(wanted)
+        bucket = await self._authorizer.check(access)
         found = await self._leases.held(bucket, prefix=request.prefix, after=after, limit=size + 1)
         response = messages.ListLeasesResponse(leases=[_message(bucket, lease) for lease in found[:size]])
         if len(found) > size:
-            response.next_page_token = write_token(found[size - 1].name)
+            response.next_page_token = encode_page_token(found[size - 1].name)
         return response
 
     async def _bucket(self, request: Any, context: Any, logged_as: str) -> BucketRecord:
@@ -91,13 +91,13 @@ class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
         require_key(request.name)
         caller = await self._callers.caller(context)
         return await self._authorizer.check(
-            Wanted(caller, "PutObject", request.bucket, request.name, logged_as=logged_as)
+            AccessRequest(caller, "PutObject", request.bucket, request.name, logged_as=logged_as)
         )
 
 
 def _ttl_of(seconds: float) -> float:
-    if not SHORTEST_SECONDS <= seconds <= LONGEST_SECONDS:  # This also rejects NaN.
-        reason = f"a lease is for {SHORTEST_SECONDS:g} to {LONGEST_SECONDS:g} seconds, and can be renewed"
+    if not MIN_TTL_SECONDS <= seconds <= MAX_TTL_SECONDS:  # This also rejects NaN.
+        reason = f"a lease is for {MIN_TTL_SECONDS:g} to {MAX_TTL_SECONDS:g} seconds, and can be renewed"
         raise InvalidArgument("ttl_seconds", seconds, reason)
     return seconds
 

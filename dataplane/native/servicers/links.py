@@ -8,12 +8,12 @@ from urllib.parse import quote
 from dataplane.contracts.values import WriteConditions
 from dataplane.errors import InvalidArgument
 from dataplane.native import object_messages as values
-from dataplane.native.authentication import Callers
-from dataplane.native.authorizer import Authorizer, Wanted
-from dataplane.native.changes import change_of
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.authorizer import AccessRequest, Authorizer
+from dataplane.native.changes import change_number
 from dataplane.native.v1 import links_pb2 as messages
 from dataplane.native.v1 import links_pb2_grpc
-from dataplane.objects.bytes_body import WholeBody
+from dataplane.objects.bytes_body import BytesBody
 from dataplane.objects.store import ObjectStore
 
 LINK: Final = "anvil-link"
@@ -21,7 +21,7 @@ LINK: Final = "anvil-link"
 
 
 class LinkServicer(links_pb2_grpc.LinkServiceServicer):
-    def __init__(self, callers: Callers, authorizer: Authorizer, objects: ObjectStore) -> None:
+    def __init__(self, callers: CallAuthenticator, authorizer: Authorizer, objects: ObjectStore) -> None:
         self._callers = callers
         self._authorizer = authorizer
         self._objects = objects
@@ -30,8 +30,8 @@ class LinkServicer(links_pb2_grpc.LinkServiceServicer):
         values.require_key(request.key)
         values.require_key(request.target_key)
         caller = await self._callers.caller(context)
-        target = Wanted(
-            caller, "HeadObject", request.bucket, request.target_key, values.query_of(request.target_version_id)
+        target = AccessRequest(
+            caller, "HeadObject", request.bucket, request.target_key, values.version_query_of(request.target_version_id)
         )
         async with self._authorizer.admit(target) as admitted:
             found = await admitted.find_object()
@@ -42,11 +42,11 @@ class LinkServicer(links_pb2_grpc.LinkServiceServicer):
             name += f"?versionId={quote(request.target_version_id, safe='')}"
         conditions = WriteConditions(if_none_match=request.if_absent)
         headers = {f"x-amz-meta-{LINK}": name, **values.headers_of_conditions(conditions)}
-        link = Wanted(caller, "PutObject", request.bucket, request.key, headers=headers)
+        link = AccessRequest(caller, "PutObject", request.bucket, request.key, headers=headers)
         async with self._authorizer.admit(link) as admitted:
             attributes = await admitted.new_attributes()
-            made = await self._objects.put(admitted.bucket, request.key, WholeBody(b""), attributes, conditions)
-            change = await change_of(admitted)
-        response = messages.CreateLinkResponse(version_id=values.id_of(made.version_id), change=change)
-        response.last_modified.FromDatetime(made.last_modified)
+            result = await self._objects.put(admitted.bucket, request.key, BytesBody(b""), attributes, conditions)
+            change = await change_number(admitted)
+        response = messages.CreateLinkResponse(version_id=values.format_version_id(result.version_id), change=change)
+        response.last_modified.FromDatetime(result.last_modified)
         return response

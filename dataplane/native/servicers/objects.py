@@ -8,27 +8,27 @@ from contextlib import aclosing
 from typing import Any, Final
 
 from dataplane.contracts.guards import PutBefore
-from dataplane.contracts.values import Deleted, DeleteItem, ObjectVersion
+from dataplane.contracts.values import DeleteItem, DeleteResult, ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, PreconditionFailed
 from dataplane.native import object_messages as values
-from dataplane.native.authentication import Callers
-from dataplane.native.authorizer import Admitted, Authorizer, Wanted
-from dataplane.native.changes import change_of
-from dataplane.native.message_body import MessageBody, first_of
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer
+from dataplane.native.changes import change_number
+from dataplane.native.message_body import MessageBody, read_first_message
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.native.v1 import objects_pb2_grpc
-from dataplane.native.zero_copy import LONG_BYTES, long_message
+from dataplane.native.zero_copy import ZERO_COPY_MIN_BYTES, zero_copy_message
 from dataplane.objects.store import ObjectStore
 
 MAX_BATCH: Final = 1000
 """The maximum number of keys in a batch call."""
 _DATA: Final = messages.GetObjectResponse.DATA_FIELD_NUMBER
-READS_AT_ONCE: Final = 8
+READ_CONCURRENCY: Final = 8
 """The number of objects of a batch that are read concurrently. Each takes up to `MAX_PIECE_BYTES` of memory."""
 
 
 class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
-    def __init__(self, callers: Callers, authorizer: Authorizer, objects: ObjectStore) -> None:
+    def __init__(self, callers: CallAuthenticator, authorizer: Authorizer, objects: ObjectStore) -> None:
         self._callers = callers
         self._authorizer = authorizer
         self._objects = objects
@@ -39,24 +39,24 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         self, requests: AsyncIterator[messages.PutObjectRequest], context: Any
     ) -> messages.PutObjectResponse:
         caller = await self._callers.caller(context)
-        first = await first_of(requests)
+        first = await read_first_message(requests)
         header = first.header
         values.require_key(header.key)
-        token = values.token_of(header)
+        token = values.put_token_of(header)
         guards = values.guards_of(header.conditions, token)
         headers = values.headers_of_put(header) | values.headers_of_conditions(guards)
-        wanted = Wanted(caller, "PutObject", header.bucket, header.key, headers=headers)
-        async with self._authorizer.admit(wanted) as admitted:
+        access = AccessRequest(caller, "PutObject", header.bucket, header.key, headers=headers)
+        async with self._authorizer.admit(access) as admitted:
             body = MessageBody(first, requests, admitted)
             attributes = await admitted.new_attributes(body.length)
-            if token is not None and (former := await self._objects.former_put(admitted.bucket, token)) is not None:
-                return values.put_message(former, await change_of(admitted))
-            await admitted.hold_for_write(body.length)
+            if token is not None and (former := await self._objects.previous_put(admitted.bucket, token)) is not None:
+                return values.put_message(former, await change_number(admitted))
+            await admitted.reserve_for_write(body.length)
             try:
                 result = await self._objects.put(admitted.bucket, header.key, body, attributes, guards)
             except PutBefore as done:  # A concurrent attempt finished first.
-                return values.put_message(done.former, await change_of(admitted))
-            return values.put_message(result, await change_of(admitted))
+                return values.put_message(done.former, await change_number(admitted))
+            return values.put_message(result, await change_number(admitted))
 
     async def CopyObject(self, request: messages.CopyObjectRequest, context: Any) -> messages.PutObjectResponse:
         caller = await self._callers.caller(context)
@@ -64,11 +64,11 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         values.require_key(request.source_key)
         guards = values.guards_of(request.conditions)
         headers = values.headers_of_copy(request) | values.headers_of_conditions(guards)
-        wanted = Wanted(caller, "CopyObject", request.bucket, request.key, headers=headers)
-        async with self._authorizer.admit(wanted) as admitted:
+        access = AccessRequest(caller, "CopyObject", request.bucket, request.key, headers=headers)
+        async with self._authorizer.admit(access) as admitted:
             source_bucket, source, attributes = await admitted.plan_copy()
             result = await self._objects.copy(source_bucket, source, admitted.bucket, request.key, attributes, guards)
-            return values.put_message(result, await change_of(admitted))
+            return values.put_message(result, await change_number(admitted))
 
     async def DeleteObject(self, request: messages.DeleteObjectRequest, context: Any) -> messages.DeleteObjectResponse:
         caller = await self._callers.caller(context)
@@ -76,15 +76,17 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         guards = values.guards_of(request.conditions)
         if guards.if_none_match:
             raise InvalidArgument("conditions.absent", True, "what is absent cannot be deleted")
-        query = values.query_of(request.version_id)
+        query = values.version_query_of(request.version_id)
         async with self._authorizer.admit(
-            Wanted(caller, "DeleteObject", request.bucket, request.key, query, values.headers_of_conditions(guards))
+            AccessRequest(
+                caller, "DeleteObject", request.bucket, request.key, query, values.headers_of_conditions(guards)
+            )
         ) as admitted:
-            item = DeleteItem(request.key, values.version_of(request.version_id), guards)
+            item = DeleteItem(request.key, values.parse_version_id(request.version_id), guards)
             [outcome] = await self._objects.delete(admitted.bucket, [item])
             if isinstance(outcome, DomainError):
                 raise outcome
-            return _deleted(outcome, await change_of(admitted))
+            return _deleted(outcome, await change_number(admitted))
 
     async def DeleteObjects(
         self, request: messages.DeleteObjectsRequest, context: Any
@@ -93,13 +95,13 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         _require_batch("objects", len(request.objects))
         for name in request.objects:
             values.require_key(name.key)
-        items = [DeleteItem(name.key, values.version_of(name.version_id)) for name in request.objects]
-        async with self._authorizer.admit(Wanted(caller, "DeleteObjects", request.bucket)) as admitted:
+        items = [DeleteItem(name.key, values.parse_version_id(name.version_id)) for name in request.objects]
+        async with self._authorizer.admit(AccessRequest(caller, "DeleteObjects", request.bucket)) as admitted:
             outcomes = await admitted.delete_each(items)
-            response = messages.DeleteObjectsResponse(change=await change_of(admitted))
+            response = messages.DeleteObjectsResponse(change=await change_number(admitted))
         for item, outcome in zip(items, outcomes, strict=True):
             if isinstance(outcome, DomainError):
-                response.results.add(key=item.key, failure=values.failure(outcome))
+                response.results.add(key=item.key, failure=values.failure_message(outcome))
             else:
                 response.results.add(key=item.key, deleted=_deleted(outcome))
         return response
@@ -109,9 +111,9 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
     async def HeadObject(self, request: messages.HeadObjectRequest, context: Any) -> messages.Object:
         caller = await self._callers.caller(context)
         values.require_key(request.key)
-        query = values.query_of(request.version_id)
+        query = values.version_query_of(request.version_id)
         async with self._authorizer.admit(
-            Wanted(caller, "HeadObject", request.bucket, request.key, query=query)
+            AccessRequest(caller, "HeadObject", request.bucket, request.key, query=query)
         ) as admitted:
             return values.object_message(request.bucket, await admitted.find_object())
 
@@ -122,12 +124,12 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         """
         caller = await self._callers.caller(context)
         values.require_key(request.key)
-        query = values.query_of(request.version_id)
+        query = values.version_query_of(request.version_id)
         async with self._authorizer.admit(
-            Wanted(caller, "GetObject", request.bucket, request.key, query=query)
+            AccessRequest(caller, "GetObject", request.bucket, request.key, query=query)
         ) as admitted:
             version = await admitted.find_object(content=True, wanted=values.slice_of(request.offset, request.length))
-            if request.if_etag and values.etag_of(request.if_etag, "if_etag") != version.etag:
+            if request.if_etag and values.validate_etag(request.if_etag, "if_etag") != version.etag:
                 raise PreconditionFailed("if_etag")
             start, stop = values.span_of(request.offset, request.length, version.size)
             first = messages.GetObjectResponse()
@@ -136,8 +138,8 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             if version.inline is not None and stop - start <= values.MAX_PIECE_BYTES:
                 data = self._objects.inline_bytes(version)[start:stop]
                 await admitted.sending(stop - start)
-                if len(data) >= LONG_BYTES:
-                    await write_last(long_message(first.SerializeToString(), _DATA, data))
+                if len(data) >= ZERO_COPY_MIN_BYTES:
+                    await write_last(zero_copy_message(first.SerializeToString(), _DATA, data))
                 else:
                     first.data = data
                     await write_last(first)
@@ -146,22 +148,24 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
                 await write_last(first)
                 return
             left, rest = stop - start, first.SerializeToString()
-            await admitted.hold_for_read(version, left)
+            await admitted.reserve_for_read(version, left)
             async with aclosing(self._objects.read(version, start, stop)) as pieces:
                 async for piece in pieces:
-                    for part in (piece,) if len(piece) <= values.MAX_PIECE_BYTES else _cut(piece):
+                    for part in (piece,) if len(piece) <= values.MAX_PIECE_BYTES else _split(piece):
                         left -= len(part)
                         await admitted.sending(len(part))
-                        await (context.write if left else write_last)(long_message(rest, _DATA, part))
+                        await (context.write if left else write_last)(zero_copy_message(rest, _DATA, part))
                         rest = b""
                     del piece, part  # Free the buffers before the next read.
 
     async def ListObjects(self, request: messages.ListObjectsRequest, context: Any) -> messages.ListObjectsResponse:
         caller = await self._callers.caller(context)
         size = values.page_size_of(request.page_size)
-        after = values.read_token(request.page_token) or request.start_after
+        after = values.decode_page_token(request.page_token) or request.start_after
         query = {"prefix": request.prefix, "delimiter": request.delimiter, "start-after": after, "max-keys": str(size)}
-        async with self._authorizer.admit(Wanted(caller, "ListObjectsV2", request.bucket, query=query)) as admitted:
+        async with self._authorizer.admit(
+            AccessRequest(caller, "ListObjectsV2", request.bucket, query=query)
+        ) as admitted:
             page = await admitted.list_objects(
                 prefix=request.prefix, delimiter=request.delimiter, after=after, limit=size
             )
@@ -176,7 +180,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             )
             message.last_modified.FromDatetime(listed.last_modified)
         if page.next_after is not None:
-            response.next_page_token = values.write_token(page.next_after)
+            response.next_page_token = values.encode_page_token(page.next_after)
         return response
 
     async def GetObjects(self, request: messages.GetObjectsRequest, context: Any) -> None:
@@ -184,23 +188,23 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
         _require_batch("keys", len(request.keys))
         for key in request.keys:
             values.require_key(key)
-        async with self._authorizer.admit(Wanted(caller, "GetObject", request.bucket)) as admitted:
-            await admitted.hold(min(READS_AT_ONCE, len(request.keys)) * values.MAX_PIECE_BYTES)
-            for start in range(0, len(request.keys), READS_AT_ONCE):
-                keys = request.keys[start : start + READS_AT_ONCE]
+        async with self._authorizer.admit(AccessRequest(caller, "GetObject", request.bucket)) as admitted:
+            await admitted.hold(min(READ_CONCURRENCY, len(request.keys)) * values.MAX_PIECE_BYTES)
+            for start in range(0, len(request.keys), READ_CONCURRENCY):
+                keys = request.keys[start : start + READ_CONCURRENCY]
                 replies = await asyncio.gather(*(self._read_whole(admitted, request.bucket, key) for key in keys))
                 for reply in replies:
                     await admitted.sending(len(reply.data))
                     await context.write(reply)
 
-    async def _read_whole(self, admitted: Admitted, bucket: str, key: str) -> messages.GetObjectsResponse:
+    async def _read_whole(self, admitted: AuthorizedCall, bucket: str, key: str) -> messages.GetObjectsResponse:
         try:
             version = await admitted.find_object(key, content=True)
             if version.size > values.MAX_PIECE_BYTES:
                 raise EntityTooLarge(version.size, values.MAX_PIECE_BYTES)
             data = await self._data_of(version)
         except DomainError as error:
-            return messages.GetObjectsResponse(key=key, failure=values.failure(error))
+            return messages.GetObjectsResponse(key=key, failure=values.failure_message(error))
         return messages.GetObjectsResponse(key=key, object=values.object_message(bucket, version), data=data)
 
     async def _data_of(self, version: ObjectVersion) -> bytes:
@@ -208,14 +212,14 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             return b"".join([piece async for piece in pieces])
 
 
-def _cut(piece: bytes | memoryview) -> list[memoryview]:
+def _split(piece: bytes | memoryview) -> list[memoryview]:
     """Split a buffer into views that each fit in one message."""
-    most = values.MAX_PIECE_BYTES
-    return [memoryview(piece)[place : place + most] for place in range(0, len(piece), most)]
+    max_bytes = values.MAX_PIECE_BYTES
+    return [memoryview(piece)[place : place + max_bytes] for place in range(0, len(piece), max_bytes)]
 
 
-def _deleted(outcome: Deleted, change: str = "") -> messages.DeleteObjectResponse:
-    version_id = values.id_of(outcome.version_id)
+def _deleted(outcome: DeleteResult, change: str = "") -> messages.DeleteObjectResponse:
+    version_id = values.format_version_id(outcome.version_id)
     return messages.DeleteObjectResponse(version_id=version_id, delete_marker=outcome.delete_marker, change=change)
 
 

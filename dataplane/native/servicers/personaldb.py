@@ -7,27 +7,27 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any, Final
 
-from anvil.personaldb.format.entries import Kind, object_name, read_statement
+from anvil.personaldb.format.entries import EntryKind, object_name, read_statement
 from dataplane.errors import InvalidArgument, NoSuchKey
 from dataplane.native import object_messages as values
-from dataplane.native.authentication import Callers
-from dataplane.native.authorizer import Admitted, Authorizer, Wanted
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer
 from dataplane.native.v1 import personaldb_pb2 as messages
 from dataplane.native.v1 import personaldb_pb2_grpc as service
 from dataplane.personaldb.postgres.group_rows import StoredEntry
-from dataplane.personaldb.postgres.head_rows import Place
-from dataplane.personaldb.shared_group import Head
-from dataplane.watch.watches import PERMISSION_SECONDS, QUIET_SECONDS, Watches
+from dataplane.personaldb.postgres.head_rows import HeadPosition
+from dataplane.personaldb.shared_group import GroupHead
+from dataplane.watch.watches import HEARTBEAT_SECONDS, REAUTHORIZE_SECONDS, WatchManager
 
 _KINDS: Final = {
-    messages.CHANGESET: Kind.CHANGESET,
-    messages.SCHEMA: Kind.SCHEMA,
-    messages.SNAPSHOT: Kind.SNAPSHOT,
+    messages.CHANGESET: EntryKind.CHANGESET,
+    messages.SCHEMA: EntryKind.SCHEMA,
+    messages.SNAPSHOT: EntryKind.SNAPSHOT,
 }
 
 
 class PersonalDbServicer(service.PersonalDbServiceServicer):
-    def __init__(self, callers: Callers, authorizer: Authorizer, watches: Watches) -> None:
+    def __init__(self, callers: CallAuthenticator, authorizer: Authorizer, watches: WatchManager) -> None:
         self._callers = callers
         self._authorizer = authorizer
         self._watches = watches
@@ -65,15 +65,15 @@ class PersonalDbServicer(service.PersonalDbServiceServicer):
         async with self._admit("GetPersonalDb", request, context) as admitted:
             bucket, heads = admitted.bucket, admitted.shared_group.heads
             group = (await admitted.shared_group.head()).group
-        place, asked_at = Place(group.head_index, group.head_hash), time.monotonic()
+        position, authorized_at = HeadPosition(group.head_index, group.head_hash), time.monotonic()
         with self._watches.place(bucket):
             while True:
-                await context.write(messages.WatchPersonalDbResponse(index=place.index, hash=place.hash))
-                place = await heads.beyond(group.id, request.name, place.index, QUIET_SECONDS) or place
-                if time.monotonic() - asked_at >= PERMISSION_SECONDS:
+                await context.write(messages.WatchPersonalDbResponse(index=position.index, hash=position.hash))
+                position = await heads.beyond(group.id, request.name, position.index, HEARTBEAT_SECONDS) or position
+                if time.monotonic() - authorized_at >= REAUTHORIZE_SECONDS:
                     if (await self._head(request, context)).group.id != group.id:
                         raise NoSuchKey(request.name)
-                    asked_at = time.monotonic()
+                    authorized_at = time.monotonic()
 
     async def DeletePersonalDb(
         self, request: messages.DeletePersonalDbRequest, context: Any
@@ -82,19 +82,19 @@ class PersonalDbServicer(service.PersonalDbServiceServicer):
             await admitted.shared_group.delete()
         return messages.DeletePersonalDbResponse()
 
-    async def _head(self, request: Any, context: Any) -> Head:
+    async def _head(self, request: Any, context: Any) -> GroupHead:
         async with self._admit("GetPersonalDb", request, context) as admitted:
             return await admitted.shared_group.head()
 
     @asynccontextmanager
-    async def _admit(self, operation: str, request: Any, context: Any) -> AsyncIterator[Admitted]:
+    async def _admit(self, operation: str, request: Any, context: Any) -> AsyncIterator[AuthorizedCall]:
         values.require_key(request.name)
-        wanted = Wanted(await self._callers.caller(context), operation, request.bucket, request.name)
-        async with self._authorizer.admit(wanted) as admitted:
+        access = AccessRequest(await self._callers.caller(context), operation, request.bucket, request.name)
+        async with self._authorizer.admit(access) as admitted:
             yield admitted
 
 
-def _group(head: Head) -> messages.PersonalDb:
+def _group(head: GroupHead) -> messages.PersonalDb:
     group, keys = head
     message = messages.PersonalDb(
         id=group.uid, index=group.head_index, hash=group.head_hash, snapshot_index=group.snapshot_index or 0
@@ -107,8 +107,8 @@ def _group(head: Head) -> messages.PersonalDb:
 def _entry(group: str, entry: StoredEntry) -> messages.PersonalDbEntry:
     message = messages.PersonalDbEntry(statement=entry.statement, signature=entry.signature)
     if entry.payload is None:
-        said = read_statement(entry.statement)
-        message.payload_key = f"{group}/{object_name(said.kind, said.payload_hash)}"
+        statement = read_statement(entry.statement)
+        message.payload_key = f"{group}/{object_name(statement.kind, statement.payload_hash)}"
     else:
         message.payload = entry.payload
     return message

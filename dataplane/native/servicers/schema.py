@@ -7,21 +7,21 @@ from typing import Any
 from authzed.api.v1 import schema_service_pb2 as messages
 from authzed.api.v1 import schema_service_pb2_grpc as service
 
-from dataplane.access.actions import EVERYTHING, RELATION_READ, RELATION_SCHEMA
+from dataplane.access.actions import RELATION_READ, RELATION_SCHEMA, WILDCARD
 from dataplane.errors import NoSuchResource
-from dataplane.native.authentication import Callers
-from dataplane.native.relation_tokens import RelationTokens, write_token
-from dataplane.relations.port import Relations
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.relation_tokens import RelationTokens, encode_zed_token
+from dataplane.relations.port import RelationshipStore
 
 
 class SchemaServicer(service.SchemaServiceServicer):
-    def __init__(self, relations: Relations, callers: Callers) -> None:
+    def __init__(self, relations: RelationshipStore, callers: CallAuthenticator) -> None:
         self._relations = relations
         self._callers = callers
         self._tokens = RelationTokens(relations)
 
     async def ReadSchema(self, request: messages.ReadSchemaRequest, context: Any) -> messages.ReadSchemaResponse:
-        caller = await self._callers.require_relations(context, [(RELATION_READ, EVERYTHING)])
+        caller = await self._callers.require_relations(context, [(RELATION_READ, WILDCARD)])
         at = await self._tokens.now(caller.tenant_id)
         text = await self._relations.read_schema(caller.tenant_id)
         if not text:
@@ -29,6 +29,6 @@ class SchemaServicer(service.SchemaServiceServicer):
         return messages.ReadSchemaResponse(schema_text=text, read_at=at)
 
     async def WriteSchema(self, request: messages.WriteSchemaRequest, context: Any) -> messages.WriteSchemaResponse:
-        caller = await self._callers.require_relations(context, [(RELATION_SCHEMA, EVERYTHING)])
+        caller = await self._callers.require_relations(context, [(RELATION_SCHEMA, WILDCARD)])
         moment = await self._relations.write_schema(caller.tenant_id, request.schema, actor=caller.actor)
-        return messages.WriteSchemaResponse(written_at=write_token(moment))
+        return messages.WriteSchemaResponse(written_at=encode_zed_token(moment))

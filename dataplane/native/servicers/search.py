@@ -8,20 +8,20 @@ from google.protobuf.json_format import MessageToDict
 
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource, NoTextIndex
-from dataplane.native.authentication import Callers
-from dataplane.native.authorizer import Authorizer, Caller, Wanted
-from dataplane.native.object_messages import describe_object, page_size_of, read_token, write_token
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.authorizer import AccessRequest, Authorizer, NativeCaller
+from dataplane.native.object_messages import decode_page_token, describe_object, encode_page_token, page_size_of
 from dataplane.native.v1 import search_pb2 as messages
 from dataplane.native.v1 import search_pb2_grpc
 from dataplane.search.model.definition import IndexDefinition, parse_definition
 from dataplane.search.model.languages import DEFAULT_LANGUAGE
-from dataplane.search.model.object_fields import described
+from dataplane.search.model.object_fields import hit_document
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.query import DEFAULT_HITS, MAX_QUERY_BYTES, parse_query
 
 
 class SearchServicer(search_pb2_grpc.SearchServiceServicer):
-    def __init__(self, callers: Callers, authorizer: Authorizer) -> None:
+    def __init__(self, callers: CallAuthenticator, authorizer: Authorizer) -> None:
         self._callers = callers
         self._authorizer = authorizer
 
@@ -49,15 +49,15 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
             prefix=request.prefix,
         )
         caller = await self._callers.caller(context)
-        wanted = Wanted(caller, "SearchObjects", request.bucket, query={"prefix": request.prefix})
-        async with self._authorizer.admit(wanted) as admitted:
+        access = AccessRequest(caller, "SearchObjects", request.bucket, query={"prefix": request.prefix})
+        async with self._authorizer.admit(access) as admitted:
             page = await admitted.search(query)
         response = messages.SearchResponse(next_page_token=page.next_token or "", incomplete=page.incomplete)
         response.names_only = page.names_only
         for notice in page.notices:
             response.notices.add(code=notice.code, message=notice.message)
         for version in page.hits:
-            shown = described(version, with_tags=page.with_tags)
+            shown = hit_document(version, with_tags=page.with_tags)
             hit = response.hits.add(snippet=page.snippets.get(version.key, ""), tags=shown.get("tags"))
             hit.partial = page.partial.get(version.key, "")
             describe_object(hit.object, request.bucket, version)
@@ -81,14 +81,14 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
             }
         )
         caller = await self._callers.caller(context)
-        async with self._authorizer.admit(Wanted(caller, "PutSearchIndex", request.bucket)) as admitted:
+        async with self._authorizer.admit(AccessRequest(caller, "PutSearchIndex", request.bucket)) as admitted:
             searches = admitted.searches
             await searches.indexes.put(admitted.bucket, definition)
             return _message(admitted.bucket, await searches.index(admitted.bucket))
 
     async def GetIndex(self, request: messages.GetIndexRequest, context: Any) -> messages.Index:
         caller = await self._callers.caller(context)
-        async with self._authorizer.admit(Wanted(caller, "GetSearchIndex", request.bucket)) as admitted:
+        async with self._authorizer.admit(AccessRequest(caller, "GetSearchIndex", request.bucket)) as admitted:
             try:
                 index = await admitted.searches.index(admitted.bucket)
             except NoTextIndex:
@@ -102,28 +102,28 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
 
     async def ListIndexes(self, request: messages.ListIndexesRequest, context: Any) -> messages.ListIndexesResponse:
         caller = await self._callers.caller(context)
-        size, after = page_size_of(request.page_size), read_token(request.page_token)
-        async with self._authorizer.admit(Wanted(caller, "ListBuckets")) as admitted:
+        size, after = page_size_of(request.page_size), decode_page_token(request.page_token)
+        async with self._authorizer.admit(AccessRequest(caller, "ListBuckets")) as admitted:
             found = await admitted.list_buckets(prefix="", after=after, limit=size + 1)
             indexes = {index.bucket_id: index for index in await admitted.searches.indexes.all()}
         response = messages.ListIndexesResponse()
         for bucket in found[:size]:
-            if bucket.id in indexes and await self._may_know(caller, bucket):
+            if bucket.id in indexes and await self._may_get_index(caller, bucket):
                 response.indexes.append(_message(bucket, indexes[bucket.id]))
         if len(found) > size:
-            response.next_page_token = write_token(found[size - 1].name)
+            response.next_page_token = encode_page_token(found[size - 1].name)
         return response
 
-    async def _may_know(self, caller: Caller, bucket: BucketRecord) -> bool:
+    async def _may_get_index(self, caller: NativeCaller, bucket: BucketRecord) -> bool:
         try:
-            await self._authorizer.check(Wanted(caller, "GetSearchIndex", bucket.name))
+            await self._authorizer.check(AccessRequest(caller, "GetSearchIndex", bucket.name))
         except AccessDenied:
             return False
         return True
 
     async def DeleteIndex(self, request: messages.DeleteIndexRequest, context: Any) -> messages.DeleteIndexResponse:
         caller = await self._callers.caller(context)
-        async with self._authorizer.admit(Wanted(caller, "DeleteSearchIndex", request.bucket)) as admitted:
+        async with self._authorizer.admit(AccessRequest(caller, "DeleteSearchIndex", request.bucket)) as admitted:
             await admitted.searches.indexes.remove(admitted.bucket.id)
         return messages.DeleteIndexResponse()
 

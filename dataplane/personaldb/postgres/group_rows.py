@@ -17,12 +17,12 @@ from dataplane.contracts.values import BucketRecord, ObjectVersion
 from dataplane.errors import NoSuchKey
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, PERSONALDB_ENTRY, PERSONALDB_GROUP, statement
-from dataplane.metadata.versions.key_lock import hold_key
+from dataplane.metadata.versions.key_lock import lock_key
 from dataplane.personaldb.postgres.projection_rows import ProjectionRows
 
 PAGE_ENTRIES: Final = 1_000
 PAGE_BYTES: Final = 4 << 20
-_DELETED_AT_ONCE: Final = 1_000
+_DELETE_BATCH_SIZE: Final = 1_000
 
 CREATE = statement(
     f"""
@@ -77,13 +77,13 @@ PAGE = statement(
     ORDER BY index
     """
 )
-LET_GO = statement(
+MARK_DELETED = statement(
     f"""
     UPDATE {PERSONALDB_GROUP} SET bucket_id = NULL
     WHERE bucket_id = %(bucket_id)s::bigint AND name = %(name)s::text
     """
 )
-LIST_LET_GO = statement(f"SELECT id FROM {PERSONALDB_GROUP} WHERE bucket_id IS NULL LIMIT 10")
+LIST_DELETED = statement(f"SELECT id FROM {PERSONALDB_GROUP} WHERE bucket_id IS NULL LIMIT 10")
 DELETE_ENTRIES = statement(
     f"""
     DELETE FROM {PERSONALDB_ENTRY} WHERE group_id = %(group_id)s::bigint AND index IN (
@@ -96,7 +96,7 @@ DELETE = statement(f"DELETE FROM {PERSONALDB_GROUP} WHERE id = %(group_id)s::big
 
 
 @dataclass(frozen=True, slots=True)
-class Group:
+class PersonalDbGroup:
     id: int
     uid: str
     head_index: int
@@ -127,7 +127,7 @@ class PayloadObject:
 
     async def is_current(self, connection: Connection) -> bool:
         """Lock the key until the transaction ends, and return whether it still has this version."""
-        row = (await hold_key(connection, self.bucket, self.version.key)).current
+        row = (await lock_key(connection, self.bucket, self.version.key)).current
         return row is not None and (row.id, row.created) == (self.version.row_id, self.version.last_modified)
 
 
@@ -141,17 +141,17 @@ class GroupRows:
         new = {"bucket_id": bucket_id, "name": name, "uid": uid, "tables": json.dumps(tables)}
         return bool(await self._pool.execute(CREATE, new | _parameters(entry)))
 
-    async def find(self, bucket_id: int, name: str) -> Group:
+    async def find(self, bucket_id: int, name: str) -> PersonalDbGroup:
         """Return the group with this name. Raises `NoSuchKey` if there is none."""
         rows = await self._pool.read(FIND, {"bucket_id": bucket_id, "name": name})
         if not rows:
             raise NoSuchKey(name)
         number, uid, *rest = rows[0]
-        return Group(number, str(UUID(str(uid))), *rest)
+        return PersonalDbGroup(number, str(UUID(str(uid))), *rest)
 
     async def add(
         self,
-        group: Group,
+        group: PersonalDbGroup,
         index: int,
         previous: str,
         entry: StoredEntry,
@@ -175,17 +175,17 @@ class GroupRows:
 
         return await self._pool.transaction(add_if_current, what="an entry of a PersonalDB group")
 
-    async def page(self, group: Group, after: int, limit: int = PAGE_ENTRIES) -> list[StoredEntry]:
+    async def page(self, group: PersonalDbGroup, after: int, limit: int = PAGE_ENTRIES) -> list[StoredEntry]:
         """Return the entries that follow `after`, up to `PAGE_BYTES` of payload, but at least one if any exists."""
-        asked = {"group_id": group.id, "after": after, "limit": limit, "bytes": PAGE_BYTES}
-        return [_entry(row) for row in await self._pool.read(PAGE, asked)]
+        parameters = {"group_id": group.id, "after": after, "limit": limit, "bytes": PAGE_BYTES}
+        return [_entry(row) for row in await self._pool.read(PAGE, parameters)]
 
     async def delete(self, bucket_id: int, name: str) -> None:
         """Delete a group and its entries, and finish interrupted deletions. Raises `NoSuchKey` if there is none."""
-        if not await self._pool.execute(LET_GO, {"bucket_id": bucket_id, "name": name}):
+        if not await self._pool.execute(MARK_DELETED, {"bucket_id": bucket_id, "name": name}):
             raise NoSuchKey(name)
-        for (group_id,) in await self._pool.fetch(LIST_LET_GO, {}):
-            while await self._pool.execute(DELETE_ENTRIES, {"group_id": group_id, "limit": _DELETED_AT_ONCE}):
+        for (group_id,) in await self._pool.fetch(LIST_DELETED, {}):
+            while await self._pool.execute(DELETE_ENTRIES, {"group_id": group_id, "limit": _DELETE_BATCH_SIZE}):
                 pass
             await self._pool.execute(DELETE, {"group_id": group_id})
 

@@ -17,7 +17,7 @@ HEADS = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class HeadPosition:
     """The index and the hash of a group's last entry."""
 
     index: int
@@ -28,7 +28,7 @@ class HeadRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def places(self, group_ids: Collection[int]) -> Mapping[int, Place]:
+    async def places(self, group_ids: Collection[int]) -> Mapping[int, HeadPosition]:
         """Return the head of each group by ID. Deleted groups are omitted."""
         rows = await self._pool.read(HEADS, {"ids": list(group_ids)})
-        return {group_id: Place(index, head_hash) for group_id, index, head_hash in rows}
+        return {group_id: HeadPosition(index, head_hash) for group_id, index, head_hash in rows}

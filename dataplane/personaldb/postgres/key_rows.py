@@ -18,7 +18,7 @@ LIST = statement(f"SELECT name, public_key, server_key_id, sealed_key, revoked F
 
 
 @dataclass(frozen=True, slots=True)
-class StoredKey:
+class StoredSigningKey:
     name: str
     public_key: bytes
     server_key_id: str = field(repr=False)
@@ -26,11 +26,11 @@ class StoredKey:
     revoked: datetime | None = None
 
 
-class KeyRows:
+class SigningKeyRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def add(self, key: StoredKey) -> None:
+    async def add(self, key: StoredSigningKey) -> None:
         new = {
             "name": key.name,
             "public_key": key.public_key,
@@ -39,9 +39,9 @@ class KeyRows:
         }
         await self._pool.execute(ADD, new)
 
-    async def all(self) -> list[StoredKey]:
+    async def all(self) -> list[StoredSigningKey]:
         """Return all keys, oldest first."""
         return [
-            StoredKey(name, bytes(public_key), server_key_id, bytes(sealed_key), revoked)
+            StoredSigningKey(name, bytes(public_key), server_key_id, bytes(sealed_key), revoked)
             for name, public_key, server_key_id, sealed_key, revoked in await self._pool.read(LIST, {})
         ]

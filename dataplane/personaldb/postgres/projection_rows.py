@@ -9,7 +9,7 @@ from typing import Any, Final
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import PERSONALDB_ENTRY, PERSONALDB_GROUP, statement
 
-_AT_ONCE: Final = 100
+_BATCH_SIZE: Final = 100
 
 SET = statement(
     f"""
@@ -30,7 +30,7 @@ DUE = statement(
     SELECT bucket_id, name FROM {PERSONALDB_GROUP}
     WHERE projections IS NOT NULL AND projected_index < head_index AND bucket_id IS NOT NULL
         AND (projection_retry_at IS NULL OR projection_retry_at <= now())
-    ORDER BY id LIMIT {_AT_ONCE}
+    ORDER BY id LIMIT {_BATCH_SIZE}
     """
 )
 WITH_READERS = statement(
@@ -40,7 +40,7 @@ WITH_READERS = statement(
     ORDER BY id LIMIT %(limit)s::bigint
     """
 )
-REACH = statement(
+SAVE_PROGRESS = statement(
     f"""
     UPDATE {PERSONALDB_GROUP}
     SET projected_index = %(index)s::bigint, projection_fault = %(fault)s::text, projected_readers = %(readers)s::text
@@ -64,7 +64,7 @@ FIRST_MISSING = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class Projected:
+class ProjectionState:
     definition: dict[str, Any]
     index: int
     """The last entry that the files include, or 0 until they are written."""
@@ -83,10 +83,10 @@ class ProjectionRows:
         text = json.dumps(definition) if definition else None
         await self._pool.execute(SET, {"group_id": group_id, "definition": text, "mandate": json.dumps(mandate)})
 
-    async def get(self, group_id: int) -> Projected:
+    async def get(self, group_id: int) -> ProjectionState:
         for definition, index, fault, readers, mandate in await self._pool.read(GET, {"group_id": group_id}):
-            return Projected(definition or {}, index, fault, readers, mandate)
-        return Projected({}, 0)
+            return ProjectionState(definition or {}, index, fault, readers, mandate)
+        return ProjectionState({}, 0)
 
     async def due(self) -> list[tuple[int, str]]:
         """Return the bucket ID and name of groups whose projections are out of date."""
@@ -97,12 +97,12 @@ class ProjectionRows:
         rows = await self._pool.read(WITH_READERS, {"after": after, "limit": limit})
         return [(number, bucket_id, name) for number, bucket_id, name in rows]
 
-    async def reach(self, group_id: int, projected: Projected) -> None:
+    async def reach(self, group_id: int, projected: ProjectionState) -> None:
         """Record the progress of a group's projections, unless their definition has been replaced."""
         given = {"index": projected.index, "fault": projected.fault, "readers": projected.readers}
-        await self._pool.execute(REACH, {**_unchanged(group_id, projected), **given})
+        await self._pool.execute(SAVE_PROGRESS, {**_unchanged(group_id, projected), **given})
 
-    async def postpone(self, group_id: int, projected: Projected, fault: str, seconds: float) -> None:
+    async def postpone(self, group_id: int, projected: ProjectionState, fault: str, seconds: float) -> None:
         """Record why the files were refused, and leave them behind the group until they are tried again."""
         await self._pool.execute(POSTPONE, {**_unchanged(group_id, projected), "fault": fault, "seconds": seconds})
 
@@ -112,7 +112,7 @@ class ProjectionRows:
         return str(rows[0][0]) if rows else None
 
 
-def _unchanged(group_id: int, projected: Projected) -> dict[str, Any]:
+def _unchanged(group_id: int, projected: ProjectionState) -> dict[str, Any]:
     """Return the parameters that match the group only if it still has the definition of `projected`."""
     mandate = None if projected.mandate is None else json.dumps(projected.mandate)
     return {"group_id": group_id, "definition": json.dumps(projected.definition), "mandate": mandate}

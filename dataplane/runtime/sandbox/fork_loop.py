@@ -1,4 +1,4 @@
-"""Implements the fork server behind a `Nursery`, and the resource limits of the processes that it forks."""
+"""Implements the fork server behind a `ForkServer`, and the resource limits of the processes that it forks."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Final, NoReturn
 MAX_OPEN_FILES: Final = 64
 
 
-def fork_for_each(serve: Callable[[socket.socket], NoReturn]) -> None:
+def run_fork_server(serve: Callable[[socket.socket], NoReturn]) -> None:
     """Fork a child that runs `serve` for each task, until standard input is closed.
 
     Standard input is a socket. Each message on it carries the file descriptor of one task's socket.
@@ -32,14 +32,14 @@ def fork_for_each(serve: Callable[[socket.socket], NoReturn]) -> None:
         os.close(descriptors[0])
 
 
-def keep_within(*, memory_bytes: int, cpu_seconds: int) -> None:
+def set_resource_limits(*, memory_bytes: int, cpu_seconds: int) -> None:
     """Set this process's resource limits, and lower its priority. `memory_bytes` limits its writable memory."""
     os.nice(5)
-    for what, most in (
+    for kind, limit in (
         (resource.RLIMIT_DATA, memory_bytes),
         (resource.RLIMIT_CPU, cpu_seconds),
         (resource.RLIMIT_NOFILE, MAX_OPEN_FILES),
         (resource.RLIMIT_FSIZE, 0),
         (resource.RLIMIT_CORE, 0),
     ):
-        resource.setrlimit(what, (most, most))
+        resource.setrlimit(kind, (limit, limit))

@@ -19,8 +19,8 @@ logger = logging.getLogger(__name__)
 _ROOT: Final = Path(__file__).parents[3]
 
 
-class Nursery:
-    """A handle on a fork server, which is started for the first task. `module` must run `forking.fork_for_each`."""
+class ForkServer:
+    """A handle on a fork server, which is started for the first task. `module` must run `forking.run_fork_server`."""
 
     def __init__(self, module: str) -> None:
         self._module = module

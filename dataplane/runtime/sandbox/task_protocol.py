@@ -1,4 +1,4 @@
-"""Implements both sides of the protocol for `Nursery` tasks that receive bytes and return bytes."""
+"""Implements both sides of the protocol for `ForkServer` tasks that receive bytes and return bytes."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from dataclasses import asdict, dataclass
 from typing import Any, Final, NoReturn
 
-from dataplane.runtime.sandbox.fork_loop import keep_within
-from dataplane.runtime.sandbox.fork_server import Nursery
+from dataplane.runtime.sandbox.fork_loop import set_resource_limits
+from dataplane.runtime.sandbox.fork_server import ForkServer
 
 WALL_SECONDS: Final = 300
 """The wall-clock limit of a task, in case a library hangs. It is generous because the machine may be busy."""
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
+class TaskLimits:
     """The memory and CPU limits of one task."""
 
     memory_bytes: int = 1 << 30
@@ -28,13 +28,13 @@ class Limits:
         return f"{self.memory_bytes >> 20:,} MiB of memory or {self.cpu_seconds} s of CPU time"
 
 
-async def ask(
-    nursery: Nursery,
+async def run_task(
+    nursery: ForkServer,
     task: Mapping[str, Any],
     size: int,
     pieces: AsyncIterator[bytes | memoryview],
     *,
-    limits: Limits,
+    limits: TaskLimits,
     most: int,
 ) -> bytes:
     """Run a task in a forked process, and return its response.
@@ -49,20 +49,20 @@ async def ask(
             async for piece in pieces:
                 writer.write(piece)
                 await writer.drain()
-            return await _answer(reader, most)
+            return await _read_response(reader, most)
     except (ConnectionError, TimeoutError):
         return b""
     finally:
         writer.transport.abort()
 
 
-async def _answer(reader: asyncio.StreamReader, most: int) -> bytes:
-    answer = bytearray()
+async def _read_response(reader: asyncio.StreamReader, most: int) -> bytes:
+    response = bytearray()
     while piece := await reader.read(1 << 16):
-        answer += piece
-        if len(answer) > most:
+        response += piece
+        if len(response) > most:
             return b""
-    return bytes(answer)
+    return bytes(response)
 
 
 def serve(connection: socket.socket, answer: Callable[[dict[str, Any], bytes], bytes]) -> NoReturn:
@@ -70,7 +70,7 @@ def serve(connection: socket.socket, answer: Callable[[dict[str, Any], bytes], b
     try:
         with connection, connection.makefile("rwb") as file:
             task = json.loads(file.readline())
-            keep_within(memory_bytes=task["memory_bytes"], cpu_seconds=task["cpu_seconds"])
+            set_resource_limits(memory_bytes=task["memory_bytes"], cpu_seconds=task["cpu_seconds"])
             file.write(answer(task, file.read(task["size"])))
     finally:
         os._exit(0)  # Do not wait for library threads.

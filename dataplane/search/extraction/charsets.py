@@ -33,7 +33,7 @@ _CHARACTER_SETS: Final = frozenset(
     if not name.endswith(("_codec", "rot_13", "mbcs", "ascii"))
 )
 """The codecs that a charset label may select. Python also has codecs that are not character sets, such as zlib."""
-_INTENDED: Final = {
+_ENCODING_OVERRIDES: Final = {
     "latin_1": "cp1252",
     "iso8859_9": "cp1254",
     "iso_8859_8_i": "iso8859_8",
@@ -112,7 +112,7 @@ def _declared(head: bytes, content_type: str) -> Iterator[str]:
     for label in (*_PARAMETER.findall(content_type)[:1], *map(bytes.decode, _DECLARATION.findall(head)[:1])):
         name = normalize_encoding(label.lower().removeprefix("x-"))
         name = aliases.aliases.get(name, name)
-        if (name := _INTENDED.get(name, name)) in _CHARACTER_SETS:
+        if (name := _ENCODING_OVERRIDES.get(name, name)) in _CHARACTER_SETS:
             yield name
 
 

@@ -10,10 +10,10 @@ from typing import Final
 from olefile import OleFileIO
 
 from dataplane.search.extraction.charsets import decode
-from dataplane.search.extraction.file_kinds import Label, binary
+from dataplane.search.extraction.file_kinds import FileLabel, binary_error
 from dataplane.search.extraction.mail import ReadAttachment
-from dataplane.search.extraction.results import NoText, Pieces, damaged, encrypted
-from dataplane.search.model.texts import Reason
+from dataplane.search.extraction.results import ExtractionError, TextPieces, damaged_error, encrypted_error
+from dataplane.search.model.texts import MissingTextReason
 
 WORD: Final = "application/msword"
 OUTLOOK: Final = "application/vnd.ms-outlook"
@@ -39,15 +39,15 @@ _MESSAGE_TEXTS: Final = ("0037", "0C1A", "0E04", "1000")
 _HTML_BODY: Final = f"{_PROPERTY}10130102"
 
 
-def compound_format(data: bytes, label: Label) -> str:
-    """Return the media type. Raise `NoText` if the file is encrypted, damaged or not a document."""
+def compound_format(data: bytes, label: FileLabel) -> str:
+    """Return the media type. Raise `ExtractionError` if the file is encrypted, damaged or not a document."""
     with _open(io.BytesIO(data)) as file:
         if file.exists("EncryptedPackage") or file.exists("EncryptedSummary"):
-            raise encrypted()
+            raise encrypted_error()
         for stream, media_type in _STREAMS.items():
             if file.exists(stream):
                 return media_type
-    raise damaged() if label.says_document else binary()
+    raise damaged_error() if label.suggests_document else binary_error()
 
 
 def with_all_stories(data: bytes) -> bytes:
@@ -59,9 +59,11 @@ def with_all_stories(data: bytes) -> bytes:
     with _open(buffer) as file:
         stream = bytearray(file.openstream(_WORD_STREAM).read())
         if struct.unpack_from("<H", stream, _WORD_FLAGS_OFFSET)[0] & _WORD_ENCRYPTED:
-            raise encrypted()
+            raise encrypted_error()
         if stream.startswith(_WORD_95):
-            raise NoText(Reason.UNSUPPORTED, "it is in the format of Word 6 or 95; save it as .docx to search it")
+            raise ExtractionError(
+                MissingTextReason.UNSUPPORTED, "it is in the format of Word 6 or 95; save it as .docx to search it"
+            )
         body, *others = _STORY_LENGTHS.unpack_from(stream, _STORY_LENGTHS_OFFSET)
         if not stream.startswith(_WORD_97) or not 0 < sum(others) < len(stream):
             return data
@@ -70,7 +72,7 @@ def with_all_stories(data: bytes) -> bytes:
         return buffer.getvalue()
 
 
-def read_outlook_attachments(data: bytes, read_attachment: ReadAttachment) -> Pieces:
+def read_outlook_attachments(data: bytes, read_attachment: ReadAttachment) -> TextPieces:
     """Yield the names and texts of attached files, and the texts of attached messages."""
     with _open(io.BytesIO(data)) as file:
         for storage in map("/".join, file.listdir(streams=False, storages=True)):
@@ -79,11 +81,11 @@ def read_outlook_attachments(data: bytes, read_attachment: ReadAttachment) -> Pi
             if file.exists(path := f"{storage}/{_ATTACHMENT_DATA}"):
                 name = next(filter(None, (_string(file, storage, each) for each in _FILE_NAMES)), "")
                 yield f"\n{name}\n"
-                yield from read_attachment(file.openstream(path).read(), Label(name))
+                yield from read_attachment(file.openstream(path).read(), FileLabel(name))
                 continue
             yield from (f"\n{text}\n" for each in _MESSAGE_TEXTS if (text := _string(file, storage, each)))
             if file.exists(path := f"{storage}/{_HTML_BODY}"):
-                yield from read_attachment(file.openstream(path).read(), Label("", "text/html"))
+                yield from read_attachment(file.openstream(path).read(), FileLabel("", "text/html"))
 
 
 def _string(file: OleFileIO, storage: str, identifier: str) -> str:
@@ -97,4 +99,4 @@ def _open(buffer: io.BytesIO) -> OleFileIO:
     try:
         return OleFileIO(buffer)
     except Exception as error:  # olefile raises many types for broken files.
-        raise damaged() from error
+        raise damaged_error() from error

@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from dataplane.search.extraction.charsets import is_text
-from dataplane.search.extraction.results import NoText
-from dataplane.search.model.texts import Reason
+from dataplane.search.extraction.results import ExtractionError
+from dataplane.search.model.texts import MissingTextReason
 
 HEAD_BYTES: Final = 8 << 10
 """The number of leading bytes from which the kind of a file is determined."""
@@ -52,7 +52,7 @@ _TEXT_EXTENSIONS: Final = re.compile(r"txt|md|rst|log|[ct]sv|jsonl?|xml|html?|em
 _PICTURE_EXTENSIONS: Final = re.compile(r"jpe?g|png|gif|tiff?|webp|bmp|heic|avif")
 
 
-class Label(NamedTuple):
+class FileLabel(NamedTuple):
     """The name and content type with which a file was uploaded."""
 
     name: str = ""
@@ -68,53 +68,57 @@ class Label(NamedTuple):
         return self.content_type.partition(";")[0].strip().lower()
 
     @property
-    def says_document(self) -> bool:
+    def suggests_document(self) -> bool:
         return bool(_DOCUMENT_EXTENSIONS.fullmatch(self.extension) or _DOCUMENT_TYPES.fullmatch(self.media_type))
 
     @property
-    def says_text(self) -> bool:
+    def suggests_text(self) -> bool:
         return self.media_type.startswith("text/") or bool(_TEXT_EXTENSIONS.fullmatch(self.extension))
 
     @property
-    def says_picture(self) -> bool:
+    def suggests_picture(self) -> bool:
         is_raster = self.media_type.startswith("image/") and not self.media_type.endswith("+xml")
         return is_raster or bool(_PICTURE_EXTENSIONS.fullmatch(self.extension))
 
 
-def kind_of(data: bytes, label: Label) -> FileKind:
-    """Return the kind of the file that begins with `data`. Raise `NoText` if no reader exists for it."""
+def detect_kind(data: bytes, label: FileLabel) -> FileKind:
+    """Return the kind of the file that begins with `data`. Raise `ExtractionError` if no reader exists for it."""
     head = data[:HEAD_BYTES]
     for kind, signature in _SIGNATURES.items():
         if signature.match(head):
             return kind
     if _ARCHIVE.match(head):
-        if head.startswith(b"PK") and (label.says_document or not label.extension or _PACKAGE_PART.search(head)):
+        if head.startswith(b"PK") and (label.suggests_document or not label.extension or _PACKAGE_PART.search(head)):
             return FileKind.PACKAGE
-        raise archive()
-    textual = is_text(head, label.content_type, expected=label.says_text)
-    if (label.says_document or not textual) and b"%PDF-" in head[:_PDF_OFFSET_BYTES]:
+        raise archive_error()
+    textual = is_text(head, label.content_type, expected=label.suggests_text)
+    if (label.suggests_document or not textual) and b"%PDF-" in head[:_PDF_OFFSET_BYTES]:
         return FileKind.PDF
     if textual:
         return FileKind.EMAIL if _is_email(head, label) else FileKind.TEXT
-    if label.says_document or label.says_text:
-        raise NoText(Reason.DAMAGED, "its content is not what its name or content type says; check that it opens")
-    raise picture() if label.says_picture else binary()
+    if label.suggests_document or label.suggests_text:
+        raise ExtractionError(
+            MissingTextReason.DAMAGED, "its content is not what its name or content type says; check that it opens"
+        )
+    raise picture_error() if label.suggests_picture else binary_error()
 
 
-def _is_email(head: bytes, label: Label) -> bool:
+def _is_email(head: bytes, label: FileLabel) -> bool:
     if (headers := _MAIL_HEADERS.match(head.removeprefix(b"\xef\xbb\xbf"))) is None:
         return False
-    is_labelled = label.extension in ("eml", "mbox") or label.media_type in ("message/rfc822", "application/mbox")
-    return is_labelled or bool(_TRANSPORT_HEADER.search(headers[0]))
+    is_labeled = label.extension in ("eml", "mbox") or label.media_type in ("message/rfc822", "application/mbox")
+    return is_labeled or bool(_TRANSPORT_HEADER.search(headers[0]))
 
 
-def archive() -> NoText:
-    return NoText(Reason.UNSUPPORTED, "it is an archive or a compressed file; upload it unpacked to search it")
+def archive_error() -> ExtractionError:
+    return ExtractionError(
+        MissingTextReason.UNSUPPORTED, "it is an archive or a compressed file; upload it unpacked to search it"
+    )
 
 
-def binary() -> NoText:
-    return NoText(Reason.BINARY, "it is not a text file or a document")
+def binary_error() -> ExtractionError:
+    return ExtractionError(MissingTextReason.BINARY, "it is not a text file or a document")
 
 
-def picture() -> NoText:
-    return NoText(Reason.PICTURE, "it is a picture, and text in pictures is not recognised")
+def picture_error() -> ExtractionError:
+    return ExtractionError(MissingTextReason.PICTURE, "it is a picture, and text in pictures is not recognised")

@@ -12,11 +12,11 @@ from email.policy import EmailPolicy
 from typing import Final, TypeAlias
 
 from dataplane.search.extraction.charsets import decode
-from dataplane.search.extraction.file_kinds import Label
-from dataplane.search.extraction.results import Pieces, encrypted, guarded
+from dataplane.search.extraction.file_kinds import FileLabel
+from dataplane.search.extraction.results import TextPieces, encrypted_error, errors_as_gaps
 from dataplane.search.extraction.text_files import read_text
 
-ReadAttachment: TypeAlias = Callable[[bytes, Label], Pieces]
+ReadAttachment: TypeAlias = Callable[[bytes, FileLabel], TextPieces]
 
 _HEADERS: Final = ("subject", "from", "to", "cc", "bcc", "reply-to", "date", "message-id")
 _MBOX_SEPARATOR: Final = re.compile(rb"^From \S+ .*\d:\d\d.*+\n(?=[\w-]+:)", re.MULTILINE)
@@ -25,14 +25,14 @@ _UNSTRUCTURED: Final = HeaderRegistry(use_default_map=False)
 _POLICY: Final = EmailPolicy(header_factory=_UNSTRUCTURED)
 
 
-def read_mail(data: bytes, read_attachment: ReadAttachment) -> Pieces:
+def read_mail(data: bytes, read_attachment: ReadAttachment) -> TextPieces:
     data = data.removeprefix(b"\xef\xbb\xbf")
     for source in filter(None, _MBOX_SEPARATOR.split(data) if data.startswith(b"From ") else [data]):
-        yield from guarded(_read_part(email.message_from_bytes(source, policy=_POLICY), read_attachment))
+        yield from errors_as_gaps(_read_part(email.message_from_bytes(source, policy=_POLICY), read_attachment))
 
 
-def _read_part(part: Message, read_attachment: ReadAttachment) -> Pieces:
-    label = Label(part.get_filename(""), f"{part.get_content_type()}; charset={part.get_content_charset('')}")
+def _read_part(part: Message, read_attachment: ReadAttachment) -> TextPieces:
+    label = FileLabel(part.get_filename(""), f"{part.get_content_type()}; charset={part.get_content_charset('')}")
     for name, raw in part.raw_items():
         if name.lower() in _HEADERS:
             value, _ = decode(raw.encode(errors="surrogateescape"), label.content_type, whole=True)
@@ -40,7 +40,7 @@ def _read_part(part: Message, read_attachment: ReadAttachment) -> Pieces:
     if label.name:
         yield f"{label.name}\n"
     if label.media_type == "multipart/encrypted" or part.get_param("smime-type") == "enveloped-data":
-        yield encrypted().gap
+        yield encrypted_error().gap
     elif isinstance(body := part.get_payload(decode=True), bytes):
         is_body = not label.name and part.get_content_maintype() in ("text", "multipart")
         yield from read_text(body, label) if is_body else read_attachment(body, label)
@@ -53,4 +53,4 @@ def _read_part(part: Message, read_attachment: ReadAttachment) -> Pieces:
             if is_encoded and not child.keys():
                 yield from read_attachment(base64.b64decode(str(child.get_payload())), label)
             else:
-                yield from guarded(_read_part(child, read_attachment))
+                yield from errors_as_gaps(_read_part(child, read_attachment))

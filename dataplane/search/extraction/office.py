@@ -14,12 +14,19 @@ from dataplane.search.extraction.compound_files import (
     read_outlook_attachments,
     with_all_stories,
 )
-from dataplane.search.extraction.file_kinds import FileKind, Label
+from dataplane.search.extraction.file_kinds import FileKind, FileLabel
 from dataplane.search.extraction.mail import ReadAttachment
 from dataplane.search.extraction.office_xml import read_xml_parts
 from dataplane.search.extraction.packages import PARAGRAPH_FORMATS, open_package, package_format
-from dataplane.search.extraction.results import SPLIT_ADVICE, Gap, NoText, Pieces, damaged, encrypted
-from dataplane.search.model.texts import Reason
+from dataplane.search.extraction.results import (
+    SPLIT_ADVICE,
+    ExtractionError,
+    ExtractionGap,
+    TextPieces,
+    damaged_error,
+    encrypted_error,
+)
+from dataplane.search.model.texts import MissingTextReason
 
 _CONFIGURATION: Final = kreuzberg.ExtractionConfig(use_cache=False, enable_quality_processing=False)
 # kreuzberg must not open attachments: for a PDF, it would load a library from the shared temporary directory.
@@ -27,7 +34,7 @@ _CONFIGURATION.max_archive_depth = 0
 _EMBEDDED: Final = re.compile(r"(?:word|ppt|xl)/(?:embeddings/[^/]+|[^/]+\.(?:mht|x?html?|rtf|docx))")
 
 
-def read_office(data: bytes, kind: FileKind, label: Label, read_attachment: ReadAttachment) -> Pieces:
+def read_office(data: bytes, kind: FileKind, label: FileLabel, read_attachment: ReadAttachment) -> TextPieces:
     if kind is FileKind.PACKAGE:
         yield from _read_package(data, read_attachment)
         return
@@ -37,7 +44,7 @@ def read_office(data: bytes, kind: FileKind, label: Label, read_attachment: Read
         yield from read_outlook_attachments(data, read_attachment)
 
 
-def _read_package(data: bytes, read_attachment: ReadAttachment) -> Pieces:
+def _read_package(data: bytes, read_attachment: ReadAttachment) -> TextPieces:
     with open_package(data) as package:
         media_type = package_format(package)
         if not media_type.startswith(PARAGRAPH_FORMATS):
@@ -45,10 +52,10 @@ def _read_package(data: bytes, read_attachment: ReadAttachment) -> Pieces:
         yield from read_xml_parts(package)
         for name in filter(_EMBEDDED.fullmatch, package.namelist()):
             yield "\n"
-            yield from read_attachment(package.read(name), Label(name))
+            yield from read_attachment(package.read(name), FileLabel(name))
 
 
-def _convert(data: bytes, media_type: str) -> Pieces:
+def _convert(data: bytes, media_type: str) -> TextPieces:
     try:
         result = kreuzberg.extract_bytes_sync(data, media_type, _CONFIGURATION)
     except MemoryError:
@@ -56,11 +63,13 @@ def _convert(data: bytes, media_type: str) -> Pieces:
     except BaseException as error:  # A Rust panic is not an `Exception`.
         message = str(error).lower()
         if "password" in message or "encrypted" in message:
-            raise encrypted() from error
+            raise encrypted_error() from error
         if "limit exceeded" in message:
-            raise NoText(Reason.TOO_LARGE, f"it is too large when unpacked; {SPLIT_ADVICE}") from error
-        raise damaged() from error
+            raise ExtractionError(
+                MissingTextReason.TOO_LARGE, f"it is too large when unpacked; {SPLIT_ADVICE}"
+            ) from error
+        raise damaged_error() from error
     yield result.content
     yield "\n"
     for warning in result.processing_warnings:
-        yield Gap(Reason.DAMAGED, f"a part of it could not be read ({warning.message})")
+        yield ExtractionGap(MissingTextReason.DAMAGED, f"a part of it could not be read ({warning.message})")

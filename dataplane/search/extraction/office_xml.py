@@ -12,7 +12,7 @@ from typing import IO, Final
 from xml.parsers import expat
 from zipfile import ZipFile
 
-from dataplane.search.extraction.results import Pieces, damaged, guarded
+from dataplane.search.extraction.results import TextPieces, damaged_error, errors_as_gaps
 
 _CHUNK_BYTES: Final = 64 << 10
 _PARTS: Final = re.compile(
@@ -41,12 +41,12 @@ _OFFICE_TEXT: Final = frozenset(("t", "text", "v"))
 """The elements that hold text in Office files. The others contain field codes, deleted text or layout."""
 
 
-def read_xml_parts(package: ZipFile) -> Pieces:
+def read_xml_parts(package: ZipFile) -> TextPieces:
     """Yield the body, then headers, footers, notes, comments and diagrams. Excel's cells are not included."""
     parts = [found for name in set(package.namelist()) if (found := _PARTS.fullmatch(name))]
     for part in sorted(parts, key=lambda found: (not found["body"], len(found[0]), found[0])):
         with package.open(part[0]) as file:
-            yield from guarded(read_paragraphs(file, is_office=part[0].startswith(("word/", "ppt/", "xl/"))))
+            yield from errors_as_gaps(read_paragraphs(file, is_office=part[0].startswith(("word/", "ppt/", "xl/"))))
 
 
 def read_paragraphs(file: IO[bytes], *, is_office: bool) -> Iterator[str]:
@@ -63,7 +63,7 @@ def read_paragraphs(file: IO[bytes], *, is_office: bool) -> Iterator[str]:
         parser.Parse(b"", True)
     except (expat.ExpatError, LookupError, ValueError) as error:  # The last two come from unknown encodings.
         yield paragraphs.take()
-        raise damaged() from error
+        raise damaged_error() from error
     yield paragraphs.take()
 
 

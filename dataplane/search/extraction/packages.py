@@ -1,6 +1,7 @@
 """Identifies the media type of a ZIP container by its contents.
 
-The functions raise `NoText` for a container that is encrypted, damaged, too large when unpacked, or not a document.
+The functions raise `ExtractionError` for a container that is encrypted, damaged, too large when unpacked, or not a
+document.
 """
 
 from __future__ import annotations
@@ -10,9 +11,9 @@ from collections.abc import Mapping
 from typing import Final
 from zipfile import ZipFile
 
-from dataplane.search.extraction.file_kinds import archive
-from dataplane.search.extraction.results import SPLIT_ADVICE, NoText, damaged, encrypted
-from dataplane.search.model.texts import Reason
+from dataplane.search.extraction.file_kinds import archive_error
+from dataplane.search.extraction.results import SPLIT_ADVICE, ExtractionError, damaged_error, encrypted_error
+from dataplane.search.model.texts import MissingTextReason
 
 MAX_UNPACKED_BYTES: Final = 512 << 20
 MAX_MEMBERS: Final = 50_000
@@ -35,7 +36,7 @@ def open_package(data: bytes) -> ZipFile:
     try:
         return ZipFile(io.BytesIO(data))
     except Exception as error:  # zipfile raises many types for broken archives.
-        raise damaged() from error
+        raise damaged_error() from error
 
 
 def package_format(package: ZipFile) -> str:
@@ -44,14 +45,14 @@ def package_format(package: ZipFile) -> str:
     if unpacked > MAX_UNPACKED_BYTES or len(members) > MAX_MEMBERS:
         size = f"it unpacks to {unpacked >> 20:,} MiB in {len(members):,} parts"
         limit = f"the limit is {MAX_UNPACKED_BYTES >> 20} MiB in {MAX_MEMBERS:,} parts"
-        raise NoText(Reason.TOO_LARGE, f"{size}, and {limit}; {SPLIT_ADVICE}")
+        raise ExtractionError(MissingTextReason.TOO_LARGE, f"{size}, and {limit}; {SPLIT_ADVICE}")
     names = {each.filename for each in members}
     if any(each.flag_bits & 1 for each in members):
-        raise encrypted()
+        raise encrypted_error()
     if "mimetype" in names:
         declared = _head(package, "mimetype", 128).decode("ascii", "replace").strip()
         if declared.startswith(_OPEN_DOCUMENT) and b"encryption-data" in _head(package, _MANIFEST, _MANIFEST_BYTES):
-            raise encrypted()
+            raise encrypted_error()
         if declared.startswith((_OPEN_DOCUMENT, _EPUB)):
             return declared
     if "xl/workbook.bin" in names:
@@ -59,7 +60,7 @@ def package_format(package: ZipFile) -> str:
     for folder, media_type in _FOLDERS.items():
         if any(name.startswith(folder) for name in names):
             return media_type
-    raise archive()
+    raise archive_error()
 
 
 def _head(package: ZipFile, name: str, size: int) -> bytes:
@@ -67,4 +68,4 @@ def _head(package: ZipFile, name: str, size: int) -> bytes:
         with package.open(name) as file:
             return file.read(size)
     except Exception as error:  # Each decompressor has its own exception types.
-        raise damaged() from error
+        raise damaged_error() from error

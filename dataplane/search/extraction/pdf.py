@@ -10,32 +10,32 @@ from typing import Final
 import pypdfium2
 from pypdfium2 import raw
 
-from dataplane.search.extraction.file_kinds import Label
+from dataplane.search.extraction.file_kinds import FileLabel
 from dataplane.search.extraction.hyphenation import Dehyphenator
 from dataplane.search.extraction.mail import ReadAttachment
-from dataplane.search.extraction.results import Gap, Pieces, damaged, encrypted
-from dataplane.search.model.texts import Reason
+from dataplane.search.extraction.results import ExtractionGap, TextPieces, damaged_error, encrypted_error
+from dataplane.search.model.texts import MissingTextReason
 
 _BOOK_PAGES: Final = 20
 """The page count from which a first page without text is treated as a cover picture instead of a scan."""
 _OCR_ADVICE: Final = "run text recognition (OCR) on it and upload it again"
 
 
-def read_pdf(data: bytes, read_attachment: ReadAttachment) -> Pieces:
+def read_pdf(data: bytes, read_attachment: ReadAttachment) -> TextPieces:
     try:
         document = pypdfium2.PdfDocument(data)
     except pypdfium2.PdfiumError as error:
         is_locked = error.err_code in (raw.FPDF_ERR_PASSWORD, raw.FPDF_ERR_SECURITY)
-        raise (encrypted() if is_locked else damaged()) from error
+        raise (encrypted_error() if is_locked else damaged_error()) from error
     with closing(document):
         yield from _read_pages(document)
         for index in range(document.count_attachments()):
             attachment = document.get_attachment(index)
             yield f"\n{attachment.get_name()}\n"
-            yield from read_attachment(bytes(attachment.get_data()), Label(attachment.get_name()))
+            yield from read_attachment(bytes(attachment.get_data()), FileLabel(attachment.get_name()))
 
 
-def _read_pages(document: pypdfium2.PdfDocument) -> Pieces:
+def _read_pages(document: pypdfium2.PdfDocument) -> TextPieces:
     dehyphenator = Dehyphenator()
     scanned = 0
     has_text = has_drawings = False
@@ -52,12 +52,15 @@ def _read_pages(document: pypdfium2.PdfDocument) -> Pieces:
                     has_drawings |= raw.FPDF_PAGEOBJ_PATH in types
                 yield "\n".join((dehyphenator.restore(text), *_annotations(page), ""))
         except pypdfium2.PdfiumError:
-            yield Gap(Reason.DAMAGED, f"page {index + 1:,} is damaged")
+            yield ExtractionGap(MissingTextReason.DAMAGED, f"page {index + 1:,} is damaged")
     yield "\n".join(dict.fromkeys(dehyphenator.alternatives))
     if not has_text and (scanned or has_drawings):
-        yield Gap(Reason.SCANNED, f"it seems to be a scan; {_OCR_ADVICE}")
+        yield ExtractionGap(MissingTextReason.SCANNED, f"it seems to be a scan; {_OCR_ADVICE}")
     elif scanned:
-        yield Gap(Reason.SCANNED, f"it has only pictures on {scanned:,} of its {len(document):,} pages; {_OCR_ADVICE}")
+        yield ExtractionGap(
+            MissingTextReason.SCANNED,
+            f"it has only pictures on {scanned:,} of its {len(document):,} pages; {_OCR_ADVICE}",
+        )
 
 
 def _annotations(page: pypdfium2.PdfPage) -> Iterator[str]:

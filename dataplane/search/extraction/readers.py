@@ -5,11 +5,11 @@ from __future__ import annotations
 from functools import partial
 
 from dataplane.search.extraction.extractor import HAS_LIBRARIES, MAX_FILE_BYTES, MAX_NESTING, require_reader
-from dataplane.search.extraction.file_kinds import FileKind, Label, kind_of
+from dataplane.search.extraction.file_kinds import FileKind, FileLabel, detect_kind
 from dataplane.search.extraction.mail import read_mail
-from dataplane.search.extraction.results import SPLIT_ADVICE, Gap, Pieces, guarded
+from dataplane.search.extraction.results import SPLIT_ADVICE, ExtractionGap, TextPieces, errors_as_gaps
 from dataplane.search.extraction.text_files import read_text
-from dataplane.search.model.texts import Reason
+from dataplane.search.model.texts import MissingTextReason
 
 if HAS_LIBRARIES:
     from dataplane.search.extraction.office import read_office
@@ -17,8 +17,8 @@ if HAS_LIBRARIES:
     from dataplane.search.extraction.pictures import read_picture
 
 
-def read_file(data: bytes, label: Label, *, whole: bool = True, depth: int = 0) -> Pieces:
-    kind = kind_of(data, label)
+def read_file(data: bytes, label: FileLabel, *, whole: bool = True, depth: int = 0) -> TextPieces:
+    kind = detect_kind(data, label)
     require_reader(kind)
     read_attachment = partial(_read_attachment, depth=depth + 1)
     if kind is FileKind.TEXT:
@@ -32,17 +32,21 @@ def read_file(data: bytes, label: Label, *, whole: bool = True, depth: int = 0) 
     else:
         yield from read_office(data, kind, label, read_attachment)
     if not whole and kind is not FileKind.PICTURE:
-        yield Gap(Reason.TOO_LARGE, f"only its first {MAX_FILE_BYTES >> 20} MiB were read; {SPLIT_ADVICE}")
+        yield ExtractionGap(
+            MissingTextReason.TOO_LARGE, f"only its first {MAX_FILE_BYTES >> 20} MiB were read; {SPLIT_ADVICE}"
+        )
 
 
-def _read_attachment(data: bytes, label: Label, *, depth: int) -> Pieces:
+def _read_attachment(data: bytes, label: FileLabel, *, depth: int) -> TextPieces:
     """Yield the text of an attachment. One that normally has none, such as a logo, leaves no gap."""
     name = f"attachment {(label.name or label.media_type)[:100]!r}"
     if depth > MAX_NESTING:
-        yield Gap(Reason.TOO_LARGE, f"{name} is nested more than {MAX_NESTING} levels deep; upload it separately")
+        yield ExtractionGap(
+            MissingTextReason.TOO_LARGE, f"{name} is nested more than {MAX_NESTING} levels deep; upload it separately"
+        )
         return
-    for piece in guarded(read_file(data, label, depth=depth)):
+    for piece in errors_as_gaps(read_file(data, label, depth=depth)):
         if isinstance(piece, str):
             yield piece
         elif piece.reason.is_failure:
-            yield Gap(piece.reason, f"{name}: {piece.detail}")
+            yield ExtractionGap(piece.reason, f"{name}: {piece.detail}")

@@ -1,6 +1,7 @@
 """What the readers of file formats produce, and how it is collected into one bounded text.
 
-A reader yields pieces of text, and a `Gap` for anything that it leaves out. It raises `NoText` if it cannot go on.
+A reader yields pieces of text, and a `ExtractionGap` for anything that it leaves out. It raises `ExtractionError` if it
+cannot go on.
 """
 
 from __future__ import annotations
@@ -8,61 +9,67 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple, TypeAlias
 
-from dataplane.search.model.texts import MAX_TEXT_BYTES, Reason
+from dataplane.search.model.texts import MAX_TEXT_BYTES, MissingTextReason
 
-_NAMED_GAPS: Final = 3
+_MAX_LISTED_GAPS: Final = 3
 _DETAIL_CHARACTERS: Final = 1_000
 SPLIT_ADVICE: Final = "split the file to search all of it"
 
 
-class Gap(NamedTuple):
-    reason: Reason
+class ExtractionGap(NamedTuple):
+    reason: MissingTextReason
     detail: str
 
 
-class Extracted(NamedTuple):
+class ExtractionResult(NamedTuple):
     text: str
-    reason: Reason | None = None
+    reason: MissingTextReason | None = None
     detail: str = ""
 
 
-Pieces: TypeAlias = Iterator[str | Gap]
+TextPieces: TypeAlias = Iterator[str | ExtractionGap]
 
 
-class NoText(Exception):
+class ExtractionError(Exception):
     """The file, or the rest of it, cannot be read. The message is shown to its owner."""
 
-    def __init__(self, reason: Reason, detail: str) -> None:
+    def __init__(self, reason: MissingTextReason, detail: str) -> None:
         super().__init__(detail)
-        self.gap = Gap(reason, detail)
+        self.gap = ExtractionGap(reason, detail)
 
 
-def encrypted() -> NoText:
-    return NoText(Reason.ENCRYPTED, "it is encrypted; upload a copy without a password to search it")
+def encrypted_error() -> ExtractionError:
+    return ExtractionError(
+        MissingTextReason.ENCRYPTED, "it is encrypted; upload a copy without a password to search it"
+    )
 
 
-def damaged() -> NoText:
-    return NoText(Reason.DAMAGED, "it is damaged or truncated; check that it opens, and upload it again")
+def damaged_error() -> ExtractionError:
+    return ExtractionError(
+        MissingTextReason.DAMAGED, "it is damaged or truncated; check that it opens, and upload it again"
+    )
 
 
-def guarded(pieces: Iterable[str | Gap]) -> Pieces:
+def errors_as_gaps(pieces: Iterable[str | ExtractionGap]) -> TextPieces:
     """Turn the failure of a reader into a final gap, so that the text before it is kept."""
     try:
         yield from pieces
-    except NoText as error:
+    except ExtractionError as error:
         yield error.gap
     except MemoryError:
-        yield Gap(Reason.TOO_LARGE, f"reading it reached the memory limit; {SPLIT_ADVICE}")
+        yield ExtractionGap(MissingTextReason.TOO_LARGE, f"reading it reached the memory limit; {SPLIT_ADVICE}")
     except Exception:  # Parsers and decompressors raise many types, and no file may stop the indexer.
-        yield damaged().gap
+        yield damaged_error().gap
 
 
-def collect(pieces: Iterable[str | Gap], is_out_of_time: Callable[[], bool] = lambda: False) -> Extracted:
+def collect(
+    pieces: Iterable[str | ExtractionGap], is_out_of_time: Callable[[], bool] = lambda: False
+) -> ExtractionResult:
     """Join the pieces into at most `MAX_TEXT_BYTES` of text, and describe what is missing."""
     encoded = bytearray()
-    gaps: list[Gap] = []
-    for piece in guarded(pieces):
-        if isinstance(piece, Gap):
+    gaps: list[ExtractionGap] = []
+    for piece in errors_as_gaps(pieces):
+        if isinstance(piece, ExtractionGap):
             gaps.append(piece)
         else:
             encoded += _storable(piece[: MAX_TEXT_BYTES + 1])
@@ -72,20 +79,22 @@ def collect(pieces: Iterable[str | Gap], is_out_of_time: Callable[[], bool] = la
             limit = "reading it reached the CPU time limit"
         else:
             continue
-        gaps.insert(0, Gap(Reason.TOO_LARGE, f"{limit}; {SPLIT_ADVICE}"))
+        gaps.insert(0, ExtractionGap(MissingTextReason.TOO_LARGE, f"{limit}; {SPLIT_ADVICE}"))
         break
     del encoded[MAX_TEXT_BYTES:]
     text = encoded.decode(errors="ignore").strip()  # The limit may have cut a character.
     if not gaps:
-        return Extracted(text) if text else Extracted("", Reason.EMPTY, "it contains no text")
+        return ExtractionResult(text) if text else ExtractionResult("", MissingTextReason.EMPTY, "it contains no text")
     reason = gaps[0].reason
-    return Extracted(text, Reason.INCOMPLETE if text and reason.is_failure else reason, _describe(gaps))
+    return ExtractionResult(
+        text, MissingTextReason.INCOMPLETE if text and reason.is_failure else reason, _describe(gaps)
+    )
 
 
-def _describe(gaps: list[Gap]) -> str:
+def _describe(gaps: list[ExtractionGap]) -> str:
     details = [*dict.fromkeys(gap.detail for gap in gaps)]
-    if len(details) > _NAMED_GAPS:
-        details[_NAMED_GAPS:] = [f"and {len(details) - _NAMED_GAPS:,} more"]
+    if len(details) > _MAX_LISTED_GAPS:
+        details[_MAX_LISTED_GAPS:] = [f"and {len(details) - _MAX_LISTED_GAPS:,} more"]
     return _storable("; ".join(details)[:_DETAIL_CHARACTERS]).decode()
 
 

@@ -9,13 +9,13 @@ from itertools import islice
 from typing import Final
 
 from dataplane.search.extraction.charsets import decode
-from dataplane.search.extraction.file_kinds import Label
+from dataplane.search.extraction.file_kinds import FileLabel
 from dataplane.search.extraction.markup import read_markup
-from dataplane.search.extraction.results import Gap, Pieces
-from dataplane.search.model.texts import Reason
+from dataplane.search.extraction.results import ExtractionGap, TextPieces
+from dataplane.search.model.texts import MissingTextReason
 
 _HEAD_CHARACTERS: Final = 1024
-_JOINED_AT_ONCE: Final = 1_000
+_JOIN_BATCH_SIZE: Final = 1_000
 _PAGE_TYPES: Final = ("text/html", "application/xhtml+xml", "image/svg+xml")
 _PAGE_START: Final = re.compile(r"\s*+(?:<[?!][^>]*+>\s*+)*<(?:!doctype html|html|svg)\b", re.IGNORECASE)
 _FRAGMENT_START: Final = re.compile(r"\s*+<(?:table|div|p|h1|head|body|meta|style)[\s>]", re.IGNORECASE)
@@ -29,23 +29,25 @@ _BASE64_PICTURE: Final = re.compile(r"(?:iVBORw0KGgo|/9j/4)[\w+/=\\]*+")
 """Matches PNG and JPEG pictures in base64, which notebooks store in JSON strings."""
 
 
-def read_text(data: bytes, label: Label, *, whole: bool = True) -> Pieces:
+def read_text(data: bytes, label: FileLabel, *, whole: bool = True) -> TextPieces:
     source, undecodable = decode(data, label.content_type, whole=whole)
     if undecodable:
         advice = "save it as UTF-8, or set the charset in its content type"
-        yield Gap(Reason.DAMAGED, f"{undecodable:,} of its characters could not be decoded; {advice}")
+        yield ExtractionGap(
+            MissingTextReason.DAMAGED, f"{undecodable:,} of its characters could not be decoded; {advice}"
+        )
     parts = _without_syntax(source, label)
-    while some := [*islice(parts, _JOINED_AT_ONCE)]:
-        yield _TERMINAL_ESCAPE.sub("", "".join(some))
+    while batch := [*islice(parts, _JOIN_BATCH_SIZE)]:
+        yield _TERMINAL_ESCAPE.sub("", "".join(batch))
 
 
-def _without_syntax(source: str, label: Label) -> Iterator[str]:
+def _without_syntax(source: str, label: FileLabel) -> Iterator[str]:
     head, extension, media_type = source[:_HEAD_CHARACTERS], label.extension, label.media_type
     if extension in ("html", "htm", "xhtml", "svg") or media_type in _PAGE_TYPES or _PAGE_START.match(head):
         return read_markup(source, is_page=True)
     if extension == "xml" or media_type.endswith(("/xml", "+xml")) or _XML_START.match(head):
         return read_markup(source, is_page=False)
-    if _FRAGMENT_START.match(head) and (label.says_document or not (extension or label.says_text)):
+    if _FRAGMENT_START.match(head) and (label.suggests_document or not (extension or label.suggests_text)):
         return read_markup(source, is_page=True)  # Many exported ".xls" files are HTML tables.
     if extension in ("json", "jsonl", "ndjson") or media_type.endswith("json") or _JSON_START.match(head):
         return _read_json(source)

@@ -16,22 +16,22 @@ from dataplane.search.model.lexemes import GAP, Stems, Vocabulary, key_vector, l
 from dataplane.search.model.passages import Passage, passages
 from dataplane.search.model.texts import ObjectText
 from dataplane.search.postgres.document_labels import LONG
-from dataplane.search.postgres.document_rows import Document
+from dataplane.search.postgres.document_rows import IndexedDocument
 from dataplane.search.postgres.passage_rows import StoredPassage
 from dataplane.search.postgres.stemmer import Stemmer
 
 Result = TypeVar("Result")
 StorePassages: TypeAlias = Callable[[Sequence[StoredPassage]], Awaitable[None]]
 
-WORDS_AT_ONCE: Final = 40_000
+BATCH_WORDS: Final = 40_000
 INLINE_CHARACTERS: Final = 2_048
 """The maximum amount of text that is analysed on the event loop. It takes about a millisecond."""
-KEPT_CHARACTERS: Final = 64 * 1024
+STORED_CHARACTERS: Final = 64 * 1024
 """The number of leading characters that the row of a long document stores, for embeddings."""
 _FORMAT_1_CHARACTERS: Final = 1 << 20
 
 
-class DocumentAnalysis:
+class DocumentAnalyzer:
     """Analyses texts into index documents.
 
     With `with_sequences`, documents also list their words in order, for a search engine outside the database.
@@ -41,27 +41,31 @@ class DocumentAnalysis:
         self._stemmer = stemmer
         self._with_sequences = with_sequences
 
-    async def documents(self, texts: Sequence[ObjectText], language: str, store: StorePassages) -> list[Document]:
+    async def documents(
+        self, texts: Sequence[ObjectText], language: str, store: StorePassages
+    ) -> list[IndexedDocument]:
         """Return a document for each text. The passages of long ones have been passed to `store` by then."""
         builders = [_Builder(text, with_sequence=self._with_sequences) for text in texts]
         waiting = (_Step(builder, passage) for builder in builders for passage in builder.passages())
         run = _inline if sum(len(text.text) + len(text.key) for text in texts) <= INLINE_CHARACTERS else _in_thread
         while builders and builders[-1].document is None:
-            steps, words = await run(_take, waiting)
+            steps, words = await run(_next_batch, waiting)
             stems = await self._stemmer.stems(language, words)
             if stored := await run(_add, steps, stems):
                 await store(stored)
         return [builder.document for builder in builders if builder.document is not None]
 
-    async def documents_in_format_1(self, texts: Sequence[ObjectText]) -> list[Document]:
+    async def documents_in_format_1(self, texts: Sequence[ObjectText]) -> list[IndexedDocument]:
         """Return documents for a generation of an earlier release, which serves searches until it is rebuilt."""
         return await asyncio.to_thread(lambda: [self._in_format_1(text) for text in texts])
 
-    def _in_format_1(self, text: ObjectText) -> Document:
+    def _in_format_1(self, text: ObjectText) -> IndexedDocument:
         indexed = text.text[:_FORMAT_1_CHARACTERS]
         words = analysis_v1.words(analysis_v1.fold(indexed)) if self._with_sequences else ()
         sequence = " ".join(word.text for word in words)
-        return replace(_bare(text, indexed[:KEPT_CHARACTERS]), words=analysis_v1.vector(indexed), sequence=sequence)
+        return replace(
+            _base_document(text, indexed[:STORED_CHARACTERS]), words=analysis_v1.vector(indexed), sequence=sequence
+        )
 
 
 class _Builder:
@@ -74,7 +78,7 @@ class _Builder:
         self._sequence: list[str] = []
         self._stem_sequence: list[str] = []
         self.key_words: list[Token] = []
-        self.document: Document | None = None
+        self.document: IndexedDocument | None = None
 
     def passages(self) -> Iterator[Passage]:
         self.key_words = key_tokens(self._text.key)
@@ -86,15 +90,15 @@ class _Builder:
         if self._with_sequence:
             self._extend_sequence(passage.new_words, stems)
         if passage.is_last and not passage.number:
-            self._finish(_bare(text, passage.body), lexemes.vector(), stems)
+            self._finish(_base_document(text, passage.body), lexemes.vector(), stems)
             return []
         overflow = "" if self._with_sequence else self._vocabulary.add(lexemes, passage.words[0].position)
         rows = [StoredPassage(text.key, passage.number, text.written, lexemes.vector(), overflow, passage.body)]
         if passage.is_last:
-            of_key = key_vector(self.key_words, stems)
-            rows.append(StoredPassage(text.key, passage.number + 1, text.written, of_key, "", None))
+            key_lexemes = key_vector(self.key_words, stems)
+            rows.append(StoredPassage(text.key, passage.number + 1, text.written, key_lexemes, "", None))
             document = replace(
-                _bare(text, text.text[:KEPT_CHARACTERS]),
+                _base_document(text, text.text[:STORED_CHARACTERS]),
                 marks=LONG,
                 passages=passage.number + 2,
                 has_overflow=self._vocabulary.has_overflow,
@@ -107,7 +111,7 @@ class _Builder:
         self._sequence.append(word_sequence(words))
         self._stem_sequence.append(" ".join(marked_stems(words, stems)))
 
-    def _finish(self, document: Document, vector: str, stems: Stems) -> None:
+    def _finish(self, document: IndexedDocument, vector: str, stems: Stems) -> None:
         if self._with_sequence:
             self._sequence.append(GAP)
             self._extend_sequence(self.key_words, stems)
@@ -123,7 +127,7 @@ class _Step(NamedTuple):
     passage: Passage
 
 
-def _take(waiting: Iterator[_Step]) -> tuple[list[_Step], set[str]]:
+def _next_batch(waiting: Iterator[_Step]) -> tuple[list[_Step], set[str]]:
     """Return the next passages and their distinct unfolded words."""
     steps: list[_Step] = []
     words: set[str] = set()
@@ -134,7 +138,7 @@ def _take(waiting: Iterator[_Step]) -> tuple[list[_Step], set[str]]:
         if step.passage.is_last:
             words.update(word.unfolded for word in step.builder.key_words)
         count += len(step.passage.words)
-        if count >= WORDS_AT_ONCE:
+        if count >= BATCH_WORDS:
             break
     return steps, words
 
@@ -143,9 +147,9 @@ def _add(steps: Sequence[_Step], stems: Stems) -> list[StoredPassage]:
     return [row for builder, passage in steps for row in builder.add(passage, stems)]
 
 
-def _bare(text: ObjectText, body: str) -> Document:
+def _base_document(text: ObjectText, body: str) -> IndexedDocument:
     """Return the document without its words."""
-    return Document(text.key, text.written, body=body or None, reason=text.reason, detail=text.detail or None)
+    return IndexedDocument(text.key, text.written, body=body or None, reason=text.reason, detail=text.detail or None)
 
 
 async def _inline(work: Callable[..., Result], *arguments: object) -> Result:

@@ -17,15 +17,15 @@ from dataplane.contracts.values import ObjectVersion
 from dataplane.errors import DomainError, MetadataUnavailable
 from dataplane.objects.reader import ObjectReader
 from dataplane.search.extraction.charsets import is_utf_8
-from dataplane.search.extraction.extractor import FileTexts
-from dataplane.search.extraction.file_kinds import HEAD_BYTES, FileKind, Label, kind_of, picture
-from dataplane.search.extraction.results import Extracted, NoText, collect
+from dataplane.search.extraction.extractor import TextExtractor
+from dataplane.search.extraction.file_kinds import HEAD_BYTES, FileKind, FileLabel, detect_kind, picture_error
+from dataplane.search.extraction.results import ExtractionError, ExtractionResult, collect
 from dataplane.search.extraction.text_files import read_text
-from dataplane.search.model.texts import ObjectText, Reason
+from dataplane.search.model.texts import MissingTextReason, ObjectText
 
-AT_ONCE: Final = 2
+CONCURRENCY: Final = 2
 BATCH_CHARACTERS: Final = 4 << 20
-"""The amount of text at which a batch accepts no further object. Up to `AT_ONCE` objects are still finished."""
+"""The amount of text at which a batch accepts no further object. Up to `CONCURRENCY` objects are still finished."""
 SMALL_BYTES: Final = 4 << 10
 """The amount of text that is read on the event loop without yielding. It takes about a millisecond."""
 THREAD_BYTES: Final = 256 << 10
@@ -40,7 +40,7 @@ class _Batch:
     texts: list[ObjectText] = field(default_factory=list)
     characters: int = 0
 
-    def add(self, version: ObjectVersion, extracted: Extracted) -> None:
+    def add(self, version: ObjectVersion, extracted: ExtractionResult) -> None:
         self.texts.append(ObjectText(version.key, version.last_modified, version.bucket_id, *extracted))
         self.characters += len(extracted.text)
 
@@ -50,12 +50,12 @@ class _Batch:
             yield waiting.popleft()
 
 
-class DocumentTexts:
-    def __init__(self, objects: ObjectReader, files: FileTexts) -> None:
+class DocumentTextReader:
+    def __init__(self, objects: ObjectReader, files: TextExtractor) -> None:
         self._objects = objects
         self._files = files
-        self._slots = asyncio.Semaphore(AT_ONCE)
-        self._turn = asyncio.Lock()
+        self._slots = asyncio.Semaphore(CONCURRENCY)
+        self._lock = asyncio.Lock()
 
     async def batches(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
         """Yield one text for each version, in any order. Nothing is read while the caller works on a batch."""
@@ -73,7 +73,7 @@ class DocumentTexts:
             if for_thread:  # They share one call, because each switch of threads takes milliseconds under load.
                 await asyncio.to_thread(self._fill_in_thread, batch, for_thread, others)
             async with asyncio.TaskGroup() as group:
-                for _ in range(min(AT_ONCE, len(others))):
+                for _ in range(min(CONCURRENCY, len(others))):
                     group.create_task(self._fill(batch, others))
             yield batch.texts
 
@@ -83,7 +83,7 @@ class DocumentTexts:
         Callers take turns, so that the database stores the documents of one while the next reads its own.
         """
         size = 0
-        async with self._turn:
+        async with self._lock:
             for version in batch.take(waiting):
                 if extracted := self._extract_inline(version, only_utf_8=True):
                     batch.add(version, extracted)
@@ -106,7 +106,7 @@ class DocumentTexts:
             async with self._slots:
                 batch.add(version, await self._extract(version))
 
-    def _extract_inline(self, version: ObjectVersion, *, only_utf_8: bool) -> Extracted | None:
+    def _extract_inline(self, version: ObjectVersion, *, only_utf_8: bool) -> ExtractionResult | None:
         """Extract the text of an inline object, or return None if it needs a slower path.
 
         Detecting an encoding is too slow for the event loop.
@@ -115,10 +115,10 @@ class DocumentTexts:
             label = _readable_label(version)
             data = self._objects.inline_bytes(version)
             return None if only_utf_8 and not is_utf_8(data, whole=True) else _extract_text_file(data, label)
-        except (NoText, DomainError) as error:
+        except (ExtractionError, DomainError) as error:
             return _failure(error)
 
-    async def _extract(self, version: ObjectVersion) -> Extracted:
+    async def _extract(self, version: ObjectVersion) -> ExtractionResult:
         try:
             label = _readable_label(version)
             is_small = version.size <= THREAD_BYTES
@@ -127,7 +127,7 @@ class DocumentTexts:
             if is_small and (extracted := await asyncio.to_thread(_extract_text_file, head, label)):
                 return extracted
             return await self._files.extract(head, label, version.size, partial(self._read, version, head))
-        except (NoText, DomainError) as error:
+        except (ExtractionError, DomainError) as error:
             return _failure(error)
 
     async def _read(self, version: ObjectVersion, head: bytes, size: int) -> AsyncGenerator[bytes | memoryview, None]:
@@ -142,25 +142,25 @@ class DocumentTexts:
                     yield piece
 
 
-def _readable_label(version: ObjectVersion) -> Label:
-    """Return the name and content type. Raise `NoText` if the stored bytes are not the file itself."""
-    label, encoding = Label(version.key, version.headers.content_type), version.headers.content_encoding
+def _readable_label(version: ObjectVersion) -> FileLabel:
+    """Return the name and content type. Raise `ExtractionError` if the stored bytes are not the file itself."""
+    label, encoding = FileLabel(version.key, version.headers.content_type), version.headers.content_encoding
     if version.seal is not None:
         detail = "it is encrypted with SSE-C or SSE-KMS, and the index would expose its text"
-        raise picture() if label.says_picture else NoText(Reason.ENCRYPTED, detail)
+        raise picture_error() if label.suggests_picture else ExtractionError(MissingTextReason.ENCRYPTED, detail)
     # Other values are ignored, because uploaders often put a character set into this header.
     if encoding and _COMPRESSIONS.intersection(encoding.lower().replace(",", " ").split()):
-        raise NoText(Reason.UNSUPPORTED, f"its content encoding is {encoding}")
+        raise ExtractionError(MissingTextReason.UNSUPPORTED, f"its content encoding is {encoding}")
     return label
 
 
-def _extract_text_file(data: bytes, label: Label) -> Extracted | None:
-    return collect(read_text(data, label)) if kind_of(data, label) is FileKind.TEXT else None
+def _extract_text_file(data: bytes, label: FileLabel) -> ExtractionResult | None:
+    return collect(read_text(data, label)) if detect_kind(data, label) is FileKind.TEXT else None
 
 
-def _failure(error: NoText | DomainError) -> Extracted:
+def _failure(error: ExtractionError | DomainError) -> ExtractionResult:
     if isinstance(error, MetadataUnavailable):
         raise error
-    if isinstance(error, NoText):
-        return Extracted("", *error.gap)
-    return Extracted("", Reason.UNREADABLE, f"it cannot be read: {error}")
+    if isinstance(error, ExtractionError):
+        return ExtractionResult("", *error.gap)
+    return ExtractionResult("", MissingTextReason.UNREADABLE, f"it cannot be read: {error}")

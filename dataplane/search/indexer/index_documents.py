@@ -18,19 +18,19 @@ from typing import Any, Final, NamedTuple
 from dataplane.contracts.values import ObjectVersion
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.listings.key_ranges import KeyRange
-from dataplane.metadata.tasks.lease_guard import write_under
+from dataplane.metadata.tasks.lease_guard import write_under_lease
 from dataplane.metadata.tasks.task_enqueue import enqueue
-from dataplane.metadata.versions.lookup import Lookup, current_batch
+from dataplane.metadata.versions.lookup import KeyLookup, current_batch
 from dataplane.objects.reader import ObjectReader
-from dataplane.search.backend import DatabaseWords, WordStore
-from dataplane.search.extraction.extractor import FileTexts
-from dataplane.search.indexer.document_analysis import DocumentAnalysis
-from dataplane.search.indexer.document_texts import DocumentTexts
-from dataplane.search.indexer.embed_documents import changed_documents
-from dataplane.search.model.filters import EVERYTHING
+from dataplane.search.backend import PostgresSearchBackend, SearchBackend
+from dataplane.search.extraction.extractor import TextExtractor
+from dataplane.search.indexer.document_analysis import DocumentAnalyzer
+from dataplane.search.indexer.document_texts import DocumentTextReader
+from dataplane.search.indexer.embed_documents import embedding_tasks
+from dataplane.search.model.filters import MATCH_ALL
 from dataplane.search.model.texts import ObjectText
 from dataplane.search.postgres.changed_keys import NAME, ChangedKeys
-from dataplane.search.postgres.document_rows import Document, add_documents, write_documents
+from dataplane.search.postgres.document_rows import IndexedDocument, add_documents, write_documents
 from dataplane.search.postgres.entry_rows import add_entries, entries_of
 from dataplane.search.postgres.format_fence import FormatFence
 from dataplane.search.postgres.index_rows import IndexRows, TextIndex
@@ -38,42 +38,42 @@ from dataplane.search.postgres.object_search import RowSearch
 from dataplane.search.postgres.passage_rows import StoredPassage, put_passages
 from dataplane.search.postgres.stemmer import Stemmer
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
-from dataplane.tasks.registry import REST_SECONDS, PeriodicJob
-from dataplane.tasks.waiting import end
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
+from dataplane.tasks.waiting import cancel_and_wait
 from dataplane.telemetry import metrics
 
 LEASE: Final = "text-indexes-2"
 """The name of the indexer's lease. The lease with the job's name locks out older indexers (see `FormatFence`)."""
-EVERY_SECONDS: Final = 1.0
-AT_ONCE: Final = 256
+INTERVAL_SECONDS: Final = 1.0
+BATCH_SIZE: Final = 256
 """The number of documents per transaction. A transaction costs a commit and a dozen statements, whatever its size."""
-BYTES_AT_ONCE: Final = 8 << 20
+SCAN_PAGE_BYTES: Final = 8 << 20
 """The maximum amount of inline content that a scan reads together with the object rows."""
-WALKED_AT_ONCE: Final = 8 * AT_ONCE
+SCAN_PAGE_SIZE: Final = 8 * BATCH_SIZE
 """The number of objects that an index build scans between two checkpoints."""
 WRITERS: Final = 2
 """The number of concurrent writers in a scan, so that documents are read while the database stores others."""
 FIRST_KEY: Final = "\x01"
 """The smallest possible key. Once a build has reached it, the index follows the changes of its bucket."""
-TURN_SECONDS: Final = 3.0
+TIME_SLICE_SECONDS: Final = 3.0
 """The time after which a scan starts no further portion, so that the changes of all buckets are indexed in between."""
 PORTION_BYTES: Final = 4 << 20
 COUNTED_BYTES: Final = 1 << 20
 """The maximum size that an object counts towards a portion, because most large objects have little or no text."""
-REMAINS_AT_ONCE: Final = 5_000
+CLEANUP_BATCH_SIZE: Final = 5_000
 
 
-class Changes(NamedTuple):
+class IndexChanges(NamedTuple):
     """A batch of changes to one generation: the current documents, and the keys that have no object to index."""
 
     text_index: TextIndex
     generation: int
-    documents: Sequence[Document]
+    documents: Sequence[IndexedDocument]
     gone: Sequence[str]
 
 
-class Walked(NamedTuple):
+class IndexScanPage(NamedTuple):
     """One page of objects from the scan for a new index."""
 
     found: Sequence[ObjectVersion]
@@ -81,19 +81,19 @@ class Walked(NamedTuple):
     """The key before which the index is complete once these objects are added."""
 
 
-class IndexDocuments:
+class DocumentIndexer:
     def __init__(
-        self, pool: MetadataPool, objects: ObjectReader, words: WordStore | None = None, *, embeds: bool = False
+        self, pool: MetadataPool, objects: ObjectReader, words: SearchBackend | None = None, *, embeds: bool = False
     ) -> None:
         """Set up the indexer. `words` defaults to the database, and `embeds` enables embedding tasks."""
         self._pool = pool
-        self._words = words or DatabaseWords(pool)
+        self._words = words or PostgresSearchBackend(pool)
         self._has_run = False
-        self._last_walked = 0
+        self._last_scanned = 0
         self._embeds = embeds
-        self._files = FileTexts()
-        self._texts = DocumentTexts(objects, self._files)
-        self._analysis = DocumentAnalysis(Stemmer(pool), with_sequences=self._words.needs_sequences)
+        self._files = TextExtractor()
+        self._texts = DocumentTextReader(objects, self._files)
+        self._analysis = DocumentAnalyzer(Stemmer(pool), with_sequences=self._words.needs_sequences)
         self._fence = FormatFence(pool)
         self._indexes = IndexRows(pool)
         self._journal = ChangedKeys(pool)
@@ -102,8 +102,10 @@ class IndexDocuments:
         """End the process that reads files. It also ends by itself when this process exits."""
         await self._files.close()
 
-    def periodic_job(self, keeper: LeaseKeeper) -> PeriodicJob:
-        job = keeper.periodic(LEASE, self.run, EVERY_SECONDS, is_due=self._is_due, rest_seconds=REST_SECONDS)
+    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
+        job = keeper.periodic(
+            LEASE, self.run, INTERVAL_SECONDS, is_due=self._is_due, rest_seconds=IDLE_INTERVAL_SECONDS
+        )
         return replace(job, name=NAME)
 
     async def _is_due(self) -> bool:
@@ -112,7 +114,7 @@ class IndexDocuments:
             return has_contents
         if not self._has_run or not await self._fence.is_fresh():
             return True
-        return await self._indexes.unfinished() or await self._journal.are_there()
+        return await self._indexes.unfinished() or await self._journal.has_pending()
 
     async def run(self, lease: HeldLease) -> None:
         """Index all changes made before the call, and finish building all new indexes."""
@@ -123,47 +125,47 @@ class IndexDocuments:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             await done.pop()
         finally:
-            await end(*tasks)
+            await cancel_and_wait(*tasks)
 
     async def _run(self, lease: HeldLease) -> None:
-        await self._indexes.remove_of_retired(lease)
+        await self._indexes.remove_for_deleted_buckets(lease)
         if await self._journal.were_lost():
-            await self._journal.skip(lease, self._indexes.build_again)
+            await self._journal.skip(lease, self._indexes.rebuild_all)
         while True:
             indexes = await self._indexes.all()
             if lost := await self._words.begin(indexes):
-                begin_anew = partial(self._indexes.begin_anew, ids=lost)
-                await write_under(self._pool, lease, begin_anew, what="the text indexes")
+                restart = partial(self._indexes.discard_and_rebuild, ids=lost)
+                await write_under_lease(self._pool, lease, restart, what="the text indexes")
                 continue
             self._has_run = True
             # Changes made before a build starts need no replay, because its scan sees the current state.
-            begun = {each.bucket_id: each for each in indexes if each.generation or each.reached}
-            if not await self._follow(lease, begun):
+            started = {each.bucket_id: each for each in indexes if each.generation or each.reached}
+            if not await self._follow_journal(lease, started):
                 return  # Another process moved the cursor; the next run continues from there.
             building = [each for each in indexes if each.building]
             if not building:
                 break
             # After an upgrade or a restore, all indexes are rebuilt together. They share a time slice in round-robin
             # order.
-            deadline = time.monotonic() + TURN_SECONDS
-            for index in sorted(building, key=lambda each: each.id <= self._last_walked):
-                await self._walk(lease, index, deadline)
-                self._last_walked = index.id
+            deadline = time.monotonic() + TIME_SLICE_SECONDS
+            for index in sorted(building, key=lambda each: each.id <= self._last_scanned):
+                await self._scan(lease, index, deadline)
+                self._last_scanned = index.id
                 if time.monotonic() >= deadline:
                     break
-        await self._words.remove_remains()
-        while await self._indexes.remove_remains(lease, limit=REMAINS_AT_ONCE):
+        await self._words.remove_obsolete()
+        while await self._indexes.remove_obsolete(lease, limit=CLEANUP_BATCH_SIZE):
             pass
 
-    async def _follow(self, lease: HeldLease, indexes: Mapping[int, TextIndex]) -> bool:
-        async for page, keys in self._journal.pages(list(indexes), limit=AT_ONCE):
-            last: Sequence[Changes] = ()
+    async def _follow_journal(self, lease: HeldLease, indexes: Mapping[int, TextIndex]) -> bool:
+        async for page, keys in self._journal.pages(list(indexes), limit=BATCH_SIZE):
+            last: Sequence[IndexChanges] = ()
             async with contextlib.aclosing(self._changes(lease, indexes, keys)) as batches:
                 async for batch in batches:
                     # Earlier batches are written before the cursor moves, which is safe because the writes are
                     # idempotent.
                     if last:
-                        await write_under(self._pool, lease, partial(self._write, last), what="text indexes")
+                        await write_under_lease(self._pool, lease, partial(self._write, last), what="text indexes")
                     last = batch
             if not await self._journal.move(lease, page, partial(self._write, last)):
                 return False
@@ -172,106 +174,108 @@ class IndexDocuments:
             )
         return True
 
-    async def _walk(self, lease: HeldLease, index: TextIndex, deadline: float) -> None:
+    async def _scan(self, lease: HeldLease, index: TextIndex, deadline: float) -> None:
         """Scan pages for a new generation until the deadline. Concurrent changes arrive through the journal."""
-        search = RowSearch(self._pool, index.bucket_id, EVERYTHING, suffix=index.definition.suffix)
-        content_bytes = 0 if index.definition.fields_only else BYTES_AT_ONCE
-        next_of = partial(search.stretch, limit=WALKED_AT_ONCE, content_bytes=content_bytes)
+        search = RowSearch(self._pool, index.bucket_id, MATCH_ALL, suffix=index.definition.suffix)
+        content_bytes = 0 if index.definition.fields_only else SCAN_PAGE_BYTES
+        fetch = partial(search.stretch, limit=SCAN_PAGE_SIZE, content_bytes=content_bytes)
         keys = KeyRange.below(index.definition.prefix).rest(index.reached)
         if not index.reached:
             await self._words.start(index)
             begin = partial(self._indexes.reach, index=index, key=FIRST_KEY)
-            await write_under(self._pool, lease, begin, what="a text index")
+            await write_under_lease(self._pool, lease, begin, what="a text index")
         if keys is None:
             await self._words.complete()
             return await self._indexes.complete(lease, index)
 
-        async def look(rest: KeyRange) -> Walked:
-            stretch = await next_of(rest)
-            return Walked(stretch.found, rest.stop if stretch.next_start is None else stretch.next_start)
+        async def read_page(rest: KeyRange) -> IndexScanPage:
+            stretch = await fetch(rest)
+            return IndexScanPage(stretch.found, rest.stop if stretch.next_start is None else stretch.next_start)
 
-        walked = await look(keys)
-        while (rest := keys.rest(walked.reached)) is not None:
+        page = await read_page(keys)
+        while (rest := keys.rest(page.reached)) is not None:
             # A prefetched page is discarded at the deadline, because the journal may remove some of its objects.
-            ahead = asyncio.create_task(look(rest))
+            prefetch = asyncio.create_task(read_page(rest))
             try:
-                await self._add(lease, index, walked, deadline)
-                walked = await ahead
+                await self._add(lease, index, page, deadline)
+                page = await prefetch
             finally:
-                await end(ahead)
+                await cancel_and_wait(prefetch)
             if time.monotonic() >= deadline:
                 return None
-        return await self._add(lease, index, walked, deadline)
+        return await self._add(lease, index, page, deadline)
 
-    async def _add(self, lease: HeldLease, index: TextIndex, walked: Walked, deadline: float) -> None:
+    async def _add(self, lease: HeldLease, index: TextIndex, page: IndexScanPage, deadline: float) -> None:
         """Add portions to the new generation until the deadline, and at least one.
 
         At the end one transaction writes alone, so that the lease can be renewed after it.
         """
         generation = index.building
         assert generation is not None, "only what is being built is walked"
-        waiting = deque(() if index.definition.fields_only else walked.found)
+        waiting = deque(() if index.definition.fields_only else page.found)
         portions = _portions(waiting, deadline)
-        await _side_by_side(*(self._build(lease, index, portions) for _ in range(WRITERS)))
-        entries = entries_of(index, walked.found[: len(walked.found) - len(waiting)])
+        await _run_concurrently(*(self._build(lease, index, portions) for _ in range(WRITERS)))
+        entries = entries_of(index, page.found[: len(page.found) - len(waiting)])
 
-        async def conclude(connection: Connection) -> None:
+        async def checkpoint(connection: Connection) -> None:
             await add_entries(connection, index, generation, entries)
-            await self._indexes.reach(connection, index=index, key=waiting[0].key if waiting else walked.reached)
+            await self._indexes.reach(connection, index=index, key=waiting[0].key if waiting else page.reached)
 
-        await write_under(self._pool, lease, conclude, what="a text index")
+        await write_under_lease(self._pool, lease, checkpoint, what="a text index")
 
     async def _build(self, lease: HeldLease, index: TextIndex, waiting: Iterator[Sequence[ObjectVersion]]) -> None:
         """Add documents to the new generation, one portion at a time."""
         assert index.building is not None, "only what is being built is walked"
         for versions in waiting:
             small = [version for version in versions if version.inline is not None]
-            others = [Lookup(index.bucket_id, version.key) for version in versions if version.inline is None]
+            others = [KeyLookup(index.bucket_id, version.key) for version in versions if version.inline is None]
             found = await current_batch(self._pool, others) if others else ()
-            there = [*small, *(version for version in found if version is not None and not version.delete_marker)]
-            async with contextlib.aclosing(self._read(there)) as batches:
+            existing = [*small, *(version for version in found if version is not None and not version.delete_marker)]
+            async with contextlib.aclosing(self._read(existing)) as batches:
                 async for texts in batches:
-                    documents = await self._analyse(lease, index, index.building, texts)
-                    kept = await self._words.write(index, index.building, documents, (), at_once=False)
-                    add = partial(add_documents, index=index, generation=index.building, documents=kept)
-                    await write_under(self._pool, lease, add, what="a text index")
+                    documents = await self._analyze(lease, index, index.building, texts)
+                    rows = await self._words.write(index, index.building, documents, (), at_once=False)
+                    add = partial(add_documents, index=index, generation=index.building, documents=rows)
+                    await write_under_lease(self._pool, lease, add, what="a text index")
 
     async def _changes(
         self, lease: HeldLease, indexes: Mapping[int, TextIndex], keys: Mapping[int, Sequence[str]]
-    ) -> AsyncGenerator[list[Changes], None]:
+    ) -> AsyncGenerator[list[IndexChanges], None]:
         """Yield the index changes for the current objects of these keys, in batches that fit in memory."""
-        wanted = [Lookup(bucket_id, key) for bucket_id, some in keys.items() for key in some]
+        wanted = [KeyLookup(bucket_id, key) for bucket_id, bucket_keys in keys.items() for key in bucket_keys]
         held = [each for each in wanted if indexes[each.bucket_id].definition.reads(each.key)]
         found = await current_batch(self._pool, held) if held else []
-        there = [version for version in found if version is not None and not version.delete_marker]
-        present = {(each.bucket_id, each.key) for each in there}
-        gone = {bucket: [key for key in some if (bucket, key) not in present] for bucket, some in keys.items()}
-        async with contextlib.aclosing(self._read(there)) as batches:
+        existing = [version for version in found if version is not None and not version.delete_marker]
+        present = {(each.bucket_id, each.key) for each in existing}
+        gone = {
+            bucket: [key for key in bucket_keys if (bucket, key) not in present] for bucket, bucket_keys in keys.items()
+        }
+        async with contextlib.aclosing(self._read(existing)) as batches:
             async for texts in batches:
-                yield await self._kept(lease, indexes, texts, gone)
+                yield await self._prepare_changes(lease, indexes, texts, gone)
                 gone = {}
         if gone:
-            yield await self._kept(lease, indexes, (), gone)
+            yield await self._prepare_changes(lease, indexes, (), gone)
 
-    async def _kept(
+    async def _prepare_changes(
         self,
         lease: HeldLease,
         indexes: Mapping[int, TextIndex],
         texts: Sequence[ObjectText],
         gone: Mapping[int, Sequence[str]],
-    ) -> list[Changes]:
+    ) -> list[IndexChanges]:
         """Analyse the texts, update the word store, and return the changes to write to the database."""
         by_bucket: defaultdict[int, list[ObjectText]] = defaultdict(list)
         for text in texts:
             by_bucket[text.bucket_id].append(text)
-        kept = []
-        for bucket_id in sorted({*by_bucket, *(bucket_id for bucket_id, some in gone.items() if some)}):
+        changes = []
+        for bucket_id in sorted({*by_bucket, *(bucket_id for bucket_id, bucket_keys in gone.items() if bucket_keys)}):
             index, removed = indexes[bucket_id], gone.get(bucket_id, ())
             for generation in index.generations:
-                documents = await self._analyse(lease, index, generation, by_bucket[bucket_id])
+                documents = await self._analyze(lease, index, generation, by_bucket[bucket_id])
                 rest = await self._words.write(index, generation, documents, removed, at_once=True)
-                kept.append(Changes(index, generation, rest, removed))
-        return kept
+                changes.append(IndexChanges(index, generation, rest, removed))
+        return changes
 
     async def _read(self, versions: Sequence[ObjectVersion]) -> AsyncGenerator[list[ObjectText], None]:
         async with contextlib.aclosing(self._texts.batches(versions)) as batches:
@@ -281,34 +285,34 @@ class IndexDocuments:
                 metrics.INDEX_DOCUMENTS.labels("indexed").inc(len(texts) - failed)
                 yield texts
 
-    async def _analyse(
+    async def _analyze(
         self, lease: HeldLease, index: TextIndex, generation: int, texts: Sequence[ObjectText]
-    ) -> list[Document]:
+    ) -> list[IndexedDocument]:
         """Return the documents in the format and language of the generation. Their passages are written by then."""
         if generation == index.generation and index.format == 1:
             return await self._analysis.documents_in_format_1(texts)
 
         async def store(passages: Sequence[StoredPassage]) -> None:
             put = partial(put_passages, index_id=index.id, generation=generation, passages=passages)
-            await write_under(self._pool, lease, put, what="a text index")
+            await write_under_lease(self._pool, lease, put, what="a text index")
 
         language = index.language if generation == index.generation else index.definition.language
         return await self._analysis.documents(texts, language, store)
 
-    async def _write(self, batch: Sequence[Changes], connection: Connection) -> None:
+    async def _write(self, batch: Sequence[IndexChanges], connection: Connection) -> None:
         for index, generation, documents, gone in batch:
             await write_documents(connection, index, generation, documents, gone)
             if self._embeds and generation == index.generation:  # A new generation is scanned once complete.
-                await enqueue(connection, changed_documents(index, [*(each.key for each in documents), *gone]))
+                await enqueue(connection, embedding_tasks(index, [*(each.key for each in documents), *gone]))
 
 
-async def _side_by_side(*works: Coroutine[Any, Any, None]) -> None:
+async def _run_concurrently(*works: Coroutine[Any, Any, None]) -> None:
     """Run coroutines concurrently. All of them have ended when this function returns or raises."""
     tasks = [asyncio.create_task(work) for work in works]
     try:
         await asyncio.gather(*tasks)
     finally:
-        await end(*tasks)
+        await cancel_and_wait(*tasks)
 
 
 def _portions(waiting: deque[ObjectVersion], deadline: float) -> Iterator[Sequence[ObjectVersion]]:
@@ -316,7 +320,7 @@ def _portions(waiting: deque[ObjectVersion], deadline: float) -> Iterator[Sequen
     while waiting:
         portion: list[ObjectVersion] = []
         size = 0
-        while waiting and len(portion) < AT_ONCE and size < PORTION_BYTES:
+        while waiting and len(portion) < BATCH_SIZE and size < PORTION_BYTES:
             portion.append(waiting.popleft())
             size += min(portion[-1].size, COUNTED_BYTES)
         yield portion

@@ -70,9 +70,9 @@ def words(text: str) -> Iterator[Word]:
             position += 1
             yield Word(found[0][:MAX_WORD], position)
             continue
-        for place in range(len(run) - 1):
+        for index in range(len(run) - 1):
             position += 1
-            yield Word(run[place : place + 2], position)
+            yield Word(run[index : index + 2], position)
         position += 1
         yield Word(run[-1], position, alone=len(run) > 1)
 
@@ -82,19 +82,19 @@ def vector(text: str) -> str:
     if text.isascii() and len(text) <= _SHORT:
         return _short_vector(text)
     folded = fold(text)
-    places: dict[str, list[str]] = {}
+    positions: dict[str, list[str]] = {}
     size = 0
-    for word, position in _placed(folded):
-        found = places.get(word)
+    for word, position in _positioned_words(folded):
+        found = positions.get(word)
         if found is None:
-            found = places[word] = []
+            found = positions[word] = []
             size += len(word.encode()) + 8
         if len(found) < MAX_POSITIONS and (not found or position <= MAX_POSITION):
             found.append(str(min(position, MAX_POSITION)))
             size += 2
         if size > MAX_BYTES:
             break
-    return " ".join(f"'{word}':{','.join(found)}" for word, found in places.items())
+    return " ".join(f"'{word}':{','.join(found)}" for word, found in positions.items())
 
 
 def _short_vector(text: str) -> str:
@@ -103,16 +103,16 @@ def _short_vector(text: str) -> str:
     No word of such a text has too many positions, and PostgreSQL merges the entries of a repeated word.
     """
     found = text.encode().translate(_FOLDED_OR_BLANK).split()
-    return (_numbered(len(found)) % tuple(found)).decode()
+    return (_vector_template(len(found)) % tuple(found)).decode()
 
 
 @cache
-def _numbered(count: int) -> bytes:
+def _vector_template(count: int) -> bytes:
     """Return a tsvector format string for `count` words, which truncates each to `MAX_WORD` characters."""
     return " ".join(f"'%.{MAX_WORD}s':{position}" for position in range(1, count + 1)).encode()
 
 
-def _placed(text: str) -> Iterator[tuple[str, int]]:
+def _positioned_words(text: str) -> Iterator[tuple[str, int]]:
     """Yield each word with its position. For ASCII text, the common case, this is three times faster than `words`."""
     if text.isascii():
         for position, word in enumerate(_PLAIN.findall(text), 1):

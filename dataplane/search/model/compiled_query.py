@@ -12,7 +12,7 @@ from typing import Final
 
 from dataplane.search.model.lexemes import AS_WRITTEN, Stems
 from dataplane.search.model.passages import OVERLAP
-from dataplane.search.model.query_tree import QueryTree, QueryWord, Term
+from dataplane.search.model.query_tree import QueryTerm, QueryTree, QueryWord
 
 _PIECE_STEP: Final = OVERLAP // 2
 
@@ -107,24 +107,24 @@ def words_to_stem(tree: QueryTree) -> set[str]:
 
 def compile_query(tree: QueryTree, stems: Stems | None = None) -> CompiledQuery:
     """Compile a tree. `stems` is None for an index without stems."""
-    required = tuple(tuple(dict.fromkeys(_compiled(term, stems) for term in group)) for group in tree.required)
-    return CompiledQuery(required, tuple(_compiled(term, stems) for term in tree.excluded), tree.any_word)
+    required = tuple(tuple(dict.fromkeys(_compile_term(term, stems) for term in group)) for group in tree.required)
+    return CompiledQuery(required, tuple(_compile_term(term, stems) for term in tree.excluded), tree.any_word)
 
 
 def any_of(queries: Iterable[str]) -> str:
-    return _joined(" | ", queries)
+    return _join(" | ", queries)
 
 
 def all_of(queries: Iterable[str]) -> str:
-    return _joined(" & ", queries)
+    return _join(" & ", queries)
 
 
-def _joined(operator: str, queries: Iterable[str]) -> str:
+def _join(operator: str, queries: Iterable[str]) -> str:
     distinct = [*dict.fromkeys(queries)]
     return distinct[0] if len(distinct) == 1 and distinct[0].startswith("(") else f"({operator.join(distinct)})"
 
 
-def _compiled(term: Term, stems: Stems | None) -> CompiledTerm:
+def _compile_term(term: QueryTerm, stems: Stems | None) -> CompiledTerm:
     if stems is None:
         return CompiledTerm(term.words)
     if not _matches_by_stem(term):
@@ -133,7 +133,7 @@ def _compiled(term: Term, stems: Stems | None) -> CompiledTerm:
     return CompiledTerm(term.words, found or (), is_stop_word=found == ())
 
 
-def _matches_by_stem(term: Term) -> bool:
+def _matches_by_stem(term: QueryTerm) -> bool:
     return len(term.words) == 1 and not term.quoted and _may_equal_a_stem(term.words[0])
 
 

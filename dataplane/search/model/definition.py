@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.search.model.field_values import KIND_OF_OWN, MAX_FIELDS, FieldKind
+from dataplane.search.model.field_values import BUILTIN_FIELD_KINDS, MAX_FIELDS, FieldKind
 from dataplane.search.model.filters import MAX_NAME, is_storable
 from dataplane.search.model.languages import DEFAULT_LANGUAGE, parse_language
-from dataplane.search.model.object_fields import OWN
+from dataplane.search.model.object_fields import BUILTIN_FIELDS
 
 _MAX_CHARACTERS: Final = 1_024
 _MEMBERS: Final = ("prefix", "suffix", "fields", "fields_only", "language")
@@ -65,11 +65,16 @@ def _fields(given: object) -> dict[str, FieldKind]:
         raise InvalidArgument("fields", str(given)[:64], f'it must be up to {MAX_FIELDS} fields, as {{"team": "text"}}')
     fields: dict[str, FieldKind] = {}
     for name, kind in given.items():
-        if not name or len(name) > MAX_NAME or not is_storable(name) or (name in OWN and name not in KIND_OF_OWN):
-            reason = f"a field is a tag, metadata, {' or '.join(KIND_OF_OWN)}"
+        if (
+            not name
+            or len(name) > MAX_NAME
+            or not is_storable(name)
+            or (name in BUILTIN_FIELDS and name not in BUILTIN_FIELD_KINDS)
+        ):
+            reason = f"a field is a tag, metadata, {' or '.join(BUILTIN_FIELD_KINDS)}"
             raise InvalidArgument("fields", name[:64], reason)
         try:
-            fields[name] = KIND_OF_OWN.get(name) or FieldKind(kind)
+            fields[name] = BUILTIN_FIELD_KINDS.get(name) or FieldKind(kind)
         except ValueError:
             raise InvalidArgument(f"fields.{name}"[:64], str(kind)[:64], f"it is {', '.join(FieldKind)}") from None
     return fields

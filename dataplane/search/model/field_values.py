@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from dataplane.contracts.values import ObjectVersion
-from dataplane.search.model.object_fields import value_of
+from dataplane.search.model.object_fields import field_value
 
 MAX_FIELDS: Final = 16
 MAX_CHARACTERS: Final = 128
@@ -26,14 +26,14 @@ class FieldKind(enum.StrEnum):
     BOOLEAN = "boolean"
 
 
-KIND_OF_OWN: Final[Mapping[str, FieldKind]] = {"size": FieldKind.NUMBER, "modified": FieldKind.DATE}
+BUILTIN_FIELD_KINDS: Final[Mapping[str, FieldKind]] = {"size": FieldKind.NUMBER, "modified": FieldKind.DATE}
 """The built-in object fields by which results can be sorted, and their types."""
 
 
-def sort_text(version: ObjectVersion, name: str, kind: FieldKind) -> str | None:
+def field_sort_key(version: ObjectVersion, name: str, kind: FieldKind) -> str | None:
     """Return the sort key of an object's field, or None if the object has no valid value for it."""
-    value = value_of(version, name)
-    return None if value is None else _SORTED[kind](value.strip())
+    value = field_value(version, name)
+    return None if value is None else _SORT_ENCODERS[kind](value.strip())
 
 
 def _number(value: str) -> str | None:
@@ -62,7 +62,7 @@ def _boolean(value: str) -> str | None:
     return value.lower() if value.lower() in ("true", "false") else None
 
 
-_SORTED: Final[Mapping[FieldKind, Callable[[str], str | None]]] = {
+_SORT_ENCODERS: Final[Mapping[FieldKind, Callable[[str], str | None]]] = {
     FieldKind.TEXT: lambda value: value[:MAX_CHARACTERS],
     FieldKind.NUMBER: _number,
     FieldKind.DATE: _date,

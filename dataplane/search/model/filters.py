@@ -29,7 +29,7 @@ MAX_NAME: Final = 256
 Scalar: TypeAlias = str | float | bool
 
 
-class Operator(enum.StrEnum):
+class FilterOperator(enum.StrEnum):
     EQ = "$eq"
     NE = "$ne"
     GT = "$gt"
@@ -43,119 +43,119 @@ class Operator(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class FieldCondition:
     """A comparison on one field. `values` has exactly one value, except for `$in` and `$nin`."""
 
     field: str
-    operator: Operator
+    operator: FilterOperator
     values: tuple[Scalar, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class AllOf:
-    filters: tuple[Filter, ...]
+    filters: tuple[SearchFilter, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class AnyOf:
-    filters: tuple[Filter, ...]
+    filters: tuple[SearchFilter, ...]
 
 
-Filter: TypeAlias = Condition | AllOf | AnyOf
+SearchFilter: TypeAlias = FieldCondition | AllOf | AnyOf
 
-EVERYTHING: Final = AllOf(())
+MATCH_ALL: Final = AllOf(())
 
 _GROUPS: Final[Mapping[str, type[AllOf | AnyOf]]] = {"$and": AllOf, "$or": AnyOf}
-_RANGES: Final = frozenset((Operator.GT, Operator.GTE, Operator.LT, Operator.LTE))
-_LISTS: Final = frozenset((Operator.IN, Operator.NIN))
-_GREATEST: Final = 1e300
+_RANGES: Final = frozenset((FilterOperator.GT, FilterOperator.GTE, FilterOperator.LT, FilterOperator.LTE))
+_LISTS: Final = frozenset((FilterOperator.IN, FilterOperator.NIN))
+_MAX_NUMBER: Final = 1e300
 
 
-def parse_filter(document: object) -> Filter:
+def parse_filter(document: object) -> SearchFilter:
     """Build a filter from decoded JSON. Raises `InvalidArgument` with the path, the value and what was expected."""
     found = _group(document, "filter", 0)
-    if (count := _conditions(found)) > MAX_CONDITIONS:
+    if (count := _count_conditions(found)) > MAX_CONDITIONS:
         raise InvalidArgument("filter", f"{count} conditions", f"at most {MAX_CONDITIONS} are compared at once")
     return found
 
 
-def fields_of(wanted: Filter) -> frozenset[str]:
-    if isinstance(wanted, Condition):
+def fields_of(wanted: SearchFilter) -> frozenset[str]:
+    if isinstance(wanted, FieldCondition):
         return frozenset((wanted.field,))
     return frozenset[str]().union(*map(fields_of, wanted.filters))
 
 
-def _conditions(wanted: Filter) -> int:
-    return 1 if isinstance(wanted, Condition) else sum(map(_conditions, wanted.filters))
+def _count_conditions(node: SearchFilter) -> int:
+    return 1 if isinstance(node, FieldCondition) else sum(map(_count_conditions, node.filters))
 
 
-def _group(document: object, place: str, depth: int) -> Filter:
+def _group(document: object, path: str, depth: int) -> SearchFilter:
     if not isinstance(document, dict):
-        raise InvalidArgument(place, _shown(document), 'it must be an object, as {"team": "blue"}')
+        raise InvalidArgument(path, _abbreviate(document), 'it must be an object, as {"team": "blue"}')
     if depth > MAX_DEPTH:
-        raise InvalidArgument(place, _shown(document), f"$and and $or can be nested {MAX_DEPTH} deep")
-    found: list[Filter] = []
+        raise InvalidArgument(path, _abbreviate(document), f"$and and $or can be nested {MAX_DEPTH} deep")
+    found: list[SearchFilter] = []
     for name, value in document.items():
-        where = f"{place}.{name}"
+        where = f"{path}.{name}"
         if name in _GROUPS:
             if not isinstance(value, list) or not value:
-                raise InvalidArgument(where, _shown(value), "it must be a list with at least one filter")
+                raise InvalidArgument(where, _abbreviate(value), "it must be a list with at least one filter")
             parts = (_group(each, f"{where}[{number}]", depth + 1) for number, each in enumerate(value))
             found.append(_GROUPS[name](tuple(parts)))
         elif name.startswith("$"):
-            raise InvalidArgument(place, name, f"here belongs the name of a field, $and or $or{_hint(name)}")
+            raise InvalidArgument(path, name, f"here belongs the name of a field, $and or $or{_hint(name)}")
         else:
-            found += _of_field(_name(name, where), value, where)
+            found += _field_conditions(_name(name, where), value, where)
     return found[0] if len(found) == 1 else AllOf(tuple(found))
 
 
-def _of_field(name: str, value: object, place: str) -> list[Filter]:
+def _field_conditions(name: str, value: object, path: str) -> list[SearchFilter]:
     if not isinstance(value, dict):
-        return [Condition(name, Operator.EQ, (_scalar(value, place),))]
+        return [FieldCondition(name, FilterOperator.EQ, (_scalar(value, path),))]
     if not value:
-        raise InvalidArgument(place, "{}", 'say what it is compared with, as {"$eq": "blue"}')
-    found: list[Filter] = []
+        raise InvalidArgument(path, "{}", 'say what it is compared with, as {"$eq": "blue"}')
+    found: list[SearchFilter] = []
     for word, operand in value.items():
         try:
-            operator = Operator(word)
+            operator = FilterOperator(word)
         except ValueError:
-            raise InvalidArgument(place, word, f"the operators are {', '.join(Operator)}") from None
-        found.append(Condition(name, operator, _operands(operator, operand, f"{place}.{word}")))
+            raise InvalidArgument(path, word, f"the operators are {', '.join(FilterOperator)}") from None
+        found.append(FieldCondition(name, operator, _operands(operator, operand, f"{path}.{word}")))
     return found
 
 
-def _operands(operator: Operator, operand: object, place: str) -> tuple[Scalar, ...]:
+def _operands(operator: FilterOperator, operand: object, path: str) -> tuple[Scalar, ...]:
     if operator in _LISTS:
         if not isinstance(operand, list) or not 0 < len(operand) <= MAX_VALUES:
-            raise InvalidArgument(place, _shown(operand), f"it must be a list of 1 to {MAX_VALUES} values")
-        return tuple(_scalar(each, f"{place}[{number}]") for number, each in enumerate(operand))
-    value = _scalar(operand, place)
-    if operator is Operator.EXISTS and not isinstance(value, bool):
-        raise InvalidArgument(place, _shown(operand), "it must be true or false")
-    if operator is Operator.STARTS_WITH and not isinstance(value, str):
-        raise InvalidArgument(place, _shown(operand), "it must be a text")
+            raise InvalidArgument(path, _abbreviate(operand), f"it must be a list of 1 to {MAX_VALUES} values")
+        return tuple(_scalar(each, f"{path}[{number}]") for number, each in enumerate(operand))
+    value = _scalar(operand, path)
+    if operator is FilterOperator.EXISTS and not isinstance(value, bool):
+        raise InvalidArgument(path, _abbreviate(operand), "it must be true or false")
+    if operator is FilterOperator.STARTS_WITH and not isinstance(value, str):
+        raise InvalidArgument(path, _abbreviate(operand), "it must be a text")
     if operator in _RANGES and isinstance(value, bool):
-        raise InvalidArgument(place, _shown(operand), "it must be a number or a text")
+        raise InvalidArgument(path, _abbreviate(operand), "it must be a number or a text")
     return (value,)
 
 
-def _scalar(value: object, place: str) -> Scalar:
+def _scalar(value: object, path: str) -> Scalar:
     if isinstance(value, str):
         if len(value) > MAX_TEXT:
-            raise InvalidArgument(place, f"{value[:32]}...", f"a text can have {MAX_TEXT} characters")
+            raise InvalidArgument(path, f"{value[:32]}...", f"a text can have {MAX_TEXT} characters")
         if not is_storable(value):
-            raise InvalidArgument(place, _shown(value), "it has characters that no stored text has")
+            raise InvalidArgument(path, _abbreviate(value), "it has characters that no stored text has")
         return value
     if isinstance(value, bool):
         return value
-    if isinstance(value, int | float) and abs(value) <= _GREATEST:  # This also rejects NaN.
+    if isinstance(value, int | float) and abs(value) <= _MAX_NUMBER:  # This also rejects NaN.
         return value
-    raise InvalidArgument(place, _shown(value), "it must be a text, a number, true or false")
+    raise InvalidArgument(path, _abbreviate(value), "it must be a text, a number, true or false")
 
 
-def _name(name: str, place: str) -> str:
+def _name(name: str, path: str) -> str:
     if not name or len(name) > MAX_NAME or not is_storable(name):
-        raise InvalidArgument(place[:MAX_NAME], name[:32], f"the name of a field has 1 to {MAX_NAME} characters")
+        raise InvalidArgument(path[:MAX_NAME], name[:32], f"the name of a field has 1 to {MAX_NAME} characters")
     return name
 
 
@@ -165,9 +165,9 @@ def is_storable(text: str) -> bool:
 
 
 def _hint(name: str) -> str:
-    return f'; {name} belongs below a field, as {{"size": {{"{name}": ...}}}}' if name in list(Operator) else ""
+    return f'; {name} belongs below a field, as {{"size": {{"{name}": ...}}}}' if name in list(FilterOperator) else ""
 
 
-def _shown(value: Any) -> str:
+def _abbreviate(value: Any) -> str:
     text = repr(value)
     return text if len(text) <= 64 else f"{text[:61]}..."

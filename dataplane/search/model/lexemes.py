@@ -47,9 +47,9 @@ class Lexemes(NamedTuple):
         entries = [_entry(word, positions, written_weight) for word, positions in self.written.items()]
         for stem, positions in self.stems.items():
             # Beyond the limit PostgreSQL would drop the last positions, even those of the word as written.
-            room = MAX_OCCURRENCES - len(self.written.get(stem, ()))
-            if room > 0:
-                entries.append(_entry(stem, positions[:room], stem_weight))
+            remaining = MAX_OCCURRENCES - len(self.written.get(stem, ()))
+            if remaining > 0:
+                entries.append(_entry(stem, positions[:remaining], stem_weight))
         return " ".join(entries)
 
 
@@ -92,15 +92,15 @@ class Vocabulary:
         """Add a passage that starts at this position of the text. Return the lexemes that do not fit, as a tsvector."""
         overflow = []
         for lexeme, positions in (*lexemes.written.items(), *lexemes.stems.items()):
-            kept = self._positions.get(lexeme)
-            if kept is None:
+            stored = self._positions.get(lexeme)
+            if stored is None:
                 if self._bytes >= VOCABULARY_BYTES:
                     overflow.append(f"'{lexeme}'")
                     continue
                 self._bytes += len(lexeme.encode()) + _BYTES_PER_WORD
-                kept = self._positions[lexeme] = []
-            if room := _VOCABULARY_POSITIONS - len(kept):
-                kept += [(first_position + position - 2) % _TEXT_POSITIONS + 1 for position in positions[:room]]
+                stored = self._positions[lexeme] = []
+            if remaining := _VOCABULARY_POSITIONS - len(stored):
+                stored += [(first_position + position - 2) % _TEXT_POSITIONS + 1 for position in positions[:remaining]]
         self.has_overflow |= bool(overflow)
         return " ".join(overflow)
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from dataplane.search.model.analysis import fold, key_tokens
-from dataplane.search.model.query_tree import QueryTree, QueryWord, Term
+from dataplane.search.model.query_tree import QueryTerm, QueryTree, QueryWord
 
 MIN_INFIX: Final = 4
 
@@ -37,7 +37,7 @@ def matches(tree: QueryTree, key: str) -> bool:
     return all(any(_occurs(term, words, loosely=not term.quoted) for term in group) for group in tree.required)
 
 
-def _occurs(term: Term, words: Mapping[int, Sequence[str]], *, loosely: bool) -> bool:
+def _occurs(term: QueryTerm, words: Mapping[int, Sequence[str]], *, loosely: bool) -> bool:
     *leading, last = term.words
     loosely = loosely and not last.text.isdecimal()
     if loosely and not leading and not last.prefix and len(last.text) >= MIN_INFIX:

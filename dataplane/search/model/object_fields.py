@@ -13,19 +13,19 @@ from typing import Any, Final
 from dataplane.contracts.seals import SealKind
 from dataplane.contracts.values import ObjectVersion
 
-OWN: Final = frozenset(("key", "size", "modified", "etag", "content_type", "storage_class"))
+BUILTIN_FIELDS: Final = frozenset(("key", "size", "modified", "etag", "content_type", "storage_class"))
 TAG: Final = "tag:"
 METADATA: Final = "x-amz-meta-"
 DEFAULT_CONTENT_TYPE: Final = "binary/octet-stream"
 """The content type that S3 reports for an object without one."""
 
 
-def asks_for_tags(names: Iterable[str]) -> bool:
+def reveals_tags(names: Iterable[str]) -> bool:
     """Return whether a search on these fields can reveal tags, which requires a separate permission."""
-    return any(name not in OWN and not name.lower().startswith(METADATA) for name in names)
+    return any(name not in BUILTIN_FIELDS and not name.lower().startswith(METADATA) for name in names)
 
 
-def value_of(version: ObjectVersion, name: str) -> str | None:
+def field_value(version: ObjectVersion, name: str) -> str | None:
     match name:
         case "key":
             return version.key
@@ -41,11 +41,11 @@ def value_of(version: ObjectVersion, name: str) -> str | None:
             return version.storage_class
     if name.startswith(TAG):
         return version.tags.get(name.removeprefix(TAG))
-    metadata = None if _is_closed(version) else version.user_metadata.get(name.lower().removeprefix(METADATA))
+    metadata = None if _is_sse_c(version) else version.user_metadata.get(name.lower().removeprefix(METADATA))
     return metadata if name.lower().startswith(METADATA) else version.tags.get(name, metadata)
 
 
-def described(version: ObjectVersion, *, with_tags: bool) -> dict[str, Any]:
+def hit_document(version: ObjectVersion, *, with_tags: bool) -> dict[str, Any]:
     """Return an object as a search hit. The metadata of an SSE-C object is omitted, since it requires the key."""
     found: dict[str, Any] = {
         "key": version.key,
@@ -55,12 +55,12 @@ def described(version: ObjectVersion, *, with_tags: bool) -> dict[str, Any]:
         "content_type": version.headers.content_type or DEFAULT_CONTENT_TYPE,
         "storage_class": version.storage_class,
     }
-    if version.user_metadata and not _is_closed(version):
+    if version.user_metadata and not _is_sse_c(version):
         found["metadata"] = dict(version.user_metadata)
     if version.tags and with_tags:
         found["tags"] = dict(version.tags)
     return found
 
 
-def _is_closed(version: ObjectVersion) -> bool:
+def _is_sse_c(version: ObjectVersion) -> bool:
     return version.seal is not None and version.seal.kind is SealKind.CUSTOMER

@@ -16,7 +16,7 @@ from dataplane.search.model.analysis import tokens
 
 MAX_CHARACTERS: Final = 1_024
 MAX_TERMS: Final = 32
-MAX_ANY: Final = 64
+MAX_ANY_WORD_TERMS: Final = 64
 """The limit on terms when one of them is enough. It is higher because people then ask whole sentences."""
 
 # Typographic double quotes, guillemets, corner brackets, and the full-width forms of the operators.
@@ -40,7 +40,7 @@ class QueryWord(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Term:
+class QueryTerm:
     """A word, or words that must follow each other. `INV-2026-0042` is such a phrase even without quotes."""
 
     words: tuple[QueryWord, ...]
@@ -65,13 +65,13 @@ class Term:
 
 @dataclass(frozen=True, slots=True)
 class QueryTree:
-    required: tuple[tuple[Term, ...], ...]
+    required: tuple[tuple[QueryTerm, ...], ...]
     """A match has at least one term of each group. With `any_word`, there is exactly one group."""
-    excluded: tuple[Term, ...] = ()
+    excluded: tuple[QueryTerm, ...] = ()
     any_word: bool = False
 
     @property
-    def terms(self) -> tuple[Term, ...]:
+    def terms(self) -> tuple[QueryTerm, ...]:
         """The terms of all required groups."""
         return tuple(term for group in self.required for term in group)
 
@@ -82,7 +82,7 @@ class QueryTree:
 
 
 class _Piece(NamedTuple):
-    term: Term
+    term: QueryTerm
     excluded: bool
 
     def is_operator(self, name: str) -> bool:
@@ -101,9 +101,9 @@ def parse_tree(text: str, *, any_word: bool = False) -> QueryTree:
         raise InvalidArgument("text", text[:64], f"it must have a word {reason}")
     if any_word:
         groups = [[*{term.tsquery(): term for group in groups for term in group}.values()]]
-    most = MAX_ANY if any_word else MAX_TERMS
-    if sum(map(len, groups)) + len(excluded) > most:
-        raise InvalidArgument("text", f"{text[:32]}...", f"at most {most} words and phrases are searched at once")
+    limit = MAX_ANY_WORD_TERMS if any_word else MAX_TERMS
+    if sum(map(len, groups)) + len(excluded) > limit:
+        raise InvalidArgument("text", f"{text[:32]}...", f"at most {limit} words and phrases are searched at once")
     return QueryTree(tuple(map(tuple, groups)), excluded, any_word)
 
 
@@ -112,7 +112,7 @@ def _pieces(text: str) -> Iterator[_Piece]:
         quoted = found["word"] is None
         typed = found["phrase"] + (found["star"] or "") if quoted else found["word"]
         if words := _words(typed):
-            yield _Piece(Term(words, quoted, typed), bool(found["minus"]))
+            yield _Piece(QueryTerm(words, quoted, typed), bool(found["minus"]))
 
 
 def _words(typed: str) -> tuple[QueryWord, ...]:
@@ -132,8 +132,8 @@ def _words(typed: str) -> tuple[QueryWord, ...]:
     )
 
 
-def _groups(text: str, pieces: Sequence[_Piece]) -> list[list[Term]]:
-    groups: list[list[Term]] = []
+def _groups(text: str, pieces: Sequence[_Piece]) -> list[list[QueryTerm]]:
+    groups: list[list[QueryTerm]] = []
     for index, piece in enumerate(pieces):
         is_inner = 0 < index < len(pieces) - 1
         if piece.is_operator("OR"):
@@ -155,7 +155,7 @@ def _is_conjunction(piece: _Piece, following: _Piece) -> bool:
     return piece.is_operator("AND") and not following.is_operator("OR")
 
 
-def _splits_parentheses(group: Sequence[Term]) -> bool:
+def _splits_parentheses(group: Sequence[QueryTerm]) -> bool:
     """Return whether an `OR` faces the outside of parentheses around several words, as in `(a b) OR c`."""
     depths = [0 if term.quoted else term.typed.count("(") - term.typed.count(")") for term in group]
     return depths[0] < 0 or depths[-1] > 0

@@ -1,6 +1,6 @@
 """Snippets: the place of a text where most terms of a query occur close together.
 
-A text is scanned first, the caller then looks up the stems of `Scan.words_to_stem`, and the snippet is cut last.
+A text is scanned first, the caller then looks up the stems of `SnippetScan.words_to_stem`, and the snippet is cut last.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataplane.search.model.compiled_query import CompiledTerm
 from dataplane.search.model.lexemes import Stems
 from dataplane.search.model.query_tree import QueryWord
 
-SNIPPET: Final = 240
+SNIPPET_CHARACTERS: Final = 240
 """The length of a snippet in characters."""
 _BEFORE: Final = 60
 """The maximum number of characters before the first match in a snippet."""
@@ -23,7 +23,7 @@ _PADDING: Final = re.compile(r"[ \t\u00a0]{2,}")
 """Matches indentation and table padding, which would use up the length of a snippet."""
 
 
-class Scan(NamedTuple):
+class SnippetScan(NamedTuple):
     body: str
     candidates: Mapping[int, Token]
     """The words that may be part of a match, by position."""
@@ -45,7 +45,7 @@ class _Match(NamedTuple):
     term: int
 
 
-class SnippetCutter:
+class SnippetBuilder:
     """Cuts the snippets for one query."""
 
     def __init__(self, terms: Sequence[CompiledTerm]) -> None:
@@ -61,7 +61,7 @@ class SnippetCutter:
         self._typed = frozenset(word.text for word in words)
         self.needs_stems = bool(stems)
 
-    def scan(self, body: str) -> Scan:
+    def scan(self, body: str) -> SnippetScan:
         body = _PADDING.sub(" ", body)
         candidates: dict[int, Token] = {}
         stop = len(body)
@@ -71,20 +71,22 @@ class SnippetCutter:
             if self._may_match(token.text):
                 candidates[token.position] = token
                 if len(self._phrases) == 1 and _phrase_start(self._phrases[0], candidates, token) is not None:
-                    stop = min(stop, token.start + SNIPPET)
-        return Scan(body, candidates)
+                    stop = min(stop, token.start + SNIPPET_CHARACTERS)
+        return SnippetScan(body, candidates)
 
-    def cut(self, scan: Scan, stems: Stems, *, is_beginning: bool = True) -> Snippet:
+    def cut(self, scan: SnippetScan, stems: Stems, *, is_beginning: bool = True) -> Snippet:
         """Return one line of plain text. `is_beginning` says whether the scanned text begins the document."""
         body = scan.body
         start, end = self._best_span(self._matches(scan.candidates, stems))
-        begin = max(0, start - min(_BEFORE, max(0, SNIPPET - (end - start))))
+        begin = max(0, start - min(_BEFORE, max(0, SNIPPET_CHARACTERS - (end - start))))
         if begin:
             begin = body.find(" ", begin, start) + 1 or begin
-        cut = body[begin : begin + SNIPPET]
+        cut = body[begin : begin + SNIPPET_CHARACTERS]
         line = " ".join((cut if cut.isprintable() else "".join(map(_printable, cut))).split())
-        text = f"{'' if is_beginning and not begin else '…'}{line}{'…' if begin + SNIPPET < len(body) else ''}"
-        shown = (token for token in scan.candidates.values() if begin <= token.start < begin + SNIPPET)
+        text = (
+            f"{'' if is_beginning and not begin else '…'}{line}{'…' if begin + SNIPPET_CHARACTERS < len(body) else ''}"
+        )
+        shown = (token for token in scan.candidates.values() if begin <= token.start < begin + SNIPPET_CHARACTERS)
         forms = {token.text for token in shown if self._stems & {token.text, *stems.get(token.unfolded, ())}}
         return Snippet(text, forms - self._typed)
 
@@ -106,7 +108,9 @@ class SnippetCutter:
         first = 0
         for last, match in enumerate(matches):
             inside[match.term] += 1
-            while first < last and (match.end - matches[first].start > SNIPPET or inside[matches[first].term] > 1):
+            while first < last and (
+                match.end - matches[first].start > SNIPPET_CHARACTERS or inside[matches[first].term] > 1
+            ):
                 inside[matches[first].term] -= 1
                 first += 1
             score = sum(weights[term] for term, count in inside.items() if count)

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from dataplane.search.model.analysis_v1 import WORD, fold, words
-from dataplane.search.model.query_tree import QueryTree, QueryWord, Term, parse_tree
+from dataplane.search.model.query_tree import QueryTerm, QueryTree, QueryWord, parse_tree
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +26,7 @@ def parse_text(text: str, *, any_word: bool = False) -> TextQuery:
     return TextQuery(parse_tree(text, any_word=any_word))
 
 
-def _in_version_1(terms: Iterable[Term]) -> tuple[Term, ...]:
+def _in_version_1(terms: Iterable[QueryTerm]) -> tuple[QueryTerm, ...]:
     """Analyse the terms again with version 1. A term in which it finds no word keeps its words."""
     return tuple(replace(term, words=_words_in_version_1(term.typed) or term.words) for term in terms)
 

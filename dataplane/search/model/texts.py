@@ -11,7 +11,7 @@ MAX_TEXT_BYTES: Final = 16 << 20
 """The maximum amount of text that is indexed for one document, in UTF-8 bytes."""
 
 
-class Reason(enum.StrEnum):
+class MissingTextReason(enum.StrEnum):
     """Why an object has no searchable text, or not all of it. The values are stored and shown to users."""
 
     BINARY = "binary"
@@ -34,7 +34,7 @@ class Reason(enum.StrEnum):
         return self not in EXPECTED_REASONS
 
 
-EXPECTED_REASONS: Final = frozenset((Reason.BINARY, Reason.PICTURE, Reason.EMPTY))
+EXPECTED_REASONS: Final = frozenset((MissingTextReason.BINARY, MissingTextReason.PICTURE, MissingTextReason.EMPTY))
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,5 +45,5 @@ class ObjectText:
     written: datetime
     bucket_id: int
     text: str = ""
-    reason: Reason | None = None
+    reason: MissingTextReason | None = None
     detail: str = ""

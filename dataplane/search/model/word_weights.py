@@ -20,12 +20,12 @@ WEIGHTS: Final = (
 The weight is the logarithm of a word's rarity, in steps. PostgreSQL therefore ranks a document at most eight times,
 however many words there are, and a few new documents do not change the order.
 """
-SHOWN: Final = 0.4
+SNIPPET_SHARE: Final = 0.4
 """The share of documents that the words chosen for snippets may match together. It excludes very common words."""
 _WORD: Final = re.compile(r"'[^']+'")
 
 
-class Group(NamedTuple):
+class WeightGroup(NamedTuple):
     """A group of query words with the same weight."""
 
     query: str
@@ -40,10 +40,10 @@ def weight_of(count: int, sampled: int) -> float:
 
 def _step_of(count: int, sampled: int) -> int:
     share = (count + 0.5) / (sampled + 1)
-    return next(place for place, (most, _) in enumerate(WEIGHTS) if share <= most)
+    return next(index for index, (max_share, _) in enumerate(WEIGHTS) if share <= max_share)
 
 
-def groups_of(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list[Group]:
+def group_by_weight(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list[WeightGroup]:
     """Group the terms by the steps of `WEIGHTS`. `counts` has the number of sampled documents with each term."""
     found: list[list[str]] = [[] for _ in WEIGHTS]
     for term, count in zip(terms, counts, strict=True):
@@ -51,20 +51,22 @@ def groups_of(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list
     groups = []
     for queries, (_, weight) in zip(found, WEIGHTS, strict=True):
         query = _any_of(queries)
-        groups.append(Group(query, weight * len({*_WORD.findall(query)})))  # PostgreSQL divides by the word count.
+        groups.append(
+            WeightGroup(query, weight * len({*_WORD.findall(query)}))
+        )  # PostgreSQL divides by the word count.
     return groups
 
 
-def telling(terms: Sequence[Term], counts: Sequence[int], sampled: int, share: float) -> list[Term]:
+def rarest_terms(terms: Sequence[Term], counts: Sequence[int], sampled: int, share: float) -> list[Term]:
     """Return the rarest terms that together match about `share` of the documents, and at least one term."""
-    kept: list[Term] = []
-    without = 1.0
+    selected: list[Term] = []
+    unmatched = 1.0
     for count, term in sorted(zip(counts, terms, strict=True), key=lambda each: each[0]):
-        without *= 1 - count / sampled
-        if kept and 1 - without > share:
+        unmatched *= 1 - count / sampled
+        if selected and 1 - unmatched > share:
             break
-        kept.append(term)
-    return kept
+        selected.append(term)
+    return selected
 
 
 def _any_of(terms: Sequence[str]) -> str:
@@ -72,8 +74,8 @@ def _any_of(terms: Sequence[str]) -> str:
     return " | ".join(terms)
 
 
-def two_of(terms: Sequence[str]) -> str:
+def at_least_two(terms: Sequence[str]) -> str:
     """Return a tsquery for documents with at least two of the terms."""
     half = len(terms) // 2
     parts = [part for part in (terms[:half], terms[half:]) if len(part) > 1]
-    return _any_of([f"({_any_of(terms[:half])}) & ({_any_of(terms[half:])})", *map(two_of, parts)])
+    return _any_of([f"({_any_of(terms[:half])}) & ({_any_of(terms[half:])})", *map(at_least_two, parts)])

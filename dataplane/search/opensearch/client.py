@@ -8,11 +8,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from dataplane.errors import Unavailable
-from dataplane.net.http_client import CallPool, HttpCall, Unreached
+from dataplane.net.http_client import CallPool, HttpCall, ServerUnreachableError
 
 SEARCH_SECONDS: Final = 10
 WRITE_SECONDS: Final = 60
-_ANSWER_BYTES: Final = 64 << 20
+_MAX_RESPONSE_BYTES: Final = 64 << 20
 _MAX_CALLS: Final = 8
 
 
@@ -26,7 +26,7 @@ class OpenSearchFailed(Unavailable):
         super().__init__(f"OpenSearch: {reason}")
 
 
-class OpenSearch:
+class OpenSearchClient:
     """An OpenSearch client, one per process.
 
     `name` is the alias that holds the region's documents, and `credentials` has the form USER:PASSWORD.
@@ -43,9 +43,9 @@ class OpenSearch:
     def close(self) -> None:
         self._calls.close()
 
-    async def search(self, asked: Mapping[str, Any]) -> dict[str, Any]:
+    async def search(self, request: Mapping[str, Any]) -> dict[str, Any]:
         """Run a search. Raises `OpenSearchFailed` unless all shards respond."""
-        limited = {**asked, "timeout": f"{SEARCH_SECONDS}s", "track_total_hits": False}
+        limited = {**request, "timeout": f"{SEARCH_SECONDS}s", "track_total_hits": False}
         return await self.call("POST", "/_search?allow_partial_search_results=false", limited, SEARCH_SECONDS)
 
     async def there(self, ids: Sequence[str]) -> set[str] | None:
@@ -66,10 +66,10 @@ class OpenSearch:
     async def remove(self, query: Mapping[str, Any], *, limit: int) -> int:
         """Delete up to `limit` matching documents, and return their number. Raises `OpenSearchFailed`."""
         path = f"/_delete_by_query?conflicts=proceed&refresh=true&max_docs={limit}"
-        answer = await self.call("POST", path, {"query": query})
-        if answer["failures"]:
+        response = await self.call("POST", path, {"query": query})
+        if response["failures"]:
             raise OpenSearchFailed("some documents cannot be deleted")
-        return int(answer["deleted"])
+        return int(response["deleted"])
 
     async def call(
         self, method: str, path: str, body: Mapping[str, Any] | None = None, seconds: float = WRITE_SECONDS
@@ -77,17 +77,19 @@ class OpenSearch:
         """Send a JSON request. `path` is appended to the URL of the alias. Raises `OpenSearchFailed`."""
         return await self._send(method, path, b"" if body is None else json.dumps(body).encode(), seconds)
 
-    async def bulk(self, lines: bytes, *, at_once: bool) -> None:
+    async def bulk(self, lines: bytes, *, refresh: bool) -> None:
         """Send a bulk request, and raise `OpenSearchFailed` if any item fails.
 
-        With `at_once`, the changes are searchable on return.
+        With `refresh`, the changes are searchable on return.
         """
         # Require the alias, because an automatically created index would lack the field mappings.
-        path = f"/_bulk?require_alias=true&refresh={'true' if at_once else 'false'}"
-        answer = await self._send("POST", path, lines, WRITE_SECONDS)
-        if answer["errors"]:
-            results = [result for item in answer["items"] for result in item.values()]
-            raise OpenSearchFailed(next(_said(result["status"], result) for result in results if "error" in result))
+        path = f"/_bulk?require_alias=true&refresh={'true' if refresh else 'false'}"
+        response = await self._send("POST", path, lines, WRITE_SECONDS)
+        if response["errors"]:
+            results = [result for item in response["items"] for result in item.values()]
+            raise OpenSearchFailed(
+                next(_error_message(result["status"], result) for result in results if "error" in result)
+            )
 
     async def _send(self, method: str, path: str, body: bytes, seconds: float) -> dict[str, Any]:
         call = HttpCall(
@@ -95,24 +97,24 @@ class OpenSearch:
             body,
             self._headers,
             timeout_seconds=seconds,
-            most_bytes=_ANSWER_BYTES,
+            max_bytes=_MAX_RESPONSE_BYTES,
             method=method,
         )
         try:
-            answer = await call.send(self._calls)
-        except Unreached as error:
+            response = await call.send(self._calls)
+        except ServerUnreachableError as error:
             raise OpenSearchFailed(str(error)) from error
-        if answer.status == 401:
+        if response.status == 401:
             raise OpenSearchFailed("it answered 401: check OPENSEARCH_CREDENTIALS")
         try:
-            document = json.loads(answer.body)
+            document = json.loads(response.body)
         except ValueError:
-            raise OpenSearchFailed(f"it answered {answer.status} and no JSON") from None
-        if not 200 <= answer.status < 300 or not isinstance(document, dict):
-            raise OpenSearchFailed(_said(answer.status, document))
+            raise OpenSearchFailed(f"it answered {response.status} and no JSON") from None
+        if not 200 <= response.status < 300 or not isinstance(document, dict):
+            raise OpenSearchFailed(_error_message(response.status, document))
         return document
 
 
-def _said(status: int, answer: Any) -> str:
-    error = answer.get("error") if isinstance(answer, dict) else None
+def _error_message(status: int, response: Any) -> str:
+    error = response.get("error") if isinstance(response, dict) else None
     return f"it answered {status} {error.get('type', '') if isinstance(error, dict) else ''}".rstrip()

@@ -20,14 +20,14 @@ Clause: TypeAlias = dict[str, Any]
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 
-LONGEST_BEGINNING: Final = 19
+MAX_PREFIX_CHARACTERS: Final = 19
 """The maximum length in characters of a prefix at the end of a phrase.
 
 OpenSearch indexes no longer prefixes. It would expand one to only some of the matching words, and that selection would
 leak information about documents that the caller may not read.
 """
 
-MOST_OPEN_WORDS: Final = 400
+MAX_OPEN_WORDS: Final = 400
 """The maximum total number of words in phrases that end with a prefix. Each uses one of OpenSearch's 1,024 clauses."""
 
 DEFINITION: Final = {
@@ -52,7 +52,7 @@ DEFINITION: Final = {
                 "type": "text",
                 "analyzer": "spaces",
                 "similarity": "own",
-                "index_prefixes": {"min_chars": 1, "max_chars": LONGEST_BEGINNING},
+                "index_prefixes": {"min_chars": 1, "max_chars": MAX_PREFIX_CHARACTERS},
             },
             "labels": {"type": "keyword"},
             "key": {"type": "keyword"},
@@ -72,24 +72,24 @@ def label_of(index_id: int, generation: int) -> str:
     return next(labels_of(index_id, generation, ""))
 
 
-def begun_mark(index_id: int, generation: int) -> str:
+def start_marker(index_id: int, generation: int) -> str:
     """Return the ID and label of the marker that shows that the generation was built in OpenSearch from its start."""
     return f"begun {label_of(index_id, generation)}"
 
 
-def number_of(written: datetime) -> int:
+def to_microseconds(written: datetime) -> int:
     return (written - _EPOCH) // _MICROSECOND
 
 
-def time_of(number: int) -> datetime:
+def from_microseconds(number: int) -> datetime:
     return _EPOCH + number * _MICROSECOND
 
 
 def check_size(text: CompiledQuery) -> None:
     """Raise `InvalidArgument` for a query with more conditions than OpenSearch takes."""
     phrases = [_phrase(term) for term in (*text.terms, *text.excluded) if len(term.words) > 1 and term.words[-1].prefix]
-    if sum(map(len, phrases)) > MOST_OPEN_WORDS:
-        reason = f"phrases that end with * can have {MOST_OPEN_WORDS} words in all; shorten them, or leave the * out"
+    if sum(map(len, phrases)) > MAX_OPEN_WORDS:
+        reason = f"phrases that end with * can have {MAX_OPEN_WORDS} words in all; shorten them, or leave the * out"
         raise InvalidArgument("text", f"{' '.join(phrases[0])[:32]}...", reason)
 
 
@@ -100,10 +100,10 @@ def clause_of(term: CompiledTerm, boost: float = 1.0) -> Clause:
         return {kind: {"words": {"query": " ".join(_phrase(term)), "boost": boost}}}
     spellings = dict.fromkeys([last.text, *term.stems, *(f"{STEM_MARK}{stem}" for stem in term.stems)])
     kind = "prefix" if last.prefix else "term"
-    return either([{kind: {"words": {"value": spelling, "boost": boost}}} for spelling in spellings])
+    return any_clause([{kind: {"words": {"value": spelling, "boost": boost}}} for spelling in spellings])
 
 
-def either(clauses: list[Clause]) -> Clause:
+def any_clause(clauses: list[Clause]) -> Clause:
     return clauses[0] if len(clauses) == 1 else {"bool": {"should": clauses, "minimum_should_match": 1}}
 
 
@@ -113,19 +113,19 @@ def _phrase(term: CompiledTerm) -> list[str]:
         # The last bigram of a run is followed by its final character as a separate token.
         if word.offset > len(phrase):
             phrase.append(phrase[-1][-1])
-        phrase.append(word.text[:LONGEST_BEGINNING] if word.prefix else word.text)
+        phrase.append(word.text[:MAX_PREFIX_CHARACTERS] if word.prefix else word.text)
     return phrase
 
 
-def joined(pieces: Iterable[bytes], most: int) -> Iterator[bytes]:
+def join_chunks(pieces: Iterable[bytes], most: int) -> Iterator[bytes]:
     """Concatenate pieces into chunks of at most `most` bytes. A larger piece forms its own chunk."""
-    some: list[bytes] = []
+    chunk: list[bytes] = []
     size = 0
     for piece in pieces:
-        if some and size + len(piece) > most:
-            yield b"".join(some)
-            some, size = [], 0
-        some.append(piece)
+        if chunk and size + len(piece) > most:
+            yield b"".join(chunk)
+            chunk, size = [], 0
+        chunk.append(piece)
         size += len(piece)
-    if some:
-        yield b"".join(some)
+    if chunk:
+        yield b"".join(chunk)

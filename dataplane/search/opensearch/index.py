@@ -15,85 +15,98 @@ from typing import Any, Final
 
 from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.search.model.compiled_query import CompiledQuery
-from dataplane.search.model.filters import EVERYTHING, Filter
-from dataplane.search.opensearch.client import OpenSearch
-from dataplane.search.opensearch.documents import DEFINITION, begun_mark, joined, label_of, number_of
-from dataplane.search.opensearch.search import WINDOW, OpenSearchSearch
-from dataplane.search.postgres.document_rows import MARKED, Document, marks_of
-from dataplane.search.postgres.document_search import Bounds
-from dataplane.search.postgres.external_index_rows import ELSEWHERE, clock
+from dataplane.search.model.filters import MATCH_ALL, SearchFilter
+from dataplane.search.opensearch.client import OpenSearchClient
+from dataplane.search.opensearch.documents import DEFINITION, join_chunks, label_of, start_marker, to_microseconds
+from dataplane.search.opensearch.search import MAX_RESULT_WINDOW, OpenSearchSearch
+from dataplane.search.postgres.document_rows import MARKED, IndexedDocument, marks_of
+from dataplane.search.postgres.document_search import SearchBounds
+from dataplane.search.postgres.external_index_rows import EXTERNAL, database_time_ms
 from dataplane.search.postgres.index_rows import IndexRows, TextIndex
 
 BULK_BYTES: Final = 16 << 20
 """The maximum size of a bulk request. OpenSearch accepts 100 MiB by default."""
-REMOVED_AT_ONCE: Final = 10_000
+DELETE_BATCH_SIZE: Final = 10_000
 
 
-class OpenSearchWords:
-    """The `WordStore` that uses OpenSearch. Each process has one instance."""
+class OpenSearchBackend:
+    """The `SearchBackend` that uses OpenSearch. Each process has one instance."""
 
     needs_sequences = True
 
-    def __init__(self, pool: MetadataPool, cluster: OpenSearch) -> None:
+    def __init__(self, pool: MetadataPool, cluster: OpenSearchClient) -> None:
         self._pool = pool
         self._cluster = cluster
         self._version = 0
-        self._here: set[str] = set()
+        self._present: set[str] = set()
 
     async def begin(self, indexes: Sequence[TextIndex]) -> Collection[int]:
-        self._version = await clock(self._pool)
-        begun = {begun_mark(index.id, generation): index.id for index in indexes for generation in index.begun}
-        there = await self._cluster.there([*(begun.keys() - self._here)])
-        if there is None:
-            self._here = set()
+        self._version = await database_time_ms(self._pool)
+        begun = {start_marker(index.id, generation): index.id for index in indexes for generation in index.begun}
+        existing = await self._cluster.there([*(begun.keys() - self._present)])
+        if existing is None:
+            self._present = set()
             await self._cluster.call("PUT", "-1", {**DEFINITION, "aliases": {self._cluster.name: {}}})
             return {*begun.values()}
-        self._here = begun.keys() & (self._here | there)
-        return {begun[mark] for mark in begun.keys() - self._here}
+        self._present = begun.keys() & (self._present | existing)
+        return {begun[mark] for mark in begun.keys() - self._present}
 
     async def start(self, index: TextIndex) -> None:
         assert index.building is not None, "only what is being built is started"
-        mark = begun_mark(index.id, index.building)
-        await self._cluster.bulk(self._lines(mark, {"labels": [mark]}), at_once=False)
+        mark = start_marker(index.id, index.building)
+        await self._cluster.bulk(self._lines(mark, {"labels": [mark]}), refresh=False)
 
     async def write(
-        self, index: TextIndex, generation: int, documents: Sequence[Document], gone: Sequence[str], *, at_once: bool
-    ) -> Sequence[Document]:
+        self,
+        index: TextIndex,
+        generation: int,
+        documents: Sequence[IndexedDocument],
+        gone: Sequence[str],
+        *,
+        at_once: bool,
+    ) -> Sequence[IndexedDocument]:
         keys = [document.key for document in documents]
-        asked = {"bucket_id": index.bucket_id, "owner": index.owner, "keys": TextArray(keys)}
-        marks = marks_of(index, await self._pool.read(MARKED, asked) if keys else [])
-        parts = joined(self._changes(label_of(index.id, generation), documents, gone, marks), BULK_BYTES)
+        parameters = {"bucket_id": index.bucket_id, "owner": index.owner, "keys": TextArray(keys)}
+        marks = marks_of(index, await self._pool.read(MARKED, parameters) if keys else [])
+        parts = join_chunks(self._changes(label_of(index.id, generation), documents, gone, marks), BULK_BYTES)
         while (part := await asyncio.to_thread(next, parts, None)) is not None:
-            await self._cluster.bulk(part, at_once=at_once)
-        return [replace(document, words="", sequence="", marks=ELSEWHERE) for document in documents]
+            await self._cluster.bulk(part, refresh=at_once)
+        return [replace(document, words="", sequence="", marks=EXTERNAL) for document in documents]
 
     async def complete(self) -> None:
         await self._cluster.refresh()
 
-    async def remove_remains(self) -> None:
-        for index_id, generation in await IndexRows(self._pool).remains():
-            labels = [label_of(index_id, generation), begun_mark(index_id, generation)]
+    async def remove_obsolete(self) -> None:
+        for index_id, generation in await IndexRows(self._pool).obsolete_generations():
+            labels = [label_of(index_id, generation), start_marker(index_id, generation)]
             await self._cluster.refresh()
-            while await self._cluster.remove({"terms": {"labels": labels}}, limit=REMOVED_AT_ONCE):
+            while await self._cluster.remove({"terms": {"labels": labels}}, limit=DELETE_BATCH_SIZE):
                 pass
 
     def search(
-        self, reads: Reads, index: TextIndex, text: CompiledQuery, bounds: Bounds, *, wanted: Filter, suffix: str
+        self,
+        reads: DatabaseReader,
+        index: TextIndex,
+        text: CompiledQuery,
+        bounds: SearchBounds,
+        *,
+        wanted: SearchFilter,
+        suffix: str,
     ) -> OpenSearchSearch:
         # The database applies the filter afterwards, so a filtered search needs more candidates.
-        ranked = bounds.ranked if wanted == EVERYTHING and not suffix else WINDOW
-        bounds = bounds._replace(ranked=min(ranked, WINDOW), judged=min(bounds.judged, WINDOW))
+        ranked = bounds.ranked if wanted == MATCH_ALL and not suffix else MAX_RESULT_WINDOW
+        bounds = bounds._replace(ranked=min(ranked, MAX_RESULT_WINDOW), judged=min(bounds.judged, MAX_RESULT_WINDOW))
         return OpenSearchSearch(self._cluster, reads, index, text, bounds)
 
     def _changes(
-        self, label: str, documents: Sequence[Document], gone: Sequence[str], marks: Mapping[str, str]
+        self, label: str, documents: Sequence[IndexedDocument], gone: Sequence[str], marks: Mapping[str, str]
     ) -> Iterator[bytes]:
         for document in documents:
             source = {
                 "key": f"{label}/{document.key}",
-                "written": number_of(document.written),
+                "written": to_microseconds(document.written),
                 "labels": [label, *(f"{label}{mark}" for mark in marks.get(document.key, ""))],
                 "words": document.sequence,
             }

@@ -12,21 +12,31 @@ from typing import Any, Final
 
 from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.tables import statement
-from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.key_ranges import KeyRanges
 from dataplane.search.model.compiled_query import CompiledTerm
-from dataplane.search.model.word_weights import SHOWN, WEIGHTS, groups_of, telling, two_of
-from dataplane.search.postgres.document_search import COUNT, NEWEST, UNPACKED, DocumentSearch, Match, Matches, rank_by
+from dataplane.search.model.word_weights import SNIPPET_SHARE, WEIGHTS, at_least_two, group_by_weight, rarest_terms
+from dataplane.search.postgres.document_search import (
+    COUNT,
+    NEWEST,
+    UNPACKED,
+    DocumentMatch,
+    DocumentMatches,
+    DocumentSearch,
+    rank_by,
+)
 from dataplane.search.postgres.word_filter import WordFilter
 
-ENOUGH: Final = 100
+MIN_TWO_WORD_MATCHES: Final = 100
 """The number of documents with two query words that suffices in a large index. With fewer, one word is a match."""
-LONGER: Final = 0.4
+LENGTH_PENALTY: Final = 0.4
 """The exponent of the length penalty: 0 ignores a document's length, and 1 divides its rank by its number of words."""
 
-_WEIGHED: Final = " + ".join(f"%(weight{place})s::float8 * {rank_by(f'group{place}')}" for place in range(len(WEIGHTS)))
-ANY_WORD: Final = f"({_WEIGHED}) / power(length(words), {LONGER}::float8)"
+_WEIGHTED_RANK: Final = " + ".join(
+    f"%(weight{place})s::float8 * {rank_by(f'group{place}')}" for place in range(len(WEIGHTS))
+)
+ANY_WORD_RANK: Final = f"({_WEIGHTED_RANK}) / power(length(words), {LENGTH_PENALTY}::float8)"
 
-HAVING = statement(
+TERM_FREQUENCIES = statement(
     f"""
     WITH newest AS MATERIALIZED (SELECT {UNPACKED} AS words FROM ({NEWEST} LIMIT %(sampled)s::bigint) found),
     asked AS MATERIALIZED (
@@ -41,47 +51,50 @@ HAVING = statement(
 
 
 class AnyWordSearch(DocumentSearch):
-    """A search with `any_word`. Call `among_readable` first, because `to_judge` uses the weights that it computes."""
+    """A search with `any_word`.
+
+    Call `search_readable` first, because `search_unchecked` uses the weights that it computes.
+    """
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        self._rank = ANY_WORD
-        self._weigh([int(term.is_stop_word) for term in self._text.terms], 1)
+        self._rank = ANY_WORD_RANK
+        self._set_weights([int(term.is_stop_word) for term in self._text.terms], 1)
 
-    async def among_readable(self, ranges: Ranges) -> Matches:
+    async def search_readable(self, ranges: KeyRanges) -> DocumentMatches:
         terms, bounds = self._text.terms, self._bounds
         where = self._where(ranges)
         queries = TextArray([term.exact for term in terms])
-        having = await self._read(HAVING, {**where, "terms": queries}) if ranges else []
-        if not having:
-            return Matches([], cut=False)
-        sampled = having[0][1]
+        frequencies = await self._read(TERM_FREQUENCIES, {**where, "terms": queries}) if ranges else []
+        if not frequencies:
+            return DocumentMatches([], cut=False)
+        sampled = frequencies[0][1]
         # Words such as "what" are rare in some collections, but say nothing about the question.
-        counts = [sampled if term.is_stop_word else count for term, (count, _) in zip(terms, having, strict=True)]
-        self._weigh(counts, sampled)
+        counts = [sampled if term.is_stop_word else count for term, (count, _) in zip(terms, frequencies, strict=True)]
+        self._set_weights(counts, sampled)
         [(documents,)] = await self._read(COUNT, where)
-        kept = telling(terms, counts, sampled, bounds.ranked / max(1, documents))
-        found: dict[str, Match] = {}
+        kept = rarest_terms(terms, counts, sampled, bounds.ranked / max(1, documents))
+        found: dict[str, DocumentMatch] = {}
         is_large = documents >= bounds.judged
         is_common = is_large and min(counts) >= bounds.common
         if is_large and len(kept) > 1:
-            self._find(kept)
-            self._words.candidates += f" & ({two_of([term.anywhere for term in kept])})"
-            found = await self._having(ranges)
-        self._find(kept)
-        if len(found) < ENOUGH:
-            found |= await self._having(ranges, of_newest=is_common)
-        self.shown = tuple(telling(terms, counts, sampled, SHOWN))
-        return Matches([*found.values()], is_common or len(found) >= bounds.ranked or len(kept) < len(terms))
+            self._set_terms(kept)
+            self._words.candidates += f" & ({at_least_two([term.anywhere for term in kept])})"
+            found = await self._matches_by_key(ranges)
+        self._set_terms(kept)
+        if len(found) < MIN_TWO_WORD_MATCHES:
+            found |= await self._matches_by_key(ranges, of_newest=is_common)
+        self.shown = tuple(rarest_terms(terms, counts, sampled, SNIPPET_SHARE))
+        return DocumentMatches([*found.values()], is_common or len(found) >= bounds.ranked or len(kept) < len(terms))
 
-    async def _having(self, ranges: Ranges, *, of_newest: bool = False) -> dict[str, Match]:
+    async def _matches_by_key(self, ranges: KeyRanges, *, of_newest: bool = False) -> dict[str, DocumentMatch]:
         return {match.key: match for match in await self._best(self._where(ranges), of_newest=of_newest)}
 
-    def _find(self, terms: Sequence[CompiledTerm]) -> None:
+    def _set_terms(self, terms: Sequence[CompiledTerm]) -> None:
         self._words = WordFilter(self._index, replace(self._text, required=(tuple(terms),)))
 
-    def _weigh(self, counts: Sequence[int], sampled: int) -> None:
+    def _set_weights(self, counts: Sequence[int], sampled: int) -> None:
         # Two words with the same stem count once.
         ranked = dict(zip((term.ranked for term in self._text.terms), counts, strict=True))
-        for place, group in enumerate(groups_of([*ranked], [*ranked.values()], sampled)):
+        for place, group in enumerate(group_by_weight([*ranked], [*ranked.values()], sampled)):
             self._parameters |= {f"group{place}": group.query, f"weight{place}": group.weight}

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from dataplane.metadata.listings.key_ranges import KeyRange, Ranges
+from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges
 from dataplane.search.model.lexemes import quoted
 
-LABELLED_FOLDERS: Final = 3
+LABELED_FOLDERS: Final = 3
 """The number of folder levels that get a label."""
-MAX_PLACES: Final = 64
+MAX_FOLDER_LABELS: Final = 64
 """The maximum number of folder labels in a search. If there are more, fewer levels are distinguished."""
 
 
@@ -32,16 +32,16 @@ def labels_of(index_id: int, generation: int, key: str, marks: str = "") -> Iter
     yield label
     for mark in marks:
         yield f"{label}{mark}"
-    for folder in key.split("/")[:-1][:LABELLED_FOLDERS]:
+    for folder in key.split("/")[:-1][:LABELED_FOLDERS]:
         label = f"{label}/{folder}"
         yield label
 
 
-def places_query(index_id: int, generation: int, ranges: Ranges) -> str:
+def folders_query(index_id: int, generation: int, ranges: KeyRanges) -> str:
     """Return a tsquery for the documents of the generation whose keys may be in the ranges."""
-    for levels in range(LABELLED_FOLDERS, -1, -1):
+    for levels in range(LABELED_FOLDERS, -1, -1):
         folders = {_folder_of(keys, levels) for keys in ranges}
-        if len(folders) <= MAX_PLACES:
+        if len(folders) <= MAX_FOLDER_LABELS:
             break
     found = {[*labels_of(index_id, generation, folder)][-1] for folder in folders or {""}}
     return f"({' | '.join(map(quoted, sorted(found)))})"

@@ -11,12 +11,12 @@ from dataplane.metadata.database.arrays import BoolArray, Int8Array, TextArray, 
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, OBJECT_VERSION, statement
 from dataplane.search.model.lexemes import quoted
-from dataplane.search.model.texts import Reason
+from dataplane.search.model.texts import MissingTextReason
 from dataplane.search.postgres.document_labels import FOREIGN, WITH_ACL, labels_of
 from dataplane.search.postgres.entry_rows import write_entries
 from dataplane.search.postgres.index_rows import TextIndex
-from dataplane.search.postgres.passage_rows import UNSYNCED, trim_passages
-from dataplane.search.postgres.retry_rows import note_tries
+from dataplane.search.postgres.passage_rows import ASYNC_COMMIT, trim_passages
+from dataplane.search.postgres.retry_rows import update_retries
 
 REMOVE = statement(
     f"""
@@ -58,7 +58,7 @@ MARKED = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class Document:
+class IndexedDocument:
     """The data that one index generation stores for an object, apart from its passages."""
 
     key: str
@@ -66,7 +66,7 @@ class Document:
     words: str = ""
     """The document's words as a tsvector."""
     body: str | None = None
-    reason: Reason | None = None
+    reason: MissingTextReason | None = None
     detail: str | None = None
     marks: str = ""
     """The marks from `document_labels` that cannot be derived from the object's row."""
@@ -82,28 +82,28 @@ class Document:
 
 
 async def write_documents(
-    connection: Connection, index: TextIndex, generation: int, documents: Sequence[Document], gone: Sequence[str]
+    connection: Connection, index: TextIndex, generation: int, documents: Sequence[IndexedDocument], gone: Sequence[str]
 ) -> None:
     """Insert or replace documents and their field values, and remove the documents of the keys in `gone`."""
     await add_documents(connection, index, generation, documents)
     await write_entries(connection, index, generation, [*(each.key for each in documents), *gone])
     if gone:
         if generation == index.generations[-1]:
-            await note_tries(connection, index, {}, gone)
+            await update_retries(connection, index, {}, gone)
         await connection.execute(REMOVE, {"index_id": index.id, "generation": generation, "keys": TextArray(gone)})
         await trim_passages(connection, index.id, generation, dict.fromkeys(gone, 0))
 
 
 async def add_documents(
-    connection: Connection, index: TextIndex, generation: int, documents: Sequence[Document]
+    connection: Connection, index: TextIndex, generation: int, documents: Sequence[IndexedDocument]
 ) -> None:
     """Insert or replace documents, without updating their field values."""
     if not documents:
         return
-    await connection.execute(UNSYNCED)
+    await connection.execute(ASYNC_COMMIT)
     if generation == index.generations[-1]:
-        failed = {each.key: each.written for each in documents if each.reason is Reason.UNREADABLE}
-        await note_tries(connection, index, failed, [each.key for each in documents if each.key not in failed])
+        failed = {each.key: each.written for each in documents if each.reason is MissingTextReason.UNREADABLE}
+        await update_retries(connection, index, failed, [each.key for each in documents if each.key not in failed])
     keys = TextArray([each.key for each in documents])
     found = await connection.execute(MARKED, {"bucket_id": index.bucket_id, "owner": index.owner, "keys": keys})
     marks = marks_of(index, await found.fetchall())

@@ -11,20 +11,20 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, OBJECT_VERSION, Statement, statement
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, Ranges
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRanges
 from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
 from dataplane.search.model.compiled_query import CompiledQuery
-from dataplane.search.model.filters import EVERYTHING, Filter
-from dataplane.search.postgres.document_labels import FOREIGN, mark_query, places_query
+from dataplane.search.model.filters import MATCH_ALL, SearchFilter
+from dataplane.search.postgres.document_labels import FOREIGN, folders_query, mark_query
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.object_filters import FilterSql
 from dataplane.search.postgres.word_filter import OF_GENERATION, OVERFLOW_KEYS, WordFilter, tsquery
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 
-class Bounds(NamedTuple):
+class SearchBounds(NamedTuple):
     """The limits on how much one search examines."""
 
     compared: int = 100_000
@@ -42,7 +42,7 @@ class Bounds(NamedTuple):
     """
 
 
-BOUNDS: Final = Bounds()
+BOUNDS: Final = SearchBounds()
 
 _COLUMNS: Final = "key, written, words, passages, has_overflow"
 NEWEST: Final = f"""
@@ -61,7 +61,7 @@ def rank_by(parameter: str, normalization: int = 0) -> str:
     return f"ts_rank('{{0.1, 0.1, 0.2, 0.2}}'::float4[], words, {tsquery(parameter)}, {normalization})"
 
 
-ALL_WORDS: Final = f"{rank_by('text', 1)} + {rank_by('lexemes', 1)}"
+ALL_WORDS_RANK: Final = f"{rank_by('text', 1)} + {rank_by('lexemes', 1)}"
 """The SQL for a document's rank.
 
 PostgreSQL ranks a conjunction by how close its words are, and a disjunction by how often they occur.
@@ -90,7 +90,7 @@ _ALL_CANDIDATES: Final = f"""
     """
 
 
-def best_statement(fits: str, *, of_newest: bool, rank: str = ALL_WORDS) -> Statement:
+def ranking_statement(fits: str, *, of_newest: bool, rank: str = ALL_WORDS_RANK) -> Statement:
     """Build the query that ranks matches. `fits` is a condition on the document `d`, and `rank` scores its `words`."""
     return statement(
         f"""
@@ -136,7 +136,7 @@ COUNT_MARKED = statement(
 )
 
 
-class Match(NamedTuple):
+class DocumentMatch(NamedTuple):
     rank: str
     """The rank in PostgreSQL's text form. Higher is better."""
     key: str
@@ -144,18 +144,18 @@ class Match(NamedTuple):
 
     @property
     def place(self) -> str:
-        """The match's position in the ranking, encoded for `order_of`."""
+        """The match's position in the ranking, encoded for `rank_sort_key`."""
         return f"{self.rank} {self.key}"
 
 
-def order_of(place: str) -> tuple[float, str]:
-    """Return the sort key for a `Match.place`: by descending rank, then by key."""
+def rank_sort_key(place: str) -> tuple[float, str]:
+    """Return the sort key for a `DocumentMatch.place`: by descending rank, then by key."""
     rank, _, key = place.partition(" ")
     return -float(rank), key
 
 
-class Matches(NamedTuple):
-    found: list[Match]
+class DocumentMatches(NamedTuple):
+    found: list[DocumentMatch]
     cut: bool
     """Whether matches may be missing, because only the newest of very many were ranked."""
 
@@ -165,30 +165,30 @@ class DocumentSearch:
 
     def __init__(
         self,
-        reads: Reads,
+        reads: DatabaseReader,
         index: TextIndex,
         text: CompiledQuery,
-        bounds: Bounds,
+        bounds: SearchBounds,
         *,
-        wanted: Filter = EVERYTHING,
+        wanted: SearchFilter = MATCH_ALL,
         suffix: str = "",
     ) -> None:
         self._reads = reads
         self._index = index
         self._text = text
-        self._rank = _ALL_WORDS_IN_FORMAT_1 if index.format == 1 else ALL_WORDS
+        self._rank = _ALL_WORDS_IN_FORMAT_1 if index.format == 1 else ALL_WORDS_RANK
         self.shown = text.terms
         self._words = WordFilter(index, text)
         self._bounds = bounds
         self._parameters: dict[str, Any] = {"index_id": index.id, "generation": index.generation}
-        self._fits = "true"
+        self._condition = "true"
         if suffix:
-            self._fits = "right(key, length(%(suffix)s::text)) = %(suffix)s::text"
+            self._condition = "right(key, length(%(suffix)s::text)) = %(suffix)s::text"
             self._parameters["suffix"] = suffix
-        if wanted != EVERYTHING:
+        if wanted != MATCH_ALL:
             filtered = FilterSql(wanted)
             self._parameters |= {**filtered.parameters, "bucket_id": index.bucket_id}
-            self._fits += f"""
+            self._condition += f"""
                 AND (
                     SELECT {filtered.condition} FROM {OBJECT_VERSION} o
                     WHERE o.bucket_id = %(bucket_id)s::bigint AND o.is_current
@@ -197,36 +197,38 @@ class DocumentSearch:
                 )
                 """
 
-    async def among_readable(self, ranges: Ranges) -> Matches:
+    async def search_readable(self, ranges: KeyRanges) -> DocumentMatches:
         """Return the matches in key ranges that the caller may read, excluding objects of other owners."""
         if not ranges:
-            return Matches([], cut=False)
+            return DocumentMatches([], cut=False)
         where = self._where(ranges)
         # Decide only from what the caller may see, or the result would leak information about other documents.
-        is_common = (ranges == ALL_KEYS or await self._are_many(where)) and await self._is_common(where)
+        is_common = (ranges == ALL_KEYS or await self._has_many_documents(where)) and await self._is_common(where)
         found = await self._best(where, of_newest=is_common)
-        is_cut = len(found) >= self._bounds.ranked or (is_common and await self._are_many(where))
-        return Matches(found, is_cut)
+        is_cut = len(found) >= self._bounds.ranked or (is_common and await self._has_many_documents(where))
+        return DocumentMatches(found, is_cut)
 
-    async def to_judge(self, ranges: Ranges, mark: str = "") -> Matches:
+    async def search_unchecked(self, ranges: KeyRanges, mark: str = "") -> DocumentMatches:
         """Return matches that each need an access check. With `mark`, search only the objects that have that mark."""
         if not ranges:
-            return Matches([], cut=False)
+            return DocumentMatches([], cut=False)
         marked = self._marked(mark) if mark else ""
         where = self._where(ranges, marked)
         where |= {"marked": marked, "ranked": self._bounds.judged}
         [(count,)] = await self._read(COUNT_MARKED if mark else COUNT, where)
         if not count:
-            return Matches([], cut=False)
+            return DocumentMatches([], cut=False)
         is_cut = count >= self._bounds.judged
-        return Matches(await self._best(where, of_newest=is_cut), is_cut)
+        return DocumentMatches(await self._best(where, of_newest=is_cut), is_cut)
 
-    async def _best(self, where: Mapping[str, Any], *, of_newest: bool) -> list[Match]:
-        query = best_statement(f"{self._fits} AND {self._words.condition}", of_newest=of_newest, rank=self._rank)
-        return [Match(*row) for row in await self._read(query, where)]
+    async def _best(self, where: Mapping[str, Any], *, of_newest: bool) -> list[DocumentMatch]:
+        query = ranking_statement(
+            f"{self._condition} AND {self._words.condition}", of_newest=of_newest, rank=self._rank
+        )
+        return [DocumentMatch(*row) for row in await self._read(query, where)]
 
-    async def _are_many(self, where: Mapping[str, Any]) -> bool:
-        """Return whether the ranges contain at least `Bounds.judged` documents."""
+    async def _has_many_documents(self, where: Mapping[str, Any]) -> bool:
+        """Return whether the ranges contain at least `SearchBounds.judged` documents."""
         [(count,)] = await self._read(COUNT, where)
         return bool(count >= self._bounds.judged)
 
@@ -237,10 +239,10 @@ class DocumentSearch:
     def _marked(self, mark: str) -> str:
         return mark_query(self._index.id, self._index.generation, mark)
 
-    def _where(self, ranges: Ranges, marked: str = "") -> dict[str, Any]:
+    def _where(self, ranges: KeyRanges, marked: str = "") -> dict[str, Any]:
         """Return the query parameters. `marked` selects documents by mark; by default, foreign objects are excluded."""
         condition = marked or f"!{self._marked(FOREIGN)}"
-        places = places_query(self._index.id, self._index.generation, ranges)
+        places = folders_query(self._index.id, self._index.generation, ranges)
         return {
             **self._parameters,
             **self._words.parameters,

@@ -37,7 +37,7 @@ TEXTS = statement(
 )
 
 # The document remains searchable by its words. Its next change clears the failure.
-SAY_WHY = statement(
+SET_FAILURE = statement(
     f"""
     UPDATE {INDEX_DOCUMENT} d SET failure = nullif(concat_ws('; ', detail, %(failure)s::text), '')
     WHERE {_OF_INDEX} AND key = %(key)s::text AND written = %(written)s::timestamptz
@@ -60,34 +60,34 @@ class DocumentText(NamedTuple):
     failure: str | None
 
 
-class EmbeddedRows:
+class EmbeddingRows:
     """Queries on the documents that have text, in the generation that serves searches."""
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
     async def written(self, index: TextIndex, keys: Sequence[str]) -> dict[str, datetime]:
-        return dict(await self._pool.read(WRITTEN, {**_of(index), "keys": TextArray(keys)}))
+        return dict(await self._pool.read(WRITTEN, {**_index_parameters(index), "keys": TextArray(keys)}))
 
     async def after(self, index: TextIndex, key: str, limit: int) -> dict[str, datetime]:
         """Return the write times of up to `limit` documents after `key`, in key order."""
-        return dict(await self._pool.read(AFTER, {**_of(index), "after": key, "limit": limit}))
+        return dict(await self._pool.read(AFTER, {**_index_parameters(index), "after": key, "limit": limit}))
 
     async def texts(self, index: TextIndex, keys: Sequence[str], characters: int) -> list[DocumentText]:
         """Return the first `characters` characters of each document's text."""
-        asked = {**_of(index), "keys": TextArray(keys), "characters": characters}
-        return [DocumentText(*row) for row in await self._pool.read(TEXTS, asked)]
+        parameters = {**_index_parameters(index), "keys": TextArray(keys), "characters": characters}
+        return [DocumentText(*row) for row in await self._pool.read(TEXTS, parameters)]
 
-    async def say_why(self, index: TextIndex, document: DocumentText, failure: str | None) -> None:
+    async def record_failure(self, index: TextIndex, document: DocumentText, failure: str | None) -> None:
         """Record why a document has no vector, or clear the reason if `failure` is None."""
-        asked = {**_of(index), "key": document.key, "written": document.written, "failure": failure}
-        await self._pool.execute(SAY_WHY, asked)
+        parameters = {**_index_parameters(index), "key": document.key, "written": document.written, "failure": failure}
+        await self._pool.execute(SET_FAILURE, parameters)
 
     async def remove_vectors(self, index: TextIndex, vectors_id: int, after: str, last: str | None) -> None:
         """Delete the vectors without a document in the key range (`after`, `last`]. None means no upper bound."""
         between = {"vectors": vectors_id, "after": after, "last": BEYOND_ANY_KEY if last is None else last}
-        await self._pool.execute(REMOVE_VECTORS, {**_of(index), **between})
+        await self._pool.execute(REMOVE_VECTORS, {**_index_parameters(index), **between})
 
 
-def _of(index: TextIndex) -> Mapping[str, Any]:
+def _index_parameters(index: TextIndex) -> Mapping[str, Any]:
     return {"index_id": index.id, "generation": index.generation}

@@ -11,8 +11,8 @@ from dataplane.metadata.database.arrays import TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import OBJECT_VERSION, statement
 from dataplane.metadata.models.text_index import IndexEntryRow
-from dataplane.search.model.field_values import sort_text
-from dataplane.search.postgres.object_search import SELECTED, read_found
+from dataplane.search.model.field_values import field_sort_key
+from dataplane.search.postgres.object_search import SELECTED, read_search_row
 
 if TYPE_CHECKING:
     from dataplane.search.postgres.index_rows import TextIndex
@@ -44,7 +44,7 @@ REMOVE = statement(
 )
 
 
-class Entry(NamedTuple):
+class IndexEntry(NamedTuple):
     key: str
     written: datetime
     texts: str
@@ -56,27 +56,27 @@ async def write_entries(connection: Connection, index: TextIndex, generation: in
     if not index.definition.fields:
         return
     found = await connection.execute(OF_KEYS, {"bucket_id": index.bucket_id, "keys": TextArray([*keys])})
-    versions = [read_found(index.bucket_id, row) for row in await found.fetchall()]
+    versions = [read_search_row(index.bucket_id, row) for row in await found.fetchall()]
     entries = entries_of(index, versions)
     await add_entries(connection, index, generation, entries)
-    there = {entry.key for entry in entries}
-    if gone := [key for key in keys if key not in there]:
+    present = {entry.key for entry in entries}
+    if gone := [key for key in keys if key not in present]:
         await connection.execute(REMOVE, {"index_id": index.id, "generation": generation, "keys": TextArray(gone)})
 
 
-def entries_of(index: TextIndex, versions: Sequence[ObjectVersion]) -> list[Entry]:
+def entries_of(index: TextIndex, versions: Sequence[ObjectVersion]) -> list[IndexEntry]:
     """Return an entry for each object that the index covers and that has a value for one of its fields."""
     fields, found = index.definition.fields.items(), []
     for version in versions if fields else ():
         if index.owner and version.owner not in ("", index.owner):
             continue  # Ordered searches authorize by key, so page boundaries would reveal other owners' objects.
-        texts = [sort_text(version, name, kind) for name, kind in fields]
+        texts = [field_sort_key(version, name, kind) for name, kind in fields]
         if texts.count(None) < len(texts) and index.definition.holds(version.key):
-            found.append(Entry(version.key, version.last_modified, _array(texts)))
+            found.append(IndexEntry(version.key, version.last_modified, _array(texts)))
     return found
 
 
-async def add_entries(connection: Connection, index: TextIndex, generation: int, entries: Sequence[Entry]) -> None:
+async def add_entries(connection: Connection, index: TextIndex, generation: int, entries: Sequence[IndexEntry]) -> None:
     if entries:
         keys, written, texts = zip(*entries, strict=True)
         columns = {"keys": TextArray(keys), "written": TimeArray(written), "texts": TextArray(texts)}

@@ -7,10 +7,10 @@ from typing import NamedTuple
 
 from dataplane.contracts.values import ObjectVersion
 from dataplane.metadata.database.arrays import TextArray, TimeArray
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, INDEX_PASSAGE, statement
 from dataplane.search.model.compiled_query import CompiledTerm, all_of, any_of
-from dataplane.search.model.snippets import SNIPPET
+from dataplane.search.model.snippets import SNIPPET_CHARACTERS
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.word_filter import OF_GENERATION, tsquery
 
@@ -20,7 +20,9 @@ _PASSAGES = f"""
     """
 
 # If no passage has a term, as when only the key matches, the snippet is the beginning of the text.
-_OWN_BODY = f"CASE WHEN d.passages > 0 AND %(has_passages)s::bool THEN left(d.body, {8 * SNIPPET}) ELSE d.body END"
+_OWN_BODY = (
+    f"CASE WHEN d.passages > 0 AND %(has_passages)s::bool THEN left(d.body, {8 * SNIPPET_CHARACTERS}) ELSE d.body END"
+)
 
 # Rows must have the hit's timestamp, because access was checked only for that version. A branch of the union runs only
 # if the earlier ones found nothing.
@@ -55,10 +57,10 @@ class Excerpt(NamedTuple):
 
 
 async def read_excerpts(
-    reads: Reads, index: TextIndex, hits: Sequence[ObjectVersion], terms: Sequence[CompiledTerm]
+    reads: DatabaseReader, index: TextIndex, hits: Sequence[ObjectVersion], terms: Sequence[CompiledTerm]
 ) -> dict[str, Excerpt]:
     """Return an excerpt for each hit that has text: the first passage with all terms, or else the best with some."""
-    telling = [term for term in terms if not term.is_stop_word] or terms
+    significant = [term for term in terms if not term.is_stop_word] or terms
     parameters = {
         "index_id": index.id,
         "generation": index.generation,
@@ -66,6 +68,6 @@ async def read_excerpts(
         "keys": TextArray([hit.key for hit in hits]),
         "written": TimeArray([hit.last_modified for hit in hits]),
         "all": all_of(term.in_passages[0] for term in terms),
-        "any": any_of(term.in_passages[0] for term in telling),
+        "any": any_of(term.in_passages[0] for term in significant),
     }
     return {key: Excerpt(*rest) for key, *rest in await reads.read(EXCERPTS, parameters)}

@@ -5,15 +5,15 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final
 
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, statement
-from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.key_ranges import KeyRanges
 from dataplane.metadata.listings.range_sql import range_parameters
 from dataplane.search.postgres.document_labels import mark_query
 from dataplane.search.postgres.document_search import NEWEST
 from dataplane.search.postgres.index_rows import TextIndex
 
-ELSEWHERE: Final = "~"
+EXTERNAL: Final = "~"
 """The label mark of a document whose words are stored externally (see `document_labels`)."""
 
 # All documents of a generation use the same backend, so checking one is enough.
@@ -29,30 +29,32 @@ NOW = statement("SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint")
 OLDER = statement(f"SELECT written FROM ({NEWEST} OFFSET %(judged)s::bigint LIMIT 1) older")
 
 
-async def are_elsewhere(reads: Reads, index_id: int, generation: int) -> bool:
+async def is_stored_externally(reads: DatabaseReader, index_id: int, generation: int) -> bool:
     """Return whether the generation's words are stored outside the database."""
-    asked = {"index_id": index_id, "generation": generation, "marked": mark_query(index_id, generation, ELSEWHERE)}
-    rows = await reads.read(FIRST, asked)
+    parameters = {"index_id": index_id, "generation": generation, "marked": mark_query(index_id, generation, EXTERNAL)}
+    rows = await reads.read(FIRST, parameters)
     return bool(rows and rows[0][0])
 
 
-async def clock(reads: Reads) -> int:
+async def database_time_ms(reads: DatabaseReader) -> int:
     """Return the database's current time in milliseconds since the epoch. All nodes share this clock."""
     [(now,)] = await reads.read(NOW, {})
     return int(now)
 
 
-async def newest_but(reads: Reads, index: TextIndex, ranges: Ranges, mark: str, count: int) -> datetime | None:
+async def nth_newest_time(
+    reads: DatabaseReader, index: TextIndex, ranges: KeyRanges, mark: str, count: int
+) -> datetime | None:
     """Return the write time of the newest document after skipping `count`, or None if there is none.
 
     With `mark`, only documents with that mark are considered.
     """
-    asked = {
+    parameters = {
         "index_id": index.id,
         "generation": index.generation,
         "marked": mark_query(index.id, index.generation, mark) if mark else "",
         "judged": count,
         **range_parameters(ranges),
     }
-    rows = await reads.read(OLDER, asked)
+    rows = await reads.read(OLDER, parameters)
     return rows[0][0] if rows else None

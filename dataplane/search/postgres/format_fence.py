@@ -12,7 +12,7 @@ from typing import Final
 
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import LEASE, TEXT_INDEX, statement
-from dataplane.metadata.tasks.lease_guard import Lease, LeaseLostError, write_under
+from dataplane.metadata.tasks.lease_guard import Lease, LeaseLostError, write_under_lease
 
 FORMAT_1_LEASE: Final = "text-indexes"
 HOLDER: Final = "text index format 2"
@@ -63,7 +63,9 @@ class FormatFence:
             await connection.execute(REBUILD_ALL)
             return True
 
-        return await self.is_fresh() or await write_under(self._pool, lease, renew_or_take, what="the text indexes")
+        return await self.is_fresh() or await write_under_lease(
+            self._pool, lease, renew_or_take, what="the text indexes"
+        )
 
     async def keep(self) -> None:
         """Renew the fence until cancelled. Raises `LeaseLostError` if an older indexer has taken over."""

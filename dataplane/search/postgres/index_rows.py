@@ -21,12 +21,12 @@ from dataplane.metadata.database.tables import (
     statement,
 )
 from dataplane.metadata.models import TextIndexRow
-from dataplane.metadata.tasks.lease_guard import Lease, write_under
+from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.search.model.definition import IndexDefinition, parse_definition
 from dataplane.search.model.languages import NO_LANGUAGE
 from dataplane.search.postgres.entry_rows import INDEX_ENTRY
 from dataplane.search.postgres.format_fence import IS_FENCED
-from dataplane.search.postgres.retry_rows import FORGET_TRIES
+from dataplane.search.postgres.retry_rows import DELETE_ORPHANED_RETRIES
 
 FORMAT: Final = 2
 """The format of new generations. Format 1 has the first analysis, no stems and no passages."""
@@ -95,7 +95,7 @@ PUT = statement(
 REMOVE = statement(f"DELETE FROM {TEXT_INDEX} WHERE bucket_id = %(bucket_id)s::bigint")
 
 # This does one lookup per indexed bucket, regardless of the total number of buckets.
-REMOVE_OF_RETIRED = statement(
+REMOVE_FOR_DELETED_BUCKETS = statement(
     f"""
     DELETE FROM {TEXT_INDEX} WHERE id = ANY (ARRAY(
         SELECT t.id FROM {TEXT_INDEX} t
@@ -105,7 +105,7 @@ REMOVE_OF_RETIRED = statement(
     """
 )
 
-BUILD_AGAIN = statement(
+START_REBUILD = statement(
     f"""
     UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, reached = '',
         whole_since = greatest(generation, building) + 1
@@ -114,7 +114,7 @@ BUILD_AGAIN = statement(
 )
 
 # The active generation can no longer serve searches.
-BEGIN_ANEW = statement(
+DISCARD_AND_REBUILD = statement(
     f"""
     UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''
     WHERE id = ANY (%(ids)s::bigint[])
@@ -122,7 +122,7 @@ BEGIN_ANEW = statement(
 )
 
 # The generation must still match, because a client may have requested a rebuild in the meantime.
-REACH = statement(
+SAVE_PROGRESS = statement(
     f"""
     UPDATE {TEXT_INDEX} SET progress = %(reached)s::text, progress_generation = building
     WHERE id = %(index_id)s::bigint AND building = %(generation)s::bigint
@@ -137,7 +137,7 @@ COMPLETE = statement(
 )
 
 
-def _remains(table: str) -> Statement:
+def _find_obsolete(table: str) -> Statement:
     """Build a query for the obsolete generations in a table. It skips from one generation to the next."""
     return statement(
         f"""
@@ -158,7 +158,7 @@ def _remains(table: str) -> Statement:
     )
 
 
-def _remove_remains(table: str) -> Statement:
+def _remove_obsolete(table: str) -> Statement:
     return statement(
         f"""
         DELETE FROM {table} WHERE (index_id, generation, key) IN (
@@ -170,7 +170,9 @@ def _remove_remains(table: str) -> Statement:
     )
 
 
-REMAINS: Final = [(_remains(table), _remove_remains(table)) for table in (INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE)]
+OBSOLETE_GENERATIONS: Final = [
+    (_find_obsolete(table), _remove_obsolete(table)) for table in (INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE)
+]
 """The statements that find and delete obsolete generations, as one pair per table."""
 
 
@@ -244,49 +246,51 @@ class IndexRows:
 
     # For the builder
 
-    async def remove_of_retired(self, lease: Lease) -> None:
+    async def remove_for_deleted_buckets(self, lease: Lease) -> None:
         """Delete the indexes of deleted buckets."""
-        await self._write(lease, REMOVE_OF_RETIRED, {})
+        await self._write(lease, REMOVE_FOR_DELETED_BUCKETS, {})
 
-    async def build_again(self, connection: Connection) -> None:
+    async def rebuild_all(self, connection: Connection) -> None:
         """Start rebuilding all indexes, because changes were lost from the journal."""
-        await connection.execute(BUILD_AGAIN)
+        await connection.execute(START_REBUILD)
 
-    async def begin_anew(self, connection: Connection, ids: Collection[int]) -> None:
+    async def discard_and_rebuild(self, connection: Connection, ids: Collection[int]) -> None:
         """Discard and rebuild the given indexes, whose words were lost from the word store."""
-        await connection.execute(BEGIN_ANEW, {"ids": Int8Array([*ids])})
+        await connection.execute(DISCARD_AND_REBUILD, {"ids": Int8Array([*ids])})
 
-    async def remains(self) -> list[tuple[int, int]]:
+    async def obsolete_generations(self) -> list[tuple[int, int]]:
         """Return the index ID and number of each obsolete generation that still has documents."""
-        return [(index_id, generation) for index_id, generation in await self._pool.read(REMAINS[0][0], {})]
+        return [
+            (index_id, generation) for index_id, generation in await self._pool.read(OBSOLETE_GENERATIONS[0][0], {})
+        ]
 
     async def reach(self, connection: Connection, index: TextIndex, key: str) -> None:
         """Record that the build has indexed all keys before `key`."""
         assert index.building is not None, "only what is being built has a place"
         reached = {"index_id": index.id, "generation": index.building, "reached": key}
-        await connection.execute(REACH, reached)
+        await connection.execute(SAVE_PROGRESS, reached)
 
     async def complete(self, lease: Lease, index: TextIndex) -> None:
         """Activate the newly built generation, so that it serves searches."""
         language = "" if index.definition.fields_only else index.definition.language
         await self._write(lease, COMPLETE, {"index_id": index.id, "generation": index.building, "language": language})
 
-    async def remove_remains(self, lease: Lease, *, limit: int) -> int:
+    async def remove_obsolete(self, lease: Lease, *, limit: int) -> int:
         """Delete about `limit` rows of obsolete generations, and return how many were deleted."""
-        gone = await self._write(lease, FORGET_TRIES, {})
-        for remains, remove in REMAINS:
+        deleted = await self._write(lease, DELETE_ORPHANED_RETRIES, {})
+        for remains, remove in OBSOLETE_GENERATIONS:
             for index_id, generation in await self._pool.read(remains, {}):
-                which = {"index_id": index_id, "generation": generation, "limit": limit - gone}
-                gone += await self._write(lease, remove, which)
-                if gone >= limit:
-                    return gone
-        return gone
+                parameters = {"index_id": index_id, "generation": generation, "limit": limit - deleted}
+                deleted += await self._write(lease, remove, parameters)
+                if deleted >= limit:
+                    return deleted
+        return deleted
 
     async def _write(self, lease: Lease, query: bytes, parameters: dict[str, Any]) -> int:
         async def work(connection: Connection) -> int:
             return (await connection.execute(query, parameters)).rowcount
 
-        return await write_under(self._pool, lease, work, what="the text indexes")
+        return await write_under_lease(self._pool, lease, work, what="the text indexes")
 
 
 def _read(selected: Sequence[Any]) -> TextIndex:

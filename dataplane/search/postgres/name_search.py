@@ -11,14 +11,14 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, Statement, statement
 from dataplane.metadata.listings.key_ranges import KeyRange
-from dataplane.metadata.listings.keyspace import after
+from dataplane.metadata.listings.keyspace import key_successor
 from dataplane.search.model.definition import IndexDefinition
 from dataplane.search.model.name_matching import fragments, matches, may_match
 from dataplane.search.model.query_tree import QueryTree
-from dataplane.search.postgres.object_search import RowSearch, Stretch
+from dataplane.search.postgres.object_search import RowSearch, ScanPage
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 FOLDED_PER_OBJECT: Final = 32
@@ -45,7 +45,12 @@ class NameSearch:
     """Finds the objects of `rows` whose keys match `tree`, except the keys that `indexed` holds."""
 
     def __init__(
-        self, reads: Reads, bucket_id: int, rows: RowSearch, tree: QueryTree, indexed: IndexDefinition | None = None
+        self,
+        reads: DatabaseReader,
+        bucket_id: int,
+        rows: RowSearch,
+        tree: QueryTree,
+        indexed: IndexDefinition | None = None,
     ) -> None:
         self._reads = reads
         self._rows = rows
@@ -61,7 +66,7 @@ class NameSearch:
                 AND NOT (starts_with(key, %(prefix)s::text) AND right(key, length(%(suffix)s::text)) = %(suffix)s::text)
             """
 
-    async def stretch(self, keys: KeyRange, *, limit: int, most: int) -> Stretch:
+    async def stretch(self, keys: KeyRange, *, limit: int, most: int) -> ScanPage:
         """Return the objects that fit among the first `limit` matching names, at the cost of about `most` objects.
 
         Where a stretch ends depends only on the keys, which the caller may list. The filter is applied afterwards,
@@ -71,12 +76,16 @@ class NameSearch:
         parameters = {**self._parameters, "start": keys.start, "stop": keys.stop, "most": most, "limit": returned}
         rows = await self._reads.read(candidates_statement(self._condition), parameters, timed_as=DATABASE_LIST)
         if not rows:
-            return Stretch((), 0, None)
+            return ScanPage((), 0, None)
         candidates = [_Candidate(*row) for row in rows]
         matched, last, cost = await asyncio.to_thread(self._match, candidates, limit, most)
-        there = await self._rows.among(matched) if matched else {}
+        versions = await self._rows.among(matched) if matched else {}
         is_end = last is candidates[-1] and len(candidates) < returned and last.place < most
-        return Stretch(tuple(there[key] for key in matched if key in there), cost, None if is_end else after(last.key))
+        return ScanPage(
+            tuple(versions[key] for key in matched if key in versions),
+            cost,
+            None if is_end else key_successor(last.key),
+        )
 
     def _match(
         self, candidates: Sequence[_Candidate], limit: int, most: int

@@ -5,16 +5,16 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, statement
-from dataplane.search.model.texts import Reason
+from dataplane.search.model.texts import MissingTextReason
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.word_filter import OF_GENERATION
 
 # A failure has no stored reason in format 1, or if only the embedding has failed.
 _REASON: Final = f"""
     CASE WHEN reason IS NOT NULL OR failure IS NULL THEN reason
-        WHEN body IS NOT NULL THEN '{Reason.INCOMPLETE}' ELSE '{Reason.UNSUPPORTED}' END
+        WHEN body IS NOT NULL THEN '{MissingTextReason.INCOMPLETE}' ELSE '{MissingTextReason.UNSUPPORTED}' END
     """
 _NOTES: Final = f"""
     SELECT key, written, {_REASON} AS reason, coalesce(failure, detail) FROM {INDEX_DOCUMENT} WHERE {OF_GENERATION}
@@ -36,24 +36,24 @@ AMONG_FIRST = statement(
 class FileNote(NamedTuple):
     key: str
     written: datetime
-    reason: Reason
+    reason: MissingTextReason
     detail: str
 
 
 async def read_notes(
-    reads: Reads, index: TextIndex, reason: Reason | None, *, after: str, limit: int
+    reads: DatabaseReader, index: TextIndex, reason: MissingTextReason | None, *, after: str, limit: int
 ) -> list[FileNote]:
     """Return the notes with this reason, or with any reason that is a failure."""
     query = FAILED if reason is None or reason.is_failure else EXPECTED
     rows = await reads.read(query, {**_page(index, after, limit), "reason": str(reason or "")})
-    return [FileNote(key, written, Reason(found), detail) for key, written, found, detail in rows]
+    return [FileNote(key, written, MissingTextReason(found), detail) for key, written, found, detail in rows]
 
 
-async def read_first_notes(reads: Reads, index: TextIndex, *, documents: int) -> tuple[list[FileNote], bool]:
+async def read_first_notes(reads: DatabaseReader, index: TextIndex, *, documents: int) -> tuple[list[FileNote], bool]:
     """Return the notes among the first `documents` documents, and whether these are all documents of the index."""
     rows = await reads.read(AMONG_FIRST, _page(index, "", documents + 1))
     first = [row[:-1] for row in rows if row[-1] <= documents]
-    notes = [FileNote(key, written, Reason(found), detail) for key, written, found, detail in first]
+    notes = [FileNote(key, written, MissingTextReason(found), detail) for key, written, found, detail in first]
     return notes, len(first) == len(rows)
 
 

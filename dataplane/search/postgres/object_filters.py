@@ -12,28 +12,28 @@ from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.versions.rows import STANDARD
-from dataplane.search.model.filters import AllOf, Condition, Filter, Operator, Scalar
+from dataplane.search.model.filters import AllOf, FieldCondition, FilterOperator, Scalar, SearchFilter
 from dataplane.search.model.object_fields import DEFAULT_CONTENT_TYPE, METADATA, TAG
 from dataplane.search.model.periods import Period, parse_period
 
-_TEXTS: Final[Mapping[str, str]] = {
+_TEXT_COLUMNS: Final[Mapping[str, str]] = {
     "key": "key",
     "etag": "etag",
     "content_type": f"coalesce(content_type, '{DEFAULT_CONTENT_TYPE}')",
     "storage_class": f"coalesce(storage_class, '{STANDARD}')",
 }
-_OPEN_METADATA: Final = "CASE WHEN seal IS NULL OR seal->>'kind' <> 'customer' THEN user_metadata END"
+_SEARCHABLE_METADATA: Final = "CASE WHEN seal IS NULL OR seal->>'kind' <> 'customer' THEN user_metadata END"
 """The SQL for searchable user metadata. It excludes SSE-C objects, whose metadata requires the customer's key."""
 _NUMBER: Final = r"^[+-]?[0-9]{1,30}([.][0-9]{1,30})?$"
 _DAY: Final = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _TIMESTAMP: Final = "^[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9]{2}:?[0-9]{2}"
-_COMPARISONS: Final[Mapping[Operator, str]] = {
-    Operator.EQ: "=",
-    Operator.NE: "IS DISTINCT FROM",
-    Operator.GT: ">",
-    Operator.GTE: ">=",
-    Operator.LT: "<",
-    Operator.LTE: "<=",
+_COMPARISONS: Final[Mapping[FilterOperator, str]] = {
+    FilterOperator.EQ: "=",
+    FilterOperator.NE: "IS DISTINCT FROM",
+    FilterOperator.GT: ">",
+    FilterOperator.GTE: ">=",
+    FilterOperator.LT: "<",
+    FilterOperator.LTE: "<=",
 }
 
 
@@ -43,18 +43,19 @@ class FilterSql:
     The condition never evaluates to NULL. The constructor raises `InvalidArgument` for an invalid filter.
     """
 
-    def __init__(self, wanted: Filter) -> None:
+    def __init__(self, wanted: SearchFilter) -> None:
         self.parameters: dict[str, Any] = {}
-        self.condition = self._of(wanted)
+        self.condition = self._compile(wanted)
 
-    def _of(self, wanted: Filter) -> str:
-        if isinstance(wanted, Condition):
-            return f"coalesce({self._compare(wanted)}, false)"
-        if not wanted.filters:
+    def _compile(self, search_filter: SearchFilter) -> str:
+        if isinstance(search_filter, FieldCondition):
+            return f"coalesce({self._compare(search_filter)}, false)"
+        if not search_filter.filters:
             return "true"
-        return f"({(' AND ' if isinstance(wanted, AllOf) else ' OR ').join(map(self._of, wanted.filters))})"
+        connective = " AND " if isinstance(search_filter, AllOf) else " OR "
+        return f"({connective.join(map(self._compile, search_filter.filters))})"
 
-    def _compare(self, condition: Condition) -> str:
+    def _compare(self, condition: FieldCondition) -> str:
         match condition.field:
             case "size":
                 return self._ordered(condition, "size", "numeric", _size)
@@ -64,89 +65,97 @@ class FilterSql:
                 return self._text(condition, self._text_of(name))
 
     def _text_of(self, name: str) -> str:
-        if name in _TEXTS:
-            return _TEXTS[name]
+        if name in _TEXT_COLUMNS:
+            return _TEXT_COLUMNS[name]
         if name.startswith(TAG):
-            return f"(tags->>{self._add(name.removeprefix(TAG))}::text)"
+            return f"(tags->>{self._bind(name.removeprefix(TAG))}::text)"
         metadata = name.lower().removeprefix(METADATA)
-        found = f"(({_OPEN_METADATA})->>{self._add(metadata)}::text)"
+        found = f"(({_SEARCHABLE_METADATA})->>{self._bind(metadata)}::text)"
         if name.lower().startswith(METADATA):
             return found
-        return f"coalesce(tags->>{self._add(name)}::text, {found})"
+        return f"coalesce(tags->>{self._bind(name)}::text, {found})"
 
     def _ordered(
-        self, condition: Condition, column: str, kind: str, read: Callable[[Condition, Scalar], tuple[Any, Any]]
+        self,
+        condition: FieldCondition,
+        column: str,
+        kind: str,
+        read: Callable[[FieldCondition, Scalar], tuple[Any, Any]],
     ) -> str:
         """Return the SQL for a condition on a numeric or time column.
 
         `read` returns the lowest and highest value that an operand stands for, such as the start and end of a day.
         """
         operator = condition.operator
-        if operator is Operator.EXISTS:
+        if operator is FilterOperator.EXISTS:
             return str(condition.values[0]).lower()
-        if operator is Operator.STARTS_WITH:
-            raise _refused(condition, f"{condition.field} is no text; compare it with $gte and $lt")
+        if operator is FilterOperator.STARTS_WITH:
+            raise _invalid_condition(condition, f"{condition.field} is no text; compare it with $gte and $lt")
         spans = [read(condition, value) for value in condition.values]
-        if operator in (Operator.GTE, Operator.LT, Operator.GT, Operator.LTE):
+        if operator in (FilterOperator.GTE, FilterOperator.LT, FilterOperator.GT, FilterOperator.LTE):
             first, last = spans[0]
-            bound = first if operator in (Operator.GTE, Operator.LT) else last
-            return f"{column} {_COMPARISONS[operator]} {self._add(bound)}::{kind}"
-        within = (f"{column} BETWEEN {self._add(first)}::{kind} AND {self._add(last)}::{kind}" for first, last in spans)
+            bound = first if operator in (FilterOperator.GTE, FilterOperator.LT) else last
+            return f"{column} {_COMPARISONS[operator]} {self._bind(bound)}::{kind}"
+        within = (
+            f"{column} BETWEEN {self._bind(first)}::{kind} AND {self._bind(last)}::{kind}" for first, last in spans
+        )
         return _negated(operator, " OR ".join(within))
 
-    def _text(self, condition: Condition, column: str) -> str:
+    def _text(self, condition: FieldCondition, column: str) -> str:
         operator, values = condition.operator, condition.values
-        if operator is Operator.EXISTS:
+        if operator is FilterOperator.EXISTS:
             return f"{column} IS {'NOT ' if values[0] else ''}NULL"
-        if operator is Operator.STARTS_WITH:
-            return f"starts_with({column}, {self._add(values[0])}::text)"
+        if operator is FilterOperator.STARTS_WITH:
+            return f"starts_with({column}, {self._bind(values[0])}::text)"
         # A date matches the whole day in tags and metadata too.
-        days = [] if condition.field in _TEXTS else [value for value in values if _is_day(value)]
-        if operator in (Operator.IN, Operator.NIN):
-            on_days = f" OR {self._among(_day_of(column), days)}" if days else ""
-            return _negated(operator, self._among(column, values) + on_days)
+        days = [] if condition.field in _TEXT_COLUMNS else [value for value in values if _is_day(value)]
+        if operator in (FilterOperator.IN, FilterOperator.NIN):
+            on_days = f" OR {self._in_list(_day_of(column), days)}" if days else ""
+            return _negated(operator, self._in_list(column, values) + on_days)
         return self._compared(_day_of(column) if days else column, _COMPARISONS[operator], values[0])
 
-    def _among(self, column: str, values: Sequence[Scalar]) -> str:
-        texts = [_written(value) for value in values if isinstance(value, str | bool)]
-        found = [f"{column} = ANY ({self._add(texts)}::text[])"] if texts else []
+    def _in_list(self, column: str, values: Sequence[Scalar]) -> str:
+        texts = [_as_text(value) for value in values if isinstance(value, str | bool)]
+        found = [f"{column} = ANY ({self._bind(texts)}::text[])"] if texts else []
         found += [self._compared(column, "=", value) for value in values if not isinstance(value, str | bool)]
         return " OR ".join(found)
 
     def _compared(self, column: str, comparison: str, value: Scalar) -> str:
         if isinstance(value, str | bool):
-            return f'{column} COLLATE "C" {comparison} {self._add(_written(value))}::text'
+            return f'{column} COLLATE "C" {comparison} {self._bind(_as_text(value))}::text'
         number = f"CASE WHEN {column} ~ '{_NUMBER}' THEN ({column})::numeric END"
-        return f"{number} {comparison} {self._add(Decimal(repr(value)))}::numeric"
+        return f"{number} {comparison} {self._bind(Decimal(repr(value)))}::numeric"
 
-    def _add(self, value: Any) -> str:
+    def _bind(self, value: Any) -> str:
         name = f"f{len(self.parameters)}"
         self.parameters[name] = value
         return f"%({name})s"
 
 
-def _negated(operator: Operator, condition: str) -> str:
-    return f"NOT coalesce({condition}, false)" if operator in (Operator.NIN, Operator.NE) else f"({condition})"
+def _negated(operator: FilterOperator, condition: str) -> str:
+    return (
+        f"NOT coalesce({condition}, false)" if operator in (FilterOperator.NIN, FilterOperator.NE) else f"({condition})"
+    )
 
 
-def _written(value: str | bool) -> str:
+def _as_text(value: str | bool) -> str:
     return value if isinstance(value, str) else str(value).lower()
 
 
-def _size(condition: Condition, value: Scalar) -> tuple[Decimal, Decimal]:
+def _size(condition: FieldCondition, value: Scalar) -> tuple[Decimal, Decimal]:
     is_digits = isinstance(value, str) and value.isascii() and value.isdigit() and len(value) <= 20
     if isinstance(value, str | bool) and not is_digits:
-        raise _refused(condition, "the size is a number of bytes")
+        raise _invalid_condition(condition, "the size is a number of bytes")
     size = Decimal(str(value))
     return size, size
 
 
-def _period(condition: Condition, value: Scalar) -> Period:
+def _period(condition: FieldCondition, value: Scalar) -> Period:
     try:
         return parse_period(value if isinstance(value, str) else "")
     except (OverflowError, ValueError):
         reason = "it must be a date or time, as 2026, 2026-01, 2026-01-31 or 2026-01-31T12:00:00Z"
-        raise _refused(condition, reason) from None
+        raise _invalid_condition(condition, reason) from None
 
 
 def _is_day(value: Scalar) -> bool:
@@ -158,6 +167,6 @@ def _day_of(column: str) -> str:
     return f"CASE WHEN {column} ~ '{_TIMESTAMP}' THEN left({column}, 10) ELSE {column} END"
 
 
-def _refused(condition: Condition, reason: str) -> InvalidArgument:
+def _invalid_condition(condition: FieldCondition, reason: str) -> InvalidArgument:
     values = ", ".join(map(str, condition.values))
     return InvalidArgument(f"filter.{condition.field}.{condition.operator}", values[:64], reason)

@@ -12,17 +12,17 @@ from typing import Any, Final
 
 from dataplane.contracts.values import ObjectVersion
 from dataplane.metadata.database.arrays import TextArray, TimeArray
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, Statement, columns, statement
 from dataplane.metadata.listings.key_ranges import KeyRange
-from dataplane.metadata.listings.keyspace import after
+from dataplane.metadata.listings.keyspace import key_successor
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.versions.rows import BLOB_FIELDS, VERSION_FIELDS, read_version
-from dataplane.search.model.filters import Filter
+from dataplane.search.model.filters import SearchFilter
 from dataplane.search.postgres.object_filters import FilterSql
 from dataplane.telemetry.metrics import DATABASE_LIST
 
-COMPARED_AT_ONCE: Final = 20_000
+OBJECTS_PER_SCAN: Final = 20_000
 """The number of objects that one statement examines. That takes 40 ms of CPU, so other queries are not starved."""
 
 _FIELDS: Final = VERSION_FIELDS[:-3]
@@ -38,7 +38,7 @@ _CONTENT: Final = """
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
+class ScanPage:
     """The result of scanning one part of a key range."""
 
     found: tuple[ObjectVersion, ...]
@@ -54,7 +54,7 @@ class RowSearch:
     Raises `InvalidArgument` if the filter uses a comparison that its field does not support.
     """
 
-    def __init__(self, reads: Reads, bucket_id: int, wanted: Filter, *, suffix: str = "") -> None:
+    def __init__(self, reads: DatabaseReader, bucket_id: int, wanted: SearchFilter, *, suffix: str = "") -> None:
         self._reads = reads
         self._bucket_id = bucket_id
         filtered = FilterSql(wanted)
@@ -66,8 +66,8 @@ class RowSearch:
         self._condition = condition
 
     async def stretch(
-        self, keys: KeyRange, *, limit: int, most: int = COMPARED_AT_ONCE, content_bytes: int = 0
-    ) -> Stretch:
+        self, keys: KeyRange, *, limit: int, most: int = OBJECTS_PER_SCAN, content_bytes: int = 0
+    ) -> ScanPage:
         """Return up to `limit` matches among the next `most` objects.
 
         Inline objects include their content, up to a total of `content_bytes`.
@@ -80,26 +80,26 @@ class RowSearch:
         rest = _NO_BLOB if content_bytes else _NO_CONTENT
         found = tuple(read_version(self._bucket_id, row[2], (*row[3:], *rest)) for row in rows if row[1])
         if not rows:
-            return Stretch((), 0, None)
+            return ScanPage((), 0, None)
         place, _, key, *_ = rows[-1]
-        return Stretch(found, place, after(key) if len(rows) == limit or place == most else None)
+        return ScanPage(found, place, key_successor(key) if len(rows) == limit or place == most else None)
 
     async def among(self, written: Mapping[str, datetime]) -> dict[str, ObjectVersion]:
         """Return the matching objects among these keys, except those replaced since the given write times."""
         parameters = {**self._parameters, "keys": TextArray([*written]), "written": TimeArray([*written.values()])}
-        rows = await self._reads.read(among_statement(self._condition), parameters, timed_as=DATABASE_LIST)
+        rows = await self._reads.read(by_keys_statement(self._condition), parameters, timed_as=DATABASE_LIST)
         return {row[0]: self._version(row) for row in rows}
 
     def _version(self, row: Sequence[Any]) -> ObjectVersion:
-        return read_found(self._bucket_id, row)
+        return read_search_row(self._bucket_id, row)
 
 
-def read_found(bucket_id: int, row: Sequence[Any]) -> ObjectVersion:
+def read_search_row(bucket_id: int, row: Sequence[Any]) -> ObjectVersion:
     """Build an object version from a row with the `SELECTED` columns."""
     return read_version(bucket_id, row[0], (*row[1:], *_NO_CONTENT))
 
 
-def among_statement(condition: str) -> Statement:
+def by_keys_statement(condition: str) -> Statement:
     return statement(
         f"""
         SELECT found.* FROM unnest(%(keys)s::text[], %(written)s::timestamptz[]) AS wanted (wanted_key, written)

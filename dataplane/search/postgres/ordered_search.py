@@ -7,26 +7,26 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from dataplane.contracts.values import ObjectVersion
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, Statement, statement
-from dataplane.metadata.listings.key_ranges import Ranges
+from dataplane.metadata.listings.key_ranges import KeyRanges
 from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
-from dataplane.search.model.filters import Filter
+from dataplane.search.model.filters import SearchFilter
 from dataplane.search.postgres.entry_rows import INDEX_ENTRY
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.object_filters import FilterSql
-from dataplane.search.postgres.object_search import SELECTED, read_found
+from dataplane.search.postgres.object_search import SELECTED, read_search_row
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class FieldOrder:
     place: int
     """The position of the field in the index definition, starting at 1."""
     descending: bool
 
 
-class Ordered(NamedTuple):
+class OrderedPage(NamedTuple):
     found: list[ObjectVersion]
     compared: int
     next_start: str | None
@@ -39,7 +39,9 @@ class OrderedSearch:
     Objects without the field are omitted. Raises `InvalidArgument` for an invalid filter.
     """
 
-    def __init__(self, reads: Reads, index: TextIndex, order: Order, wanted: Filter, suffix: str) -> None:
+    def __init__(
+        self, reads: DatabaseReader, index: TextIndex, order: FieldOrder, wanted: SearchFilter, suffix: str
+    ) -> None:
         self._reads = reads
         self._index = index
         self._order = order
@@ -53,7 +55,7 @@ class OrderedSearch:
             "suffix": suffix,
         }
 
-    async def stretch(self, ranges: Ranges, start: str, *, limit: int, most: int) -> Ordered:
+    async def stretch(self, ranges: KeyRanges, start: str, *, limit: int, most: int) -> OrderedPage:
         """Return up to `limit` matches among the next `most` entries after `start`, which is "" for the first page."""
         value, key = json.loads(start) if start else ("", "")
         parameters = {
@@ -64,24 +66,24 @@ class OrderedSearch:
             "most": most,
             "limit": limit,
         }
-        query = ordered_statement(self._order, self._condition, goes_on=bool(start))
+        query = ordered_statement(self._order, self._condition, resume=bool(start))
         rows = await self._reads.read(query, parameters, timed_as=DATABASE_LIST)
         if not rows:
-            return Ordered([], 0, None)
+            return OrderedPage([], 0, None)
         place, value, key, *_ = rows[-1]
-        found = [read_found(self._index.bucket_id, row[3:]) for row in rows if row[3] is not None]
-        goes_on = len(rows) == limit or place == most
-        return Ordered(found, place, json.dumps([value, key]) if goes_on else None)
+        found = [read_search_row(self._index.bucket_id, row[3:]) for row in rows if row[3] is not None]
+        has_more = len(rows) == limit or place == most
+        return OrderedPage(found, place, json.dumps([value, key]) if has_more else None)
 
 
-def ordered_statement(order: Order, condition: str, *, goes_on: bool) -> Statement:
+def ordered_statement(order: FieldOrder, condition: str, *, resume: bool) -> Statement:
     """Build the query for one page in field order.
 
     As in `search_statement`, the result includes the last entry examined, with no object if it does not match.
     """
     field = f"sorted[{order.place}]"
-    way, beyond = ("DESC", "<") if order.descending else ("ASC", ">")
-    rest = f"AND ({field}, key) {beyond} (%(value)s::text, %(after_key)s::text)" if goes_on else ""
+    direction, operator = ("DESC", "<") if order.descending else ("ASC", ">")
+    rest = f"AND ({field}, key) {operator} (%(value)s::text, %(after_key)s::text)" if resume else ""
     return statement(
         f"""
         SELECT place, value, entry_key, found.* FROM (
@@ -92,7 +94,7 @@ def ordered_statement(order: Order, condition: str, *, goes_on: bool) -> Stateme
                     AND {field} IS NOT NULL {rest}
                     AND {IN_RANGES}
                     AND right(key, length(%(suffix)s::text)) = %(suffix)s::text
-                ORDER BY {field} {way}, key {way}
+                ORDER BY {field} {direction}, key {direction}
                 LIMIT %(most)s::bigint
             ) compared
         ) numbered

@@ -16,7 +16,7 @@ from dataplane.metadata.database.tables import INDEX_PASSAGE, statement
 from dataplane.search.model.lexemes import quoted
 from dataplane.search.postgres.document_labels import labels_of
 
-UNSYNCED = statement("SELECT set_config('synchronous_commit', 'off', true)")
+ASYNC_COMMIT = statement("SELECT set_config('synchronous_commit', 'off', true)")
 """Disables synchronous commit for the transaction.
 
 A database crash may lose the newest documents, but only together with the position up to which they were indexed. They
@@ -68,7 +68,7 @@ async def put_passages(
     connection: Connection, index_id: int, generation: int, passages: Sequence[StoredPassage]
 ) -> None:
     keys, numbers, written, words, overflows, bodies = zip(*passages, strict=True)
-    await connection.execute(UNSYNCED)
+    await connection.execute(ASYNC_COMMIT)
     await connection.execute(
         PUT,
         {

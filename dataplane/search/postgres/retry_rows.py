@@ -15,10 +15,10 @@ if TYPE_CHECKING:
     from dataplane.search.postgres.index_rows import TextIndex
 
 INDEX_RETRY: Final = IndexRetryRow._meta.db_table
-FIRST_SECONDS: Final = 30
-FACTOR: Final = 4
-MOST_SECONDS: Final = 6 * 3600
-TRIES: Final = 8
+INITIAL_DELAY_SECONDS: Final = 30
+BACKOFF_FACTOR: Final = 4
+MAX_SECONDS: Final = 6 * 3600
+MAX_ATTEMPTS: Final = 8
 """The maximum number of attempts, which span about a day.
 
 After that, the object is read again only if it changes or the index is rebuilt.
@@ -28,13 +28,14 @@ After that, the object is read again only if it changes or the index is rebuilt.
 FAILED = statement(
     f"""
     INSERT INTO {INDEX_RETRY} AS r (index_id, key, written, tries, due)
-    SELECT %(index_id)s::bigint, key, written, 1, clock_timestamp() + interval '{FIRST_SECONDS} seconds'
+    SELECT %(index_id)s::bigint, key, written, 1, clock_timestamp() + interval '{INITIAL_DELAY_SECONDS} seconds'
     FROM unnest(%(keys)s::text[], %(written)s::timestamptz[]) AS n (key, written)
     ON CONFLICT (index_id, key) DO UPDATE SET
         written = excluded.written,
         tries = CASE WHEN r.written = excluded.written THEN r.tries + 1 ELSE 1 END,
-        due = CASE WHEN r.written <> excluded.written THEN excluded.due WHEN r.tries + 1 < {TRIES} THEN
-            clock_timestamp() + least({FIRST_SECONDS} * {FACTOR}.0 ^ r.tries, {MOST_SECONDS}) * interval '1 second' END
+        due = CASE WHEN r.written <> excluded.written THEN excluded.due WHEN r.tries + 1 < {MAX_ATTEMPTS} THEN
+            clock_timestamp() + least({INITIAL_DELAY_SECONDS} * {BACKOFF_FACTOR}.0 ^ r.tries, {MAX_SECONDS})
+            * interval '1 second' END
     """
 )
 
@@ -50,12 +51,12 @@ DUE = statement(
 
 ANY_DUE = statement(f"SELECT EXISTS (SELECT FROM {INDEX_RETRY} WHERE due <= clock_timestamp())")
 
-FORGET_TRIES = statement(
+DELETE_ORPHANED_RETRIES = statement(
     f"DELETE FROM {INDEX_RETRY} r WHERE NOT EXISTS (SELECT FROM {TEXT_INDEX} t WHERE t.id = r.index_id)"
 )
 
 
-async def note_tries(
+async def update_retries(
     connection: Connection, index: TextIndex, failed: Mapping[str, datetime], done: Sequence[str]
 ) -> None:
     """Schedule a retry for each `failed` key, and clear the retries of the `done` keys."""
@@ -66,7 +67,7 @@ async def note_tries(
         await connection.execute(FAILED, {"index_id": index.id, "keys": TextArray([*failed]), "written": written})
 
 
-async def are_due(pool: MetadataPool) -> bool:
+async def has_due_retries(pool: MetadataPool) -> bool:
     [(found,)] = await pool.read(ANY_DUE, {})
     return bool(found)
 

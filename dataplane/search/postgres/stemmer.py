@@ -9,14 +9,14 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from dataplane.metadata.database.arrays import TextArray
-from dataplane.metadata.database.replica import Reads
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import statement
 from dataplane.search.model.analysis import fold, tokens
 from dataplane.search.model.languages import NO_LANGUAGE, dictionary_for
 from dataplane.search.model.lexemes import Stems, can_be_stemmed
 
 CACHED_WORDS: Final = 50_000
-AT_ONCE: Final = 500
+WORDS_PER_BATCH: Final = 500
 """The number of words per statement. Their results are processed on the event loop."""
 
 # A dictionary returns an empty array for a stop word, so the subscript gives NULL.
@@ -35,7 +35,7 @@ class Stemmer:
     the word as it is spelled, which its other inflections share.
     """
 
-    def __init__(self, reads: Reads) -> None:
+    def __init__(self, reads: DatabaseReader) -> None:
         self._reads = reads
         self._cache: dict[tuple[str, str], tuple[str, ...]] = {}
 
@@ -48,8 +48,8 @@ class Stemmer:
                 found[word] = cached
             elif can_be_stemmed(word):
                 missing.append(word)
-        for start in range(0, len(missing), AT_ONCE):
-            found |= await self._look_up(language, missing[start : start + AT_ONCE])
+        for start in range(0, len(missing), WORDS_PER_BATCH):
+            found |= await self._look_up(language, missing[start : start + WORDS_PER_BATCH])
         return found
 
     async def _look_up(self, language: str, words: Sequence[str]) -> Stems:

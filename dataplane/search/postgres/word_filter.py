@@ -12,7 +12,7 @@ from typing import Final
 
 from dataplane.metadata.database.tables import INDEX_PASSAGE
 from dataplane.search.model.compiled_query import CompiledQuery, CompiledTerm, any_of
-from dataplane.search.postgres.document_labels import LONG, mark_query, places_query
+from dataplane.search.postgres.document_labels import LONG, folders_query, mark_query
 from dataplane.search.postgres.index_rows import TextIndex
 
 OF_GENERATION: Final = "index_id = %(index_id)s::bigint AND generation = %(generation)s::bigint"
@@ -33,7 +33,7 @@ class WordFilter:
         """A tsquery for the vector of a document. Matches that are not among `OVERFLOW_KEYS` satisfy it."""
         self.condition = "true"
         """An SQL condition that a candidate `d` must also meet."""
-        self.parameters = {"overflow": f"{places_query(index.id, index.generation, ())} & {query.any_lexeme}"}
+        self.parameters = {"overflow": f"{folders_query(index.id, index.generation, ())} & {query.any_lexeme}"}
         if index.format == 1:
             return
         if any(term.is_positional for term in (*query.terms, *query.excluded)):

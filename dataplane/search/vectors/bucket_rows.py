@@ -15,12 +15,18 @@ from psycopg import errors as pg
 from dataplane.errors import AlreadyExists, InUse, NoSuchResource, QuotaExceeded
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import VECTOR_BUCKET, VECTOR_INDEX, statement
-from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, beyond
-from dataplane.search.vectors.values import IndexDefinition, Metric, Mode, VectorBucket, VectorIndex
+from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, prefix_end
+from dataplane.search.vectors.values import (
+    DistanceMetric,
+    VectorBucket,
+    VectorIndex,
+    VectorIndexDefinition,
+    VectorIndexMode,
+)
 
-MOST_BUCKETS: Final = 10_000
+MAX_BUCKETS: Final = 10_000
 """The maximum number of vector buckets per tenant, as in S3 Vectors."""
-MOST_INDEXES: Final = 10_000
+MAX_INDEXES: Final = 10_000
 """The maximum number of indexes per vector bucket."""
 
 _BUCKET: Final = "id, tenant_id, name, created, index_mode, tags, policy"
@@ -103,10 +109,10 @@ LIST_INDEXES = statement(
 CHANGE_INDEX = statement(
     f"UPDATE {VECTOR_INDEX} SET tags = %(tags)s::text::jsonb, mode = %(mode)s::text WHERE id = %(id)s::bigint"
 )
-LET_GO_OF_INDEX = statement(f"UPDATE {VECTOR_INDEX} SET bucket_id = NULL WHERE id = %(id)s::bigint")
+MARK_INDEX_DELETED = statement(f"UPDATE {VECTOR_INDEX} SET bucket_id = NULL WHERE id = %(id)s::bigint")
 
 
-class BucketRows:
+class VectorBucketRows:
     """Database operations on vector buckets and indexes.
 
     Methods raise `NoSuchResource` for an unknown name, and `AlreadyExists`, `InUse` or `QuotaExceeded` as applicable.
@@ -116,12 +122,12 @@ class BucketRows:
         self._pool = pool
 
     async def add_bucket(self, tenant_id: int, name: str, tags: Mapping[str, str]) -> VectorBucket:
-        new = {"tenant_id": tenant_id, "name": name, "tags": json.dumps(tags), "most": MOST_BUCKETS}
+        new = {"tenant_id": tenant_id, "name": name, "tags": json.dumps(tags), "most": MAX_BUCKETS}
         if rows := await self._pool.fetch(ADD_BUCKET, new):
             return _bucket(rows[0])
         if await self._pool.read(FIND_BUCKET, {"tenant_id": tenant_id, "name": name}):
             raise AlreadyExists("vector bucket", name)
-        raise QuotaExceeded("The number of vector buckets", MOST_BUCKETS)
+        raise QuotaExceeded("The number of vector buckets", MAX_BUCKETS)
 
     async def bucket(self, tenant_id: int, name: str) -> VectorBucket:
         rows = await self._pool.read(FIND_BUCKET, {"tenant_id": tenant_id, "name": name})
@@ -130,11 +136,11 @@ class BucketRows:
         return _bucket(rows[0])
 
     async def buckets(self, tenant_id: int, *, prefix: str = "", after: str = "", limit: int) -> list[VectorBucket]:
-        named = _named(prefix, after, limit)
+        named = _page_parameters(prefix, after, limit)
         return [_bucket(row) for row in await self._pool.read(LIST_BUCKETS, {"tenant_id": tenant_id, **named})]
 
     async def change_bucket(
-        self, bucket: VectorBucket, *, policy: str | None, tags: Mapping[str, str], index_mode: Mode
+        self, bucket: VectorBucket, *, policy: str | None, tags: Mapping[str, str], index_mode: VectorIndexMode
     ) -> None:
         values = {"id": bucket.id, "policy": policy, "tags": json.dumps(tags), "index_mode": index_mode.value}
         if not await self._pool.execute(CHANGE_BUCKET, values):
@@ -150,11 +156,11 @@ class BucketRows:
         """Return the IDs of the tenants that have vector buckets."""
         return [tenant_id for (tenant_id,) in await self._pool.read(TENANTS, {})]
 
-    async def delete_of_tenant(self, tenant_id: int) -> None:
+    async def delete_for_tenant(self, tenant_id: int) -> None:
         """Delete all vector buckets of a tenant, with their indexes."""
         await self._pool.execute(DELETE_OF_TENANT, {"tenant_id": tenant_id})
 
-    async def add_index(self, bucket: VectorBucket, new: IndexDefinition) -> None:
+    async def add_index(self, bucket: VectorBucket, new: VectorIndexDefinition) -> None:
         values = {
             "bucket_id": bucket.id,
             "name": new.name,
@@ -163,7 +169,7 @@ class BucketRows:
             "mode": new.mode.value,
             "hidden_keys": json.dumps(list(new.hidden_keys)),
             "tags": json.dumps(new.tags or {}),
-            "most": MOST_INDEXES,
+            "most": MAX_INDEXES,
         }
         try:
             if await self._pool.execute(ADD_INDEX, values):
@@ -173,7 +179,7 @@ class BucketRows:
         if await self._find_index(bucket.tenant_id, bucket.name, new.name) is not None:
             raise AlreadyExists("vector index", new.name)
         await self.bucket(bucket.tenant_id, bucket.name)
-        raise QuotaExceeded("The number of indexes in a vector bucket", MOST_INDEXES)
+        raise QuotaExceeded("The number of indexes in a vector bucket", MAX_INDEXES)
 
     async def index(self, tenant_id: int, bucket: str, name: str) -> VectorIndex:
         found = await self._find_index(tenant_id, bucket, name)
@@ -189,27 +195,27 @@ class BucketRows:
     async def indexes(
         self, bucket: VectorBucket, *, prefix: str = "", after: str = "", limit: int
     ) -> list[VectorIndex]:
-        named = _named(prefix, after, limit)
+        named = _page_parameters(prefix, after, limit)
         return [_index(row) for row in await self._pool.read(LIST_INDEXES, {"bucket_id": bucket.id, **named})]
 
-    async def change_index(self, index: VectorIndex, *, tags: Mapping[str, str], mode: Mode) -> None:
+    async def change_index(self, index: VectorIndex, *, tags: Mapping[str, str], mode: VectorIndexMode) -> None:
         values = {"id": index.id, "tags": json.dumps(tags), "mode": mode.value}
         if not await self._pool.execute(CHANGE_INDEX, values):
             raise NoSuchResource("vector index", index.name)
 
     async def delete_index(self, index: VectorIndex) -> None:
-        await self._pool.execute(LET_GO_OF_INDEX, {"id": index.id})
+        await self._pool.execute(MARK_INDEX_DELETED, {"id": index.id})
 
 
-def _named(prefix: str, after: str, limit: int) -> dict[str, Any]:
-    return {"after": after, "start": prefix, "stop": beyond(prefix) or BEYOND_ANY_KEY, "limit": limit}
+def _page_parameters(prefix: str, after: str, limit: int) -> dict[str, Any]:
+    return {"after": after, "start": prefix, "stop": prefix_end(prefix) or BEYOND_ANY_KEY, "limit": limit}
 
 
 def _bucket(row: Sequence[Any]) -> VectorBucket:
     number, tenant_id, name, created, index_mode, tags, policy = row
-    return VectorBucket(number, tenant_id, name, created, Mode(index_mode), tags, policy)
+    return VectorBucket(number, tenant_id, name, created, VectorIndexMode(index_mode), tags, policy)
 
 
 def _index(row: Sequence[Any]) -> VectorIndex:
     number, bucket, name, created, dimension, metric, mode, *rest = row
-    return VectorIndex(number, bucket, name, created, dimension, Metric(metric), Mode(mode), *rest)
+    return VectorIndex(number, bucket, name, created, dimension, DistanceMetric(metric), VectorIndexMode(mode), *rest)

@@ -9,65 +9,66 @@ import json
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.search.model.filters import AllOf, Condition, Filter, Operator, Scalar, fields_of
+from dataplane.search.model.filters import AllOf, FieldCondition, FilterOperator, Scalar, SearchFilter, fields_of
 from dataplane.search.vectors.values import VectorIndex
 
-_RANGES: Final = {Operator.GT: ">", Operator.GTE: ">=", Operator.LT: "<", Operator.LTE: "<="}
+_RANGES: Final = {FilterOperator.GT: ">", FilterOperator.GTE: ">=", FilterOperator.LT: "<", FilterOperator.LTE: "<="}
 
 
-class ItemFilter:
+class VectorFilterSql:
     """A filter compiled to a `condition` for a WHERE clause, with its `parameters`."""
 
-    def __init__(self, wanted: Filter) -> None:
+    def __init__(self, wanted: SearchFilter) -> None:
         self.parameters: dict[str, Any] = {}
-        self.condition = self._of(wanted)
+        self.condition = self._compile(wanted)
 
-    def _of(self, wanted: Filter) -> str:
-        if isinstance(wanted, Condition):
-            return f"({self._compare(wanted)})"
-        if not wanted.filters:
+    def _compile(self, search_filter: SearchFilter) -> str:
+        if isinstance(search_filter, FieldCondition):
+            return f"({self._compare(search_filter)})"
+        if not search_filter.filters:
             return "true"
-        return f"({(' AND ' if isinstance(wanted, AllOf) else ' OR ').join(map(self._of, wanted.filters))})"
+        connective = " AND " if isinstance(search_filter, AllOf) else " OR "
+        return f"({connective.join(map(self._compile, search_filter.filters))})"
 
-    def _compare(self, condition: Condition) -> str:
+    def _compare(self, condition: FieldCondition) -> str:
         name, values = condition.field, condition.values
         match condition.operator:
-            case Operator.EQ | Operator.IN:
+            case FilterOperator.EQ | FilterOperator.IN:
                 return self._equals(name, values)
-            case Operator.NE | Operator.NIN:
+            case FilterOperator.NE | FilterOperator.NIN:
                 return f"NOT ({self._equals(name, values)})"
-            case Operator.EXISTS:
-                return f"{'' if values[0] else 'NOT '}metadata ? {self._add(name)}::text"
-            case Operator.STARTS_WITH:
-                return self._of_kind("string", name, lambda text: f"starts_with({text}, {self._add(values[0])}::text)")
+            case FilterOperator.EXISTS:
+                return f"{'' if values[0] else 'NOT '}metadata ? {self._bind(name)}::text"
+            case FilterOperator.STARTS_WITH:
+                return self._if_type("string", name, lambda text: f"starts_with({text}, {self._bind(values[0])}::text)")
             case operator:
                 return self._in_range(name, _RANGES[operator], values[0])
 
     def _equals(self, name: str, values: tuple[Scalar, ...]) -> str:
         """Return an equality condition in terms of `@>`, so that it can use the index on the metadata."""
         documents = [json.dumps({name: found}) for value in values for found in (value, [value])]
-        return " OR ".join(f"metadata @> {self._add(document)}::text::jsonb" for document in documents)
+        return " OR ".join(f"metadata @> {self._bind(document)}::text::jsonb" for document in documents)
 
     def _in_range(self, name: str, comparison: str, value: Scalar) -> str:
         if isinstance(value, str):
-            return self._of_kind(
-                "string", name, lambda text: f'{text} COLLATE "C" {comparison} {self._add(value)}::text'
+            return self._if_type(
+                "string", name, lambda text: f'{text} COLLATE "C" {comparison} {self._bind(value)}::text'
             )
-        number = self._add(json.dumps(value))
-        return self._of_kind("number", name, lambda text: f"({text})::numeric {comparison} {number}::text::numeric")
+        number = self._bind(json.dumps(value))
+        return self._if_type("number", name, lambda text: f"({text})::numeric {comparison} {number}::text::numeric")
 
-    def _of_kind(self, kind: str, name: str, condition: Any) -> str:
-        field = self._add(name)
+    def _if_type(self, kind: str, name: str, condition: Any) -> str:
+        field = self._bind(name)
         fits = condition(f"(metadata->>{field}::text)")
         return f"CASE WHEN jsonb_typeof(metadata->{field}::text) = '{kind}' THEN {fits} ELSE false END"
 
-    def _add(self, value: Any) -> str:
+    def _bind(self, value: Any) -> str:
         name = f"f{len(self.parameters)}"
         self.parameters[name] = value
         return f"%({name})s"
 
 
-def require_filterable(index: VectorIndex, wanted: Filter) -> None:
+def require_filterable(index: VectorIndex, wanted: SearchFilter) -> None:
     """Raise `InvalidArgument` if the filter uses a non-filterable metadata key."""
     hidden = sorted(fields_of(wanted).intersection(index.hidden_keys))
     if hidden:

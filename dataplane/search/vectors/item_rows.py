@@ -13,7 +13,7 @@ from dataplane.errors import NoSuchResource, Unavailable
 from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import VECTOR_INDEX, VECTOR_ITEM, statement
-from dataplane.search.vectors.values import NewVector, Segment, Vector, VectorIndex, Wanted
+from dataplane.search.vectors.values import ListingSegment, NewVector, Vector, VectorFields, VectorIndex
 
 PUT = statement(
     f"""
@@ -68,7 +68,7 @@ async def needs_pgvector() -> AsyncIterator[None]:
         raise VectorsUnavailable from error
 
 
-class ItemRows:
+class VectorItemRows:
     """Database operations on the vectors of an index.
 
     `put` raises `NoSuchResource` if the index was deleted concurrently, and `VectorsUnavailable` without pgvector.
@@ -91,25 +91,25 @@ class ItemRows:
             if not await self._pool.fetch(PUT, new):
                 raise NoSuchResource("vector index", index.name)
 
-    async def get(self, index: VectorIndex, keys: Collection[str], wanted: Wanted) -> list[Vector]:
+    async def get(self, index: VectorIndex, keys: Collection[str], wanted: VectorFields) -> list[Vector]:
         """Return the vectors that exist, in the order of `keys`."""
-        asked = {"index_id": index.id, "keys": TextArray(list(keys)), **_parts(wanted)}
-        found = {row[0]: _vector(row) for row in await self._pool.read(GET, asked)}
+        parameters = {"index_id": index.id, "keys": TextArray(list(keys)), **_parts(wanted)}
+        found = {row[0]: _vector(row) for row in await self._pool.read(GET, parameters)}
         return [found[key] for key in dict.fromkeys(keys) if key in found]
 
     async def list(
-        self, index: VectorIndex, wanted: Wanted, *, after: str, limit: int, segment: Segment
+        self, index: VectorIndex, wanted: VectorFields, *, after: str, limit: int, segment: ListingSegment
     ) -> list[Vector]:
-        asked = {"index_id": index.id, "after": after, "limit": limit, **_parts(wanted)}
-        asked |= {"segments": segment.count, "segment": segment.number}
-        return [_vector(row) for row in await self._pool.read(LIST, asked)]
+        parameters = {"index_id": index.id, "after": after, "limit": limit, **_parts(wanted)}
+        parameters |= {"segments": segment.count, "segment": segment.number}
+        return [_vector(row) for row in await self._pool.read(LIST, parameters)]
 
     async def delete(self, index: VectorIndex, keys: Collection[str]) -> None:
         await self._pool.execute(DELETE, {"index_id": index.id, "keys": TextArray(sorted(keys))})
 
 
-def _parts(wanted: Wanted) -> dict[str, Any]:
-    return {"embedding": wanted.embedding, "metadata": wanted.metadata}
+def _parts(fields: VectorFields) -> dict[str, Any]:
+    return {"embedding": fields.embedding, "metadata": fields.metadata}
 
 
 def _vector(row: Sequence[Any]) -> Vector:

@@ -16,18 +16,18 @@ from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import VECTOR_ITEM, Statement, statement
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
-from dataplane.search.vectors.item_filters import ItemFilter, require_filterable
+from dataplane.search.vectors.item_filters import VectorFilterSql, require_filterable
 from dataplane.search.vectors.item_rows import needs_pgvector
-from dataplane.search.vectors.values import Metric, Nearest, Vector, VectorIndex
+from dataplane.search.vectors.values import DistanceMetric, NearestQuery, Vector, VectorIndex
 
-COMPARED_AT_MOST: Final = 20_000
+MAX_EXACT_VECTORS: Final = 20_000
 """The maximum number of filtered vectors that are searched exactly in an index with a graph."""
-CANDIDATES: Final = 2
+CANDIDATES_PER_RESULT: Final = 2
 """The number of candidates fetched from the graph per result, because the graph uses half precision."""
 
-_OPERATORS: Final = {Metric.COSINE: "<=>", Metric.EUCLIDEAN: "<->"}
+_OPERATORS: Final = {DistanceMetric.COSINE: "<=>", DistanceMetric.EUCLIDEAN: "<->"}
 
-_AMONG: Final = f"key >= %(first)s::text AND key < %(last)s::text AND {IN_RANGES}"
+_IN_KEY_RANGES: Final = f"key >= %(first)s::text AND key < %(last)s::text AND {IN_RANGES}"
 """The SQL condition for the key ranges. Its first two comparisons let PostgreSQL use the primary key."""
 
 PREPARE = statement(
@@ -41,33 +41,37 @@ PREPARE = statement(
 """Plan for the filter in question, and let the graph scan go far enough for the number of candidates."""
 
 
-async def find_nearest(pool: MetadataPool, index: VectorIndex, question: Nearest) -> list[Vector]:
+async def find_nearest(pool: MetadataPool, index: VectorIndex, question: NearestQuery) -> list[Vector]:
     """Return the nearest vectors, ordered by distance and then by key. Raises `InvalidArgument` for a bad filter."""
     require_filterable(index, question.wanted)
     if not question.keys:
         return []
-    filtered = ItemFilter(question.wanted)
-    asked = {**filtered.parameters, "query": question.embedding, "count": question.count}
+    filtered = VectorFilterSql(question.wanted)
+    parameters = {**filtered.parameters, "query": question.embedding, "count": question.count}
     distance, key = question.after or (None, "")
-    asked |= {"metadata": question.metadata, "candidates": question.count * CANDIDATES}
-    asked |= {"after_distance": distance, "after_key": key, "page_size": question.page_size}
+    parameters |= {"metadata": question.metadata, "candidates": question.count * CANDIDATES_PER_RESULT}
+    parameters |= {"after_distance": distance, "after_key": key, "page_size": question.page_size}
     condition = filtered.condition
     if question.keys != ALL_KEYS:
-        condition = f"{condition} AND {_AMONG}"
-        asked |= {"first": question.keys[0].start, "last": question.keys[-1].stop, **range_parameters(question.keys)}
+        condition = f"{condition} AND {_IN_KEY_RANGES}"
+        parameters |= {
+            "first": question.keys[0].start,
+            "last": question.keys[-1].stop,
+            **range_parameters(question.keys),
+        }
 
     async def work(connection: Connection) -> list[TupleRow]:
         async def page(ranking: str, most: int | None = None) -> list[TupleRow]:
-            cursor = await connection.execute(_page_of(index, ranking), {**asked, "most": most}, binary=True)
+            cursor = await connection.execute(_page_of(index, ranking), {**parameters, "most": most}, binary=True)
             return await cursor.fetchall()
 
-        await connection.execute(PREPARE, {"candidates": asked["candidates"]})
+        await connection.execute(PREPARE, {"candidates": parameters["candidates"]})
         exact = _exact_ranking(index, condition)
         if not index.has_graph:
             return await page(exact)
-        if question.is_narrow:
-            rows = await page(exact, COMPARED_AT_MOST + 1)
-            if not rows or rows[0][0] <= COMPARED_AT_MOST:
+        if question.is_filtered:
+            rows = await page(exact, MAX_EXACT_VECTORS + 1)
+            if not rows or rows[0][0] <= MAX_EXACT_VECTORS:
                 return rows
         rows = await page(_graph_ranking(index, condition))
         # A graph scan stops at its limits. A short result must mean that there are no more vectors.

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.search.vectors.bucket_rows import BucketRows
-from dataplane.search.vectors.item_rows import ItemRows
+from dataplane.search.vectors.bucket_rows import VectorBucketRows
+from dataplane.search.vectors.item_rows import VectorItemRows
 from dataplane.search.vectors.nearest import find_nearest
-from dataplane.search.vectors.values import Nearest, Vector, VectorIndex
+from dataplane.search.vectors.values import NearestQuery, Vector, VectorIndex
 
 
 class VectorStore:
     def __init__(self, pool: MetadataPool) -> None:
         self.pool = pool
-        self.buckets = BucketRows(pool)
-        self.items = ItemRows(pool)
+        self.buckets = VectorBucketRows(pool)
+        self.items = VectorItemRows(pool)
 
-    async def nearest(self, index: VectorIndex, question: Nearest) -> list[Vector]:
+    async def nearest(self, index: VectorIndex, question: NearestQuery) -> list[Vector]:
         return await find_nearest(self.pool, index, question)

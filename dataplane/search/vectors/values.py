@@ -8,16 +8,16 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, Ranges
-from dataplane.search.model.filters import EVERYTHING, Filter
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRanges
+from dataplane.search.model.filters import MATCH_ALL, SearchFilter
 
 
-class Metric(enum.StrEnum):
+class DistanceMetric(enum.StrEnum):
     COSINE = "cosine"
     EUCLIDEAN = "euclidean"
 
 
-class Mode(enum.StrEnum):
+class VectorIndexMode(enum.StrEnum):
     """The index modes of S3 Vectors. In Anvil, both return exact results if a filter matches few vectors."""
 
     CLASSIC = "CLASSIC"
@@ -30,17 +30,17 @@ class VectorBucket:
     tenant_id: int
     name: str
     created: datetime
-    index_mode: Mode
+    index_mode: VectorIndexMode
     tags: Mapping[str, str]
     policy: str | None
 
 
 @dataclass(frozen=True, slots=True)
-class IndexDefinition:
+class VectorIndexDefinition:
     name: str
     dimension: int
-    metric: Metric
-    mode: Mode
+    metric: DistanceMetric
+    mode: VectorIndexMode
     hidden_keys: Sequence[str] = ()
     """The non-filterable metadata keys."""
     tags: Mapping[str, str] | None = None
@@ -53,8 +53,8 @@ class VectorIndex:
     name: str
     created: datetime
     dimension: int
-    metric: Metric
-    mode: Mode
+    metric: DistanceMetric
+    mode: VectorIndexMode
     hidden_keys: Sequence[str]
     tags: Mapping[str, str]
     has_graph: bool
@@ -81,25 +81,25 @@ class Vector:
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class VectorFields:
     """The parts of a vector to include in a response."""
 
     embedding: bool = False
     metadata: bool = False
 
 
-KEY_ONLY: Final = Wanted()
+KEY_ONLY: Final = VectorFields()
 
 
 @dataclass(frozen=True, slots=True)
-class Nearest:
+class NearestQuery:
     """A query for the `count` vectors nearest to `embedding` among those that match `wanted`."""
 
     embedding: str
     count: int
-    wanted: Filter = EVERYTHING
+    wanted: SearchFilter = MATCH_ALL
     metadata: bool = False
-    keys: Ranges = ALL_KEYS
+    keys: KeyRanges = ALL_KEYS
     """The key ranges to search."""
     after: tuple[float, str] | None = None
     """The distance and key of the last vector of the previous page."""
@@ -107,13 +107,13 @@ class Nearest:
     """How many of the `count` vectors to return, from `after` on. None means all."""
 
     @property
-    def is_narrow(self) -> bool:
+    def is_filtered(self) -> bool:
         """Whether the query is restricted by a filter or by key ranges."""
-        return self.wanted != EVERYTHING or self.keys != ALL_KEYS
+        return self.wanted != MATCH_ALL or self.keys != ALL_KEYS
 
 
 @dataclass(frozen=True, slots=True)
-class Segment:
+class ListingSegment:
     """One of the `count` parts into which a listing is divided for parallel readers."""
 
     number: int = 0

@@ -23,18 +23,18 @@ NONCE_BYTES = 16
 
 _LABEL = b"anvil shard transport 1"
 _KEY_BYTES = 32
-_MOST_HEADER_CHARACTERS = 512
+_MAX_HEADER_CHARACTERS = 512
 
 
-class UnknownCaller(Exception):
+class PeerAuthError(Exception):
     """The request is unsigned or was signed with another secret. The caller is given no details."""
 
 
-class RefusedCaller(Exception):
+class PeerRequestRejected(Exception):
     """The request is authentic but cannot be accepted. The message explains why, for the sender's operator."""
 
 
-class Call(NamedTuple):
+class SignedFields(NamedTuple):
     """The fields that a request's signature covers. `milliseconds` is the sender's Unix time."""
 
     method: str
@@ -49,7 +49,7 @@ class Call(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Admitted:
+class AuthenticatedRequest:
     sender: str
     nonce: str
     key: bytes
@@ -67,52 +67,52 @@ class PeerKeys:
     def __init__(self, secrets: Sequence[str]) -> None:
         if not secrets or not all(secrets):
             raise ValueError("peers need a secret")
-        self._keys = [_derived(secret) for secret in secrets]
+        self._keys = [_derive_keys(secret) for secret in secrets]
 
     def __len__(self) -> int:
         return len(self._keys)
 
-    def sign(self, call: Call, which: int = 0) -> tuple[str, bytes]:
+    def sign(self, call: SignedFields, which: int = 0) -> tuple[str, bytes]:
         """Sign a request with secret number `which`. Return the `Authorization` header value and the message key."""
         text, keys = call.text(), self._keys[which]
-        proof = hmac.digest(keys.proof, text, "sha256").hex()
-        value = f"{SCHEME} {call.sender} {call.target} {call.milliseconds} {call.nonce} {proof}"
+        signature = hmac.digest(keys.proof, text, "sha256").hex()
+        value = f"{SCHEME} {call.sender} {call.target} {call.milliseconds} {call.nonce} {signature}"
         return value, hmac.digest(keys.messages, text, "sha256")
 
-    def admit(self, authorization: str, *, method: str, path: str, node_id: str, now: float) -> Admitted:
+    def admit(self, authorization: str, *, method: str, path: str, node_id: str, now: float) -> AuthenticatedRequest:
         """Verify a request's `Authorization` header at `now`, in Unix seconds.
 
-        Raises `UnknownCaller` or `RefusedCaller`.
+        Raises `PeerAuthError` or `PeerRequestRejected`.
         """
-        words = authorization.split(" ") if len(authorization) <= _MOST_HEADER_CHARACTERS else []
+        words = authorization.split(" ") if len(authorization) <= _MAX_HEADER_CHARACTERS else []
         if len(words) != 6 or words[0] != SCHEME or not words[3].isascii() or not words[3].isdigit():
-            raise UnknownCaller
-        _, sender, target, milliseconds, nonce, proof = words
-        call = Call(method, path, sender, target, int(milliseconds), nonce)
+            raise PeerAuthError
+        _, sender, target, milliseconds, nonce, signature = words
+        call = SignedFields(method, path, sender, target, int(milliseconds), nonce)
         if str(call.milliseconds) != milliseconds:
-            raise UnknownCaller
+            raise PeerAuthError
         text = call.text()
         for keys in self._keys:
-            if hmac.compare_digest(hmac.digest(keys.proof, text, "sha256").hex().encode(), proof.encode()):
+            if hmac.compare_digest(hmac.digest(keys.proof, text, "sha256").hex().encode(), signature.encode()):
                 break
         else:
-            raise UnknownCaller
+            raise PeerAuthError
         if target != node_id:
-            raise RefusedCaller(f"this is the node {node_id}, not {target}")
+            raise PeerRequestRejected(f"this is the node {node_id}, not {target}")
         ahead_seconds = call.milliseconds / 1000 - now
         if abs(ahead_seconds) > WINDOW_SECONDS:
-            raise RefusedCaller(
+            raise PeerRequestRejected(
                 f"the clock of {sender} is {abs(ahead_seconds):.0f} s {'ahead of' if ahead_seconds > 0 else 'behind'} "
                 f"that of {node_id}; at most {WINDOW_SECONDS:.0f} s are allowed: synchronise them"
             )
-        return Admitted(sender, nonce, hmac.digest(keys.messages, text, "sha256"))
+        return AuthenticatedRequest(sender, nonce, hmac.digest(keys.messages, text, "sha256"))
 
 
-def renewed(key: bytes, nonce: bytes) -> bytes:
+def derive_connection_key(key: bytes, nonce: bytes) -> bytes:
     """Derive the key of an upgraded connection from the request's key. The server's `nonce` prevents replays."""
     return hmac.digest(key, nonce, "sha256")
 
 
-def _derived(secret: str) -> _Keys:
+def _derive_keys(secret: str) -> _Keys:
     both = HKDF(SHA256(), 2 * _KEY_BYTES, salt=None, info=_LABEL).derive(secret.encode())
     return _Keys(both[:_KEY_BYTES], both[_KEY_BYTES:])

@@ -12,11 +12,21 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from uuid import UUID
 
 from dataplane.telemetry import tracing
-from dataplane.transport.base import Buffer, Extent, Failures, Found, ShardFailure, ShardName
-from dataplane.transport.peers.link import Conversation, Description, PeerFailed, PeerLink, Request
-from dataplane.transport.peers.messages import DELETE, HEAD, LENGTHS, READ, WRITE, Message, body_bytes, cut, heard
+from dataplane.transport.base import Buffer, Extent, ShardFailure, ShardFailures, ShardName, ShardReadResult
+from dataplane.transport.peers.link import Conversation, Description, PeerFailed, PeerLink, PeerRequest
+from dataplane.transport.peers.messages import (
+    DELETE,
+    HEAD,
+    LENGTHS,
+    READ,
+    WRITE,
+    PeerMessage,
+    body_bytes,
+    decode_failure,
+    split_payload,
+)
 
-MOST_NAMES = 5000
+MAX_NAMES = 5000
 """The maximum number of shard names in one message."""
 
 
@@ -36,9 +46,9 @@ class PeerWriteGroup:
             "replacing": replacing,
         }
         self._replacing = replacing
-        self._left = set(stores)
-        self._stream: _WriteSteps | None = None
-        self._publishing: asyncio.Task[Failures] | None = None
+        self._remaining = set(stores)
+        self._stream: _StreamingWrite | None = None
+        self._publishing: asyncio.Task[ShardFailures] | None = None
         self._discarded = False
 
     @property
@@ -47,8 +57,8 @@ class PeerWriteGroup:
 
     async def append(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes] | None = None
-    ) -> Failures:
-        if self._discarded or not self._left:
+    ) -> ShardFailures:
+        if self._discarded or not self._remaining:
             return {}
         if headers is None:
             return await self._step(frames, {}, last=False)
@@ -67,13 +77,13 @@ class PeerWriteGroup:
         if self._stream is not None:
             self._stream.close()
         if self._publishing is not None and not self._replacing:
-            await delete_at(self._link, self._blob_id, self._stores)
+            await delete_on_peer(self._link, self._blob_id, self._stores)
 
     async def _step(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes], *, last: bool
-    ) -> Failures:
+    ) -> ShardFailures:
         parts, payload = [], []
-        for index in self._left:
+        for index in self._remaining:
             header, frame = headers.get(index, b""), frames.get(index, ())
             parts.append((index, len(header), sum(map(len, frame))))
             payload += [header, *frame]
@@ -82,50 +92,54 @@ class PeerWriteGroup:
             with tracing.tracer.step("ask to write shards", peer=self._link.peer.node_id):
                 description = {**first, **tracing.tracer.parent(), "parts": parts, "last": last}
                 if last and self._stream is None:
-                    answer = await self._link.ask(WRITE, description, payload)
+                    reply = await self._link.ask(WRITE, description, payload)
                 else:
-                    self._stream = self._stream or _WriteSteps(self._link)
-                    answer = await self._stream.exchange(description, payload, last=last)
+                    self._stream = self._stream or _StreamingWrite(self._link)
+                    reply = await self._stream.exchange(description, payload, last=last)
         except PeerFailed as failure:
-            failures: Failures = dict.fromkeys(self._left, failure)
+            failures: ShardFailures = dict.fromkeys(self._remaining, failure)
         else:
-            failures = _failures(answer)
-            for index in self._left:
+            failures = _failures(reply)
+            for index in self._remaining:
                 self._link.tell(self._stores[index], index not in failures)
-        self._left -= failures.keys()
+        self._remaining -= failures.keys()
         return failures
 
 
-class _WriteSteps:
+class _StreamingWrite:
     """A write that spans several messages. If it is closed before the last one, the peer discards the shards."""
 
     def __init__(self, link: PeerLink) -> None:
         self._link = link
-        self._talk: Conversation | None = None
-        self._request: Request | None = None
+        self._conversation: Conversation | None = None
+        self._request: PeerRequest | None = None
         """The open streaming request, if the peer supports only HTTP."""
         self._messages: asyncio.Queue[Sequence[Buffer] | None] = asyncio.Queue(2)
         """The queue that feeds the HTTP request body. It holds at most one message and the end marker."""
 
-    async def exchange(self, description: Description, payload: Sequence[Buffer], *, last: bool) -> Message:
+    async def exchange(self, description: Description, payload: Sequence[Buffer], *, last: bool) -> PeerMessage:
         """Send one step and return the response. Raises `PeerFailed`, after which the write cannot continue."""
         try:
             async with self._link.patience(WRITE):
-                if self._talk is not None:
-                    answer = await self._talk.stream.ask(WRITE, description, payload)
-                elif self._request is None and (begun := await self._link.converse(WRITE, description, payload)):
-                    self._talk, answer = begun, begun.answer
+                if self._conversation is not None:
+                    reply = await self._conversation.stream.ask(WRITE, description, payload)
+                elif self._request is None and (
+                    begun := await self._link.start_conversation(WRITE, description, payload)
+                ):
+                    self._conversation, reply = begun, begun.answer
                 else:
                     return await self._exchange_in_http(description, payload, last=last)
                 if last:
-                    self._link.end(self._talk)
-                    self._talk = None
-                return answer
+                    self._link.end(self._conversation)
+                    self._conversation = None
+                return reply
         except BaseException:
             self.close()
             raise
 
-    async def _exchange_in_http(self, description: Description, payload: Sequence[Buffer], *, last: bool) -> Message:
+    async def _exchange_in_http(
+        self, description: Description, payload: Sequence[Buffer], *, last: bool
+    ) -> PeerMessage:
         if self._request is None:
             self._request = await self._link.begin(WRITE, description, payload, self._more)
         else:
@@ -140,8 +154,8 @@ class _WriteSteps:
         return message
 
     def close(self) -> None:
-        if self._talk is not None:
-            self._talk.stream.abort()
+        if self._conversation is not None:
+            self._conversation.stream.abort()
         if self._request is not None:
             self._request.response.close()
 
@@ -154,11 +168,11 @@ class _WriteSteps:
 class PeerReadGroup:
     """Reads the shards of one blob from the stores of one peer. Each read is a separate request."""
 
-    def __init__(self, link: PeerLink, blob_id: UUID, stores: Mapping[int, int], *, doubted: bool) -> None:
+    def __init__(self, link: PeerLink, blob_id: UUID, stores: Mapping[int, int], *, suspect: bool) -> None:
         self._link = link
         self._blob_id = blob_id
         self._stores = stores
-        self._doubted = doubted
+        self._suspect = suspect
 
     @property
     def indexes(self) -> Sequence[int]:
@@ -170,22 +184,22 @@ class PeerReadGroup:
 
     @property
     def suspect(self) -> bool:
-        return self._doubted or self._link.hangs
+        return self._suspect or self._link.hangs
 
     @property
-    def usual_seconds(self) -> float:
-        return self._link.reads.usual_seconds
+    def latency_seconds(self) -> float:
+        return self._link.reads.latency_seconds
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, Found]:
+    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, ShardReadResult]:
         shards = {index: self._stores[index] for index in indexes}
-        asked = {"blob": str(self._blob_id), "shards": shards, "extents": extents}
+        request = {"blob": str(self._blob_id), "shards": shards, "extents": extents}
         try:
             with tracing.tracer.step("ask to read shards", peer=self._link.peer.node_id), self._link.reads.waiting():
-                answer = await self._link.ask(READ, {**asked, **tracing.tracer.parent()})
-            good = [int(index) for index in answer.description["shards"]]
-            pieces = iter(cut(answer.payload, [length for _ in good for _, length in extents]))
-            found: dict[int, Found] = {index: [next(pieces) for _ in extents] for index in good}
-            found.update(_failures(answer))
+                reply = await self._link.ask(READ, {**request, **tracing.tracer.parent()})
+            good = [int(index) for index in reply.description["shards"]]
+            pieces = iter(split_payload(reply.payload, [length for _ in good for _, length in extents]))
+            found: dict[int, ShardReadResult] = {index: [next(pieces) for _ in extents] for index in good}
+            found.update(_failures(reply))
             for index in indexes:
                 if index not in found:
                     found[index] = PeerFailed(f"the node {self._link.peer.node_id} sent no result for the shard")
@@ -197,20 +211,20 @@ class PeerReadGroup:
         """Do nothing, because the peer holds no files open between reads."""
 
 
-async def lengths_at(link: PeerLink, names: Sequence[ShardName]) -> list[int | ShardFailure]:
+async def peer_lengths(link: PeerLink, names: Sequence[ShardName]) -> list[int | ShardFailure]:
     """Return the size of each named shard file on a peer, or its failure, in order."""
     found: list[int | ShardFailure] = []
-    for start in range(0, len(names), MOST_NAMES):
-        asked = [(str(blob_id), index, number) for blob_id, index, number in names[start : start + MOST_NAMES]]
+    for start in range(0, len(names), MAX_NAMES):
+        request = [(str(blob_id), index, number) for blob_id, index, number in names[start : start + MAX_NAMES]]
         try:
-            said = (await link.ask(LENGTHS, {"names": asked})).description["lengths"]
-            found += [each if isinstance(each, int) else heard(each) for each in said]
+            encoded = (await link.ask(LENGTHS, {"names": request})).description["lengths"]
+            found += [each if isinstance(each, int) else decode_failure(each) for each in encoded]
         except PeerFailed as failure:
-            found += [failure] * len(asked)
+            found += [failure] * len(request)
     return found
 
 
-async def delete_at(link: PeerLink, blob_id: UUID, stores: Mapping[int, int]) -> Failures:
+async def delete_on_peer(link: PeerLink, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
     """Delete the shards `stores` (index -> store number) on a peer and return the failures."""
     try:
         return _failures(await link.ask(DELETE, {"blob": str(blob_id), "shards": stores}))
@@ -218,5 +232,5 @@ async def delete_at(link: PeerLink, blob_id: UUID, stores: Mapping[int, int]) ->
         return dict.fromkeys(stores, failure)
 
 
-def _failures(answer: Message) -> dict[int, ShardFailure]:
-    return {int(index): heard(said) for index, said in answer.description["failures"].items()}
+def _failures(reply: PeerMessage) -> dict[int, ShardFailure]:
+    return {int(index): decode_failure(encoded) for index, encoded in reply.description["failures"].items()}

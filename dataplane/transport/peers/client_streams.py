@@ -14,27 +14,29 @@ from typing import Any
 import aiohttp
 
 from dataplane.transport.base import Buffer
-from dataplane.transport.peers.auth import renewed
-from dataplane.transport.peers.messages import BadMessage, ConnectionSeal, Message, Seal
+from dataplane.transport.peers.auth import derive_connection_key
+from dataplane.transport.peers.messages import BadMessage, ConnectionAuthenticator, MessageAuthenticator, PeerMessage
 from dataplane.transport.peers.wire import NONCE_HEADER, MessageWire
 
 
-class Refused(Exception):
+class RejectedByPeerError(Exception):
     """The peer understood the request but rejected it. The message gives the reason."""
 
 
 class PeerStream(MessageWire):
     """A client connection to a peer. It aborts itself if a request fails."""
 
-    def __init__(self, seal: Seal, http: aiohttp.ClientResponse, left: Callable[[PeerStream], None]) -> None:
+    def __init__(
+        self, seal: MessageAuthenticator, http: aiohttp.ClientResponse, left: Callable[[PeerStream], None]
+    ) -> None:
         """Wrap an upgraded connection.
 
         `http` is the 101 response, and aiohttp counts the connection as in use until that is closed.
         """
         super().__init__(seal)
         self._http = http
-        self._former = None if http.connection is None else http.connection.protocol
-        self._left = left
+        self._http_protocol = None if http.connection is None else http.connection.protocol
+        self._on_closed = left
         self._limit: asyncio.TimerHandle | None = None
 
     async def ask(
@@ -43,8 +45,8 @@ class PeerStream(MessageWire):
         description: Mapping[str, Any],
         payload: Sequence[Buffer],
         cancelled: Callable[[PeerStream], None] | None = None,
-    ) -> Message:
-        """Send a request and return the response. Raises `Refused`, `BadMessage` or ConnectionError.
+    ) -> PeerMessage:
+        """Send a request and return the response. Raises `RejectedByPeerError`, `BadMessage` or ConnectionError.
 
         If the caller is cancelled before the response starts, `cancelled` is called with the connection so that it can
         be drained.
@@ -53,7 +55,7 @@ class PeerStream(MessageWire):
             self.say(self.seal.seal({"ask": path, **description}, payload))
             return await self.answer()
         except asyncio.CancelledError:
-            if cancelled is None or self.midway:
+            if cancelled is None or self.mid_message:
                 self.abort()
             else:
                 cancelled(self)
@@ -62,10 +64,10 @@ class PeerStream(MessageWire):
             self.abort()
             raise
 
-    async def answer(self) -> Message:
+    async def answer(self) -> PeerMessage:
         message = await self.receive()
         if "refused" in message.description:
-            raise Refused(str(message.description["refused"]))
+            raise RejectedByPeerError(str(message.description["refused"]))
         return message
 
     def when(self) -> float | None:
@@ -82,23 +84,23 @@ class PeerStream(MessageWire):
 
     def pause_writing(self) -> None:
         super().pause_writing()
-        if self._former is not None:
-            self._former.pause_writing()
+        if self._http_protocol is not None:
+            self._http_protocol.pause_writing()
 
     def resume_writing(self) -> None:
         super().resume_writing()
-        if self._former is not None:
-            self._former.resume_writing()
+        if self._http_protocol is not None:
+            self._http_protocol.resume_writing()
 
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
-        self._left(self)
-        if self._former is not None:
-            self._former.connection_lost(exc)
+        self._on_closed(self)
+        if self._http_protocol is not None:
+            self._http_protocol.connection_lost(exc)
         self._http.close()
 
 
-class _Rest:
+class _LeftoverParser:
     """A stand-in parser that collects the bytes that aiohttp received after the headers of the 101 response."""
 
     def __init__(self) -> None:
@@ -112,12 +114,12 @@ class _Rest:
         """Ignore the end of the stream, which the connection reports itself."""
 
 
-class PeerStreams:
+class PeerStreamPool:
     """The pool of idle connections to one peer. The most recently used is reused first, so surplus ones expire."""
 
     def __init__(self, *, keep_seconds: float, most: int) -> None:
         self._keep_seconds = keep_seconds
-        self._most = most
+        self._max_streams = most
         self._all: set[PeerStream] = set()
         self._idle: deque[tuple[PeerStream, float]] = deque()
         self._timer: asyncio.TimerHandle | None = None
@@ -132,8 +134,10 @@ class PeerStreams:
             nonce = bytes.fromhex(response.headers.get(NONCE_HEADER, ""))
         except ValueError as error:
             raise BadMessage(f"the nonce of a connection: {error}") from error
-        stream = PeerStream(ConnectionSeal(renewed(key, nonce), asks=True), response, self._leave)
-        rest = _Rest()
+        stream = PeerStream(
+            ConnectionAuthenticator(derive_connection_key(key, nonce), asks=True), response, self._remove
+        )
+        rest = _LeftoverParser()
         transport = connection.transport
         connection.protocol.set_parser(rest, None)
         self._all.add(stream)
@@ -147,9 +151,9 @@ class PeerStreams:
                 return stream
         return None
 
-    def give_back(self, stream: PeerStream) -> None:
+    def release(self, stream: PeerStream) -> None:
         """Return a connection to the pool, or close it if the pool is closed or at its limit."""
-        if self._closed or len(self._all) >= self._most:
+        if self._closed or len(self._all) >= self._max_streams:
             # At the connection limit, another request may be waiting to open one.
             stream.abort()
             return
@@ -176,5 +180,5 @@ class PeerStreams:
         if self._idle:
             self._timer = loop.call_at(self._idle[0][1] + self._keep_seconds, self._expire)
 
-    def _leave(self, stream: PeerStream) -> None:
+    def _remove(self, stream: PeerStream) -> None:
         self._all.discard(stream)

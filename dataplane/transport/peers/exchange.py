@@ -9,17 +9,17 @@ from starlette.types import Receive, Send
 
 from dataplane.runtime.budget import ByteBudget
 from dataplane.transport.base import Buffer
-from dataplane.transport.peers.messages import HEAD, BadMessage, Message, Seal, body_bytes
+from dataplane.transport.peers.messages import HEAD, BadMessage, MessageAuthenticator, PeerMessage, body_bytes
 
 
-class Gone(ConnectionError):
+class PeerDisconnected(ConnectionError):
     """The peer disconnected before the request was complete."""
 
 
-class Talk(Protocol):
+class Exchange(Protocol):
     """Receives and sends the messages of one peer request."""
 
-    async def hear(self) -> Message:
+    async def hear(self) -> PeerMessage:
         """Receive the next message. Raises `BadMessage`, or ConnectionError if the request has ended."""
         ...
 
@@ -32,21 +32,21 @@ class Talk(Protocol):
     ) -> None: ...
 
 
-class HeardTalk:
-    """A `Talk` that replays a first message that has already been received."""
+class StartedExchange:
+    """A `Exchange` that replays a first message that has already been received."""
 
-    def __init__(self, talk: Talk, first: Message) -> None:
-        self._first: Message | None = first
-        self._hear = talk.hear
-        self.hold = talk.hold
-        self.answer = talk.answer
+    def __init__(self, exchange: Exchange, first: PeerMessage) -> None:
+        self._first: PeerMessage | None = first
+        self._next_message = exchange.hear
+        self.hold = exchange.hold
+        self.answer = exchange.answer
 
-    async def hear(self) -> Message:
+    async def hear(self) -> PeerMessage:
         first, self._first = self._first, None
-        return first or await self._hear()
+        return first or await self._next_message()
 
 
-class HeldBytes:
+class MemoryReservation:
     """One request's reservation in the shared memory budget."""
 
     __slots__ = ("_bytes", "_memory")
@@ -57,40 +57,40 @@ class HeldBytes:
 
     async def hold(self, count: int) -> None:
         """Release the previous reservation and wait until `count` bytes can be reserved."""
-        self.let_go()
+        self.release()
         self._bytes = self._memory.try_take(count) or await self._memory.take(count)
 
-    def let_go(self) -> None:
+    def release(self) -> None:
         if self._bytes:
             self._memory.give(self._bytes)
             self._bytes = 0
 
 
-class HttpTalk:
-    """A `Talk` over the request and response bodies of one HTTP request."""
+class HttpExchange:
+    """A `Exchange` over the request and response bodies of one HTTP request."""
 
-    def __init__(self, receive: Receive, send: Send, seal: Seal, memory: ByteBudget) -> None:
+    def __init__(self, receive: Receive, send: Send, seal: MessageAuthenticator, memory: ByteBudget) -> None:
         self._receive = receive
         self._send = send
         self._seal = seal
-        self._held = HeldBytes(memory)
+        self._reservation = MemoryReservation(memory)
         self._ended = False
         self._rest = memoryview(b"")
-        self.answering = False
+        self.response_started = False
 
-    async def hear(self) -> Message:
-        """Receive the next message. Raises `BadMessage`, or `Gone` if the request has ended."""
-        head = bytes(await self._exactly(HEAD.size))
+    async def hear(self) -> PeerMessage:
+        """Receive the next message. Raises `BadMessage`, or `PeerDisconnected` if the request has ended."""
+        head = bytes(await self._read_exactly(HEAD.size))
         count = body_bytes(head)
         await self.hold(count)
-        return self._seal.open(head, await self._exactly(count))
+        return self._seal.open(head, await self._read_exactly(count))
 
     async def hold(self, count: int) -> None:
         """Release the memory of the previous message and wait until `count` bytes can be reserved."""
-        await self._held.hold(count)
+        await self._reservation.hold(count)
 
-    def let_go(self) -> None:
-        self._held.let_go()
+    def release(self) -> None:
+        self._reservation.release()
 
     async def answer(
         self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
@@ -98,37 +98,37 @@ class HttpTalk:
         buffers = self._seal.seal(description, payload)
         if last:
             # Consume the end of the request body, so that the connection can be reused.
-            await self._hear_end()
-        if not self.answering:
-            self.answering = True
+            await self._receive_end()
+        if not self.response_started:
+            self.response_started = True
             length = [(b"content-length", b"%d" % sum(map(len, buffers)))] if last else []
             await self._send({"type": "http.response.start", "status": 200, "headers": length})
         for buffer in buffers[:-1]:
             await self._send({"type": "http.response.body", "body": buffer, "more_body": True})
         await self._send({"type": "http.response.body", "body": buffers[-1], "more_body": not last})
 
-    async def _exactly(self, count: int) -> memoryview | bytes:
+    async def _read_exactly(self, count: int) -> memoryview | bytes:
         pieces: list[memoryview] = []
         missing = count
         while missing:
             if not self._rest:
-                await self._more()
+                await self._receive_more()
             piece, self._rest = self._rest[:missing], self._rest[missing:]
             pieces.append(piece)
             missing -= len(piece)
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
-    async def _more(self) -> None:
+    async def _receive_more(self) -> None:
         if self._ended:
-            raise Gone
+            raise PeerDisconnected
         event = await self._receive()
         if event["type"] != "http.request":
-            raise Gone
+            raise PeerDisconnected
         self._ended = not event.get("more_body", False)
         self._rest = memoryview(event.get("body", b""))
 
-    async def _hear_end(self) -> None:
+    async def _receive_end(self) -> None:
         while not self._ended and not self._rest:
-            await self._more()
+            await self._receive_more()
         if self._rest:
             raise BadMessage("something follows the last message")

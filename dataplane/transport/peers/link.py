@@ -17,14 +17,14 @@ import aiohttp
 from yarl import URL
 
 from dataplane.contracts.values import Peer
-from dataplane.net.resolver import LastingResolver
+from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.telemetry import metrics
 from dataplane.transport.base import Buffer, StoreFailed
-from dataplane.transport.latency import AnswerTimes
-from dataplane.transport.peers.auth import NONCE_BYTES, Call, PeerKeys
-from dataplane.transport.peers.client_streams import PeerStream, PeerStreams, Refused
+from dataplane.transport.latency import LatencyEstimator
+from dataplane.transport.peers.auth import NONCE_BYTES, PeerKeys, SignedFields
+from dataplane.transport.peers.client_streams import PeerStream, PeerStreamPool, RejectedByPeerError
 from dataplane.transport.peers.messages import (
     DELETE,
     HEAD,
@@ -32,32 +32,32 @@ from dataplane.transport.peers.messages import (
     READ,
     WRITE,
     BadMessage,
-    Message,
-    Seal,
+    MessageAuthenticator,
+    PeerMessage,
     body_bytes,
 )
 from dataplane.transport.peers.wire import PROTOCOL
 
 Result = TypeVar("Result")
 Description = Mapping[str, Any]
-More = Callable[[], AsyncIterator[Buffer]]
+BodySource = Callable[[], AsyncIterator[Buffer]]
 
-MOST_CONNECTIONS = 1024
+MAX_CONNECTIONS = 1024
 """The maximum number of connections from one process to one peer.
 
 Each write occupies one for its duration, and a worker serves no more requests than this.
 """
-KEEP_SECONDS = 60.0
+KEEPALIVE_SECONDS = 60.0
 """The idle timeout of a connection. It is well below the peer's, so that requests do not race with a close."""
 CONNECT_SECONDS = 2.0
 HANGS_AFTER_SECONDS = 1.0
-LAST_SECONDS = 2.0
+DRAIN_SECONDS = 2.0
 """The time to wait for responses from a node that has left the cluster, and for abandoned responses."""
-OFFER_AGAIN_SECONDS = 60.0
+UPGRADE_RETRY_SECONDS = 60.0
 """The time before the upgrade is offered again to an HTTP-only peer, which may run a newer release by then."""
-MOST_REASON_BYTES = 1000
+MAX_REASON_BYTES = 1000
 
-_OFFER = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
+_UPGRADE_HEADERS = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
 _SECONDS = {path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2]) for path in (WRITE, READ, LENGTHS, DELETE)}
 
 
@@ -65,22 +65,22 @@ class PeerFailed(StoreFailed):
     """The peer is unreachable, timed out or rejected the request. The state of its stores is unknown."""
 
 
-_FAILURES = (aiohttp.ClientError, OSError, EOFError, BadMessage, Refused, PeerFailed)
+_FAILURES = (aiohttp.ClientError, OSError, EOFError, BadMessage, RejectedByPeerError, PeerFailed)
 """The exceptions with which a request can fail. TimeoutError is a subclass of OSError."""
 
 
-class Request(NamedTuple):
+class PeerRequest(NamedTuple):
     """An HTTP request that the peer has accepted, and the seal that authenticates its messages."""
 
     response: aiohttp.ClientResponse
-    seal: Seal
+    seal: MessageAuthenticator
 
 
 class Conversation(NamedTuple):
     """An exchange of related messages that has exclusive use of its connection."""
 
     stream: PeerStream
-    answer: Message
+    answer: PeerMessage
     """The response to the first message."""
 
 
@@ -95,11 +95,11 @@ class PeerSession:
         self.node_id = node_id
         self.answer_seconds = answer_seconds
         self.clock = clock
-        self._left: set[asyncio.Task[Any]] = set()
-        self._names = LastingResolver()
+        self._background_tasks: set[asyncio.Task[Any]] = set()
+        self._resolver = CachingResolver()
         self.http = create_session(
             aiohttp.TCPConnector(
-                limit=0, limit_per_host=MOST_CONNECTIONS, keepalive_timeout=KEEP_SECONDS, resolver=self._names
+                limit=0, limit_per_host=MAX_CONNECTIONS, keepalive_timeout=KEEPALIVE_SECONDS, resolver=self._resolver
             ),
             read_bufsize=1 << 20,
             connect_seconds=CONNECT_SECONDS,
@@ -108,37 +108,37 @@ class PeerSession:
     def leave(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
         """Run `work` in a task that survives the cancellation of its caller. The work must have its own timeout."""
         task = asyncio.create_task(work)
-        self._left.add(task)
-        task.add_done_callback(self._left.discard)
+        self._background_tasks.add(task)
+        task.add_done_callback(self._background_tasks.discard)
         return task
 
     async def close(self) -> None:
-        while self._left:
-            await asyncio.wait(self._left)
+        while self._background_tasks:
+            await asyncio.wait(self._background_tasks)
         await self.http.close()
-        await self._names.close()
+        await self._resolver.close()
 
 
 class PeerLink:
     """The client for one peer, which exists while that peer is a cluster member."""
 
-    def __init__(self, session: PeerSession, peer: Peer, tell: Callable[[int | None, bool], None]) -> None:
+    def __init__(self, session: PeerSession, peer: Peer, report_health: Callable[[int | None, bool], None]) -> None:
         """Create the link.
 
-        `tell` reports health after each request, as (None, whether the peer responded) and as (store number, whether it
-        accepted a shard).
+        `report_health` reports health after each request, as (None, whether the peer responded) and as (store number,
+        whether it accepted a shard).
         """
         self.session = session
         self._peer = peer
-        self.tell = tell
+        self.tell = report_health
         self._address = 0
         """The index of the peer address that last worked. `_secret` is the same for the cluster secrets."""
         self._secret = 0
-        self.reads = AnswerTimes()
+        self.reads = LatencyEstimator()
         self._waiting: dict[asyncio.Timeout | PeerStream, float] = {}
         """The start time of each request that is waiting for a response."""
-        self._streams = PeerStreams(keep_seconds=KEEP_SECONDS, most=MOST_CONNECTIONS)
-        self._offer_at = 0.0
+        self._streams = PeerStreamPool(keep_seconds=KEEPALIVE_SECONDS, most=MAX_CONNECTIONS)
+        self._upgrade_at = 0.0
 
     @property
     def hangs(self) -> bool:
@@ -157,32 +157,32 @@ class PeerLink:
             self._streams.close_idle()
         self._peer = peer
 
-    def hurry(self) -> None:
+    def shorten_timeouts(self) -> None:
         """Shorten the timeouts and close idle connections, because the peer has left the cluster.
 
         It may be shutting down gracefully, so prompt responses are still accepted.
         """
-        soon = asyncio.get_running_loop().time() + LAST_SECONDS
+        soon = asyncio.get_running_loop().time() + DRAIN_SECONDS
         for waiting in self._waiting:
             waiting.reschedule(min(soon, waiting.when() or soon))
         self._streams.close()
 
-    async def ask(self, path: str, description: Description, payload: Sequence[Buffer] = ()) -> Message:
+    async def ask(self, path: str, description: Description, payload: Sequence[Buffer] = ()) -> PeerMessage:
         """Send one message and return the response. Raises `PeerFailed`."""
         while (stream := self._streams.take()) is not None:
-            if (answer := await self._ask_on(stream, path, description, payload)) is not None:
-                return answer
+            if (reply := await self._request_on(stream, path, description, payload)) is not None:
+                return reply
         async with self.patience(path):
-            if (begun := await self.converse(path, description, payload)) is not None:
+            if (begun := await self.start_conversation(path, description, payload)) is not None:
                 self.end(begun)
                 return begun.answer
             response, seal = await self.begin(path, description, payload)
             async with response:
-                return _opened(await response.read(), seal)
+                return _parse_response(await response.read(), seal)
 
-    async def _ask_on(
+    async def _request_on(
         self, stream: PeerStream, path: str, description: Description, payload: Sequence[Buffer]
-    ) -> Message | None:
+    ) -> PeerMessage | None:
         """Send a message on a pooled connection, with a cheaper version of the error handling in `patience`.
 
         Return None if the connection has ended, since the peer may have just closed it.
@@ -191,59 +191,61 @@ class PeerLink:
         stream.reschedule(began + self.session.answer_seconds)
         self._waiting[stream] = began
         try:
-            answer = await stream.ask(path, description, payload, self._leave_answer if path == READ else None)
+            reply = await stream.ask(path, description, payload, self._drain_in_background if path == READ else None)
         except ConnectionError:
             return None
         except _FAILURES as error:
-            raise self._failed(path, error) from error
+            raise self._record_failure(path, error) from error
         finally:
             del self._waiting[stream]
             stream.reschedule(None)
-        self._streams.give_back(stream)
-        self._answered(path, began)
-        return answer
+        self._streams.release(stream)
+        self._record_success(path, began)
+        return reply
 
-    def _leave_answer(self, stream: PeerStream) -> None:
+    def _drain_in_background(self, stream: PeerStream) -> None:
         """Drain an abandoned response in the background, which is cheaper than opening a new connection."""
-        self.session.leave(self._drop_answer(stream))
+        self.session.leave(self._drain_response(stream))
 
-    async def _drop_answer(self, stream: PeerStream) -> None:
-        stream.reschedule(stream.loop.time() + LAST_SECONDS)
+    async def _drain_response(self, stream: PeerStream) -> None:
+        stream.reschedule(stream.loop.time() + DRAIN_SECONDS)
         try:
             await stream.answer()
         except _FAILURES:
             stream.abort()
         else:
-            self._streams.give_back(stream)
+            self._streams.release(stream)
         finally:
             stream.reschedule(None)
 
-    async def converse(self, path: str, description: Description, payload: Sequence[Buffer]) -> Conversation | None:
+    async def start_conversation(
+        self, path: str, description: Description, payload: Sequence[Buffer]
+    ) -> Conversation | None:
         """Send the first message of an exchange and receive its response.
 
         Return None if the peer supports only HTTP.
         """
         while True:
-            kept = self._streams.take()
-            stream = kept or await self._connect()
+            pooled = self._streams.take()
+            stream = pooled or await self._connect()
             if stream is None:
                 return None
             try:
                 return Conversation(stream, await stream.ask(path, description, payload))
             except ConnectionError:
                 # The peer may have just closed a pooled connection. Peer requests are idempotent, so retry.
-                if kept is None:
+                if pooled is None:
                     raise
 
     def end(self, conversation: Conversation) -> None:
         """Return a conversation's connection to the pool after its last response."""
-        self._streams.give_back(conversation.stream)
+        self._streams.release(conversation.stream)
 
     async def _connect(self) -> PeerStream | None:
         loop = asyncio.get_running_loop()
-        if loop.time() < self._offer_at:
+        if loop.time() < self._upgrade_at:
             return None
-        response, seal = await self.begin(LENGTHS, {"names": []}, (), headers=_OFFER)
+        response, seal = await self.begin(LENGTHS, {"names": []}, (), headers=_UPGRADE_HEADERS)
         if response.status == 101:
             stream = self._streams.adopt(response, seal.key)
             try:
@@ -252,7 +254,7 @@ class PeerLink:
                 stream.abort()
                 raise
             return stream
-        self._offer_at = loop.time() + OFFER_AGAIN_SECONDS
+        self._upgrade_at = loop.time() + UPGRADE_RETRY_SECONDS
         async with response:
             await response.read()
         return None
@@ -269,14 +271,14 @@ class PeerLink:
                 finally:
                     del self._waiting[waiting]
         except _FAILURES as error:
-            raise self._failed(path, error) from error
-        self._answered(path, began)
+            raise self._record_failure(path, error) from error
+        self._record_success(path, began)
 
-    def _answered(self, path: str, began: float) -> None:
+    def _record_success(self, path: str, began: float) -> None:
         _SECONDS[path].observe(asyncio.get_running_loop().time() - began)
         self.tell(None, True)
 
-    def _failed(self, path: str, error: Exception) -> PeerFailed:
+    def _record_failure(self, path: str, error: Exception) -> PeerFailed:
         metrics.PEER_FAILURES.labels(path.rpartition("/")[2]).inc()
         self.tell(None, False)
         if isinstance(error, PeerFailed):
@@ -289,9 +291,9 @@ class PeerLink:
         path: str,
         description: Description,
         payload: Sequence[Buffer],
-        more: More | None = None,
+        more: BodySource | None = None,
         headers: Mapping[str, str] = MappingProxyType({}),
-    ) -> Request:
+    ) -> PeerRequest:
         """Send a message in an HTTP request and return when the response starts. `more` yields further body data.
 
         The request is retried if the connection ends first, since the peer may have just closed it and all peer
@@ -299,7 +301,7 @@ class PeerLink:
         """
         addresses, keys = self.peer.addresses, self.session.keys
         for left in reversed(range(len(addresses) + len(keys))):
-            authorization, seal = self._proof(path)
+            authorization, seal = self._sign(path)
             message = seal.seal(description, payload)
             sent = {"Authorization": authorization, **headers}
             if more is None:
@@ -319,30 +321,30 @@ class PeerLink:
                     raise
             else:
                 if response.status in (101, 200):
-                    return Request(response, seal)
-                await self._refused(response)
+                    return PeerRequest(response, seal)
+                await self._handle_rejection(response)
         raise PeerFailed(f"the node {self.peer.node_id} does not know our CLUSTER_SECRET")
 
-    def _proof(self, path: str) -> tuple[str, Seal]:
+    def _sign(self, path: str) -> tuple[str, MessageAuthenticator]:
         session, peer = self.session, self.peer
         milliseconds = int(session.clock.now().timestamp() * 1000)
-        call = Call("POST", path, session.node_id, peer.node_id, milliseconds, os.urandom(NONCE_BYTES).hex())
+        call = SignedFields("POST", path, session.node_id, peer.node_id, milliseconds, os.urandom(NONCE_BYTES).hex())
         authorization, key = session.keys.sign(call, self._secret % len(session.keys))
-        return authorization, Seal(key, asks=True)
+        return authorization, MessageAuthenticator(key, asks=True)
 
-    async def _refused(self, response: aiohttp.ClientResponse) -> None:
+    async def _handle_rejection(self, response: aiohttp.ClientResponse) -> None:
         """Switch to the next cluster secret after a 403, and raise `PeerFailed` for any other rejection.
 
         During a rotation, a peer may have only one of the two secrets.
         """
         async with response:
-            reason = (await response.content.read(MOST_REASON_BYTES)).decode(errors="replace")
+            reason = (await response.content.read(MAX_REASON_BYTES)).decode(errors="replace")
         if response.status != 403:
             raise PeerFailed(f"the node {self.peer.node_id} refused: {reason or response.status}")
         self._secret += 1
 
 
-def _opened(data: bytes, seal: Seal) -> Message:
+def _parse_response(data: bytes, seal: MessageAuthenticator) -> PeerMessage:
     """Parse and verify the message in an HTTP response body. Raises `BadMessage`."""
     head, body = data[: HEAD.size], memoryview(data)[HEAD.size :]
     if len(head) < HEAD.size or len(body) != body_bytes(head):
@@ -350,7 +352,7 @@ def _opened(data: bytes, seal: Seal) -> Message:
     return seal.open(head, body)
 
 
-async def _body(message: Sequence[Buffer], more: More | None) -> AsyncIterator[Buffer]:
+async def _body(message: Sequence[Buffer], more: BodySource | None) -> AsyncIterator[Buffer]:
     for buffer in message:
         yield buffer
     if more is not None:

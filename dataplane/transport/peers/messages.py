@@ -27,29 +27,29 @@ from dataplane.transport.base import (
     ShardMissing,
     ShardUnreadable,
     StoreFailed,
-    StoreHasNoRoom,
+    StoreFull,
 )
 
 WRITE, READ, LENGTHS, DELETE = "/shards/write", "/shards/read", "/shards/lengths", "/shards/delete"
 """The paths of the peer operations, which `peer_server` describes."""
 
 HEAD = struct.Struct(">16sII")
-MOST_DESCRIPTION_BYTES = 1 << 20
+MAX_DESCRIPTION_BYTES = 1 << 20
 """The maximum size of a description, which is enough to name about 10,000 shards."""
-MOST_PAYLOAD_BYTES = 64 << 20
+MAX_PAYLOAD_BYTES = 64 << 20
 """The maximum payload size, four times the largest segment. A peer holds only one or two fragments of each."""
-JOINED_BYTES = 32 << 10
+COALESCE_BYTES = 32 << 10
 """The maximum size of buffers that are coalesced, because copying them is cheaper than another write."""
 
 _encode = json.JSONEncoder(separators=(",", ":")).encode
 _TAG_BYTES = 16
-_PLACE = struct.Struct(">?Q")
+_SEQUENCE = struct.Struct(">?Q")
 _NONCE = struct.Struct(">??2xQ")
 """The layout of a GMAC nonce: whether it is for the payload's tag, the direction and the message number."""
 _FAILURES: Final[Mapping[str, type[ShardFailure]]] = {
     "missing": ShardMissing,
     "unreadable": ShardUnreadable,
-    "no room": StoreHasNoRoom,
+    "no room": StoreFull,
     "failed": StoreFailed,
 }
 
@@ -58,59 +58,61 @@ class BadMessage(Exception):
     """A message is malformed or failed authentication."""
 
 
-class Message(NamedTuple):
+class PeerMessage(NamedTuple):
     description: Mapping[str, Any]
     payload: memoryview
 
 
-class Seal:
+class MessageAuthenticator:
     """Signs outgoing and verifies incoming messages, in sequence, for one side of a request."""
 
-    __slots__ = ("_asks", "_opened", "_sealed", "key")
+    __slots__ = ("_is_client", "_received", "_sent", "key")
 
     def __init__(self, key: bytes, *, asks: bool) -> None:
         """Create a seal with the request's key. `asks` is true on the side that sent the request."""
         self.key = key
-        self._asks = asks
-        self._sealed = self._opened = 0
+        self._is_client = asks
+        self._sent = self._received = 0
 
     def seal(self, description: Mapping[str, Any], payload: Sequence[Buffer] = ()) -> list[Buffer]:
         """Encode and sign a message, and return the buffers to write. Raises ValueError if it is too large."""
         text = _encode(description).encode()
         length = sum(map(len, payload))
-        if len(text) > MOST_DESCRIPTION_BYTES or length > MOST_PAYLOAD_BYTES:
+        if len(text) > MAX_DESCRIPTION_BYTES or length > MAX_PAYLOAD_BYTES:
             raise ValueError(f"a message of {len(text)} and {length} bytes is too large for a peer")
         lengths = HEAD.pack(b"", len(text), length)[_TAG_BYTES:]
-        tag = self._tag(self._asks, self._sealed, lengths + text, payload)
-        self._sealed += 1
-        return _joined([tag, lengths, text, *payload])
+        tag = self._tag(self._is_client, self._sent, lengths + text, payload)
+        self._sent += 1
+        return _coalesce([tag, lengths, text, *payload])
 
-    def open(self, head: bytes, body: Buffer) -> Message:
+    def open(self, head: bytes, body: Buffer) -> PeerMessage:
         """Verify and decode a message whose `body` has the length `body_bytes(head)`. Raises `BadMessage`."""
         tag, text_length, _ = HEAD.unpack(head)
         view = memoryview(body)
         text, payload = bytes(view[:text_length]), view[text_length:]
-        if not hmac.compare_digest(tag, self._tag(not self._asks, self._opened, head[_TAG_BYTES:] + text, [payload])):
+        if not hmac.compare_digest(
+            tag, self._tag(not self._is_client, self._received, head[_TAG_BYTES:] + text, [payload])
+        ):
             raise BadMessage("a message was altered on its way")
-        self._opened += 1
+        self._received += 1
         try:
             description = json.loads(text.decode())
         except ValueError as error:
             raise BadMessage(str(error)) from error
         if not isinstance(description, dict):
             raise BadMessage("a description is an object")
-        return Message(description, payload)
+        return PeerMessage(description, payload)
 
     def _tag(self, asks: bool, number: int, start: bytes, payload: Sequence[Buffer]) -> bytes:
         """Compute a message's authentication tag. `start` holds the lengths and the description."""
-        digest = blake3(_PLACE.pack(asks, number), key=self.key)
+        digest = blake3(_SEQUENCE.pack(asks, number), key=self.key)
         digest.update(start)
         for buffer in payload:
             digest.update(buffer)
         return digest.digest(_TAG_BYTES)
 
 
-class ConnectionSeal(Seal):
+class ConnectionAuthenticator(MessageAuthenticator):
     """A seal for an upgraded connection. Its key must be unique to it, because GMAC must never reuse a nonce."""
 
     __slots__ = ("_aes",)
@@ -128,7 +130,7 @@ class ConnectionSeal(Seal):
     def _mac(self, nonce: bytes, payload: Sequence[Buffer]) -> bytes:
         if len(payload) == 1:
             return self._aes.encrypt(nonce, b"", payload[0])
-        if sum(map(len, payload)) <= JOINED_BYTES:
+        if sum(map(len, payload)) <= COALESCE_BYTES:
             return self._aes.encrypt(nonce, b"", b"".join(payload))
         context = Cipher(AES(self.key), GCM(nonce)).encryptor()
         for buffer in payload:
@@ -140,12 +142,12 @@ class ConnectionSeal(Seal):
 def body_bytes(head: bytes) -> int:
     """Return the size of the body that follows a message head. Raises `BadMessage` if it exceeds the limits."""
     _, text_length, payload_length = HEAD.unpack(head)
-    if text_length > MOST_DESCRIPTION_BYTES or payload_length > MOST_PAYLOAD_BYTES:
+    if text_length > MAX_DESCRIPTION_BYTES or payload_length > MAX_PAYLOAD_BYTES:
         raise BadMessage(f"a message of {text_length} and {payload_length} bytes")
     return int(text_length + payload_length)
 
 
-def cut(payload: memoryview, lengths: Iterable[int]) -> list[memoryview]:
+def split_payload(payload: memoryview, lengths: Iterable[int]) -> list[memoryview]:
     """Split a payload into pieces of the given lengths. Raises `BadMessage` unless they cover it exactly."""
     pieces, start = [], 0
     for length in lengths:
@@ -158,25 +160,25 @@ def cut(payload: memoryview, lengths: Iterable[int]) -> list[memoryview]:
     return pieces
 
 
-def told(failure: ShardFailure) -> list[str]:
+def encode_failure(failure: ShardFailure) -> list[str]:
     """Encode a shard failure as [kind, message] for a message description."""
     return [next(name for name, kind in _FAILURES.items() if isinstance(failure, kind)), str(failure)]
 
 
-def heard(said: object) -> ShardFailure:
+def decode_failure(encoded: object) -> ShardFailure:
     """Decode a shard failure that a peer reported. Raises `BadMessage` if it is malformed."""
-    match said:
+    match encoded:
         case [str(name), str(reason)] if name in _FAILURES:
             return _FAILURES[name](reason)
-    raise BadMessage(f"{said!r} is no failure")
+    raise BadMessage(f"{encoded!r} is no failure")
 
 
-def _joined(buffers: Sequence[Buffer]) -> list[bytes | Buffer]:
+def _coalesce(buffers: Sequence[Buffer]) -> list[bytes | Buffer]:
     """Coalesce adjacent small buffers. The first buffer of the result is always `bytes`."""
     found: list[bytes | Buffer] = []
     small: list[Buffer] = []
     for buffer in buffers:
-        if len(buffer) <= JOINED_BYTES or not (found or small):
+        if len(buffer) <= COALESCE_BYTES or not (found or small):
             small.append(buffer)
             continue
         if small:

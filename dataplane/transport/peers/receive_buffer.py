@@ -8,7 +8,7 @@ READ_AHEAD_BYTES = 8 << 10
 """The size of the read-ahead buffer, which holds many shard requests with their headers."""
 
 
-class ByteIntake:
+class PeerReceiveBuffer:
     """A receive buffer for reads of an exact length.
 
     Call `want` with a byte count, receive into `free` and report the count to `add`. Call `take` once `complete` is
@@ -35,17 +35,17 @@ class ByteIntake:
     def want(self, count: int) -> bool:
         """Request the next `count` bytes and return whether they are already buffered. Take the previous ones first."""
         self._wanted = count
-        there = self._end - self._start
-        if count <= there:
+        buffered = self._end - self._start
+        if count <= buffered:
             return True
         if count > READ_AHEAD_BYTES:
             large = self._large = bytearray(count)
-            large[:there] = self._view[self._start : self._end]
-            self._filled = there
+            large[:buffered] = self._view[self._start : self._end]
+            self._filled = buffered
             self._start = self._end = 0
         elif self._start:
-            self._ahead[:there] = self._ahead[self._start : self._end]
-            self._start, self._end = 0, there
+            self._ahead[:buffered] = self._ahead[self._start : self._end]
+            self._start, self._end = 0, buffered
         return False
 
     def free(self) -> memoryview:

@@ -13,9 +13,9 @@ import struct
 
 from dataplane.transport.peers.auth import WINDOW_SECONDS
 
-PLACES = 1 << 18
+TABLE_ENTRIES = 1 << 18
 """The number of table entries. They take 3 MiB and allow for 2,000 writes and deletes per second."""
-KEPT_SECONDS = 2 * WINDOW_SECONDS + 1
+RETENTION_SECONDS = 2 * WINDOW_SECONDS + 1
 """How long a nonce is retained.
 
 The sender's clock may be a full window ahead, and the request stays valid until its timestamp is a full window in the
@@ -23,30 +23,30 @@ past.
 """
 
 _ENTRY = struct.Struct("=QI")
-_NEIGHBOURS = 8
+_NEIGHBORS = 8
 
 
 def create_nonce_table() -> int:
     """Create an empty nonce table and return its inheritable file descriptor."""
     descriptor = os.memfd_create("anvil-nonces", 0)
-    os.ftruncate(descriptor, PLACES * _ENTRY.size)
+    os.ftruncate(descriptor, TABLE_ENTRIES * _ENTRY.size)
     return descriptor
 
 
-class SeenNonces:
+class ReplayCache:
     """One process's mapping of the shared nonce table."""
 
     def __init__(self, descriptor: int) -> None:
-        self._memory = mmap.mmap(descriptor, PLACES * _ENTRY.size)
+        self._memory = mmap.mmap(descriptor, TABLE_ENTRIES * _ENTRY.size)
 
     def is_new(self, nonce: str, now: float) -> bool:
         """Record a random hexadecimal nonce and return whether it was new. `now` is in Unix seconds."""
         name, first = int(nonce[:16], 16) or 1, int(nonce[16:24], 16)
-        places = [(first + step) % PLACES * _ENTRY.size for step in range(_NEIGHBOURS)]
+        offsets = [(first + step) % TABLE_ENTRIES * _ENTRY.size for step in range(_NEIGHBORS)]
         # No lock is needed: two copies that reach different processes simultaneously just perform the same operation.
-        found = [_ENTRY.unpack_from(self._memory, place) for place in places]
-        if any(entry[0] == name and now - entry[1] <= KEPT_SECONDS for entry in found):
+        found = [_ENTRY.unpack_from(self._memory, offset) for offset in offsets]
+        if any(entry[0] == name and now - entry[1] <= RETENTION_SECONDS for entry in found):
             return False
-        oldest = min(range(_NEIGHBOURS), key=lambda step: found[step][1])
-        _ENTRY.pack_into(self._memory, places[oldest], name, int(now))
+        oldest = min(range(_NEIGHBORS), key=lambda step: found[step][1])
+        _ENTRY.pack_into(self._memory, offsets[oldest], name, int(now))
         return True

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from dataplane.runtime.budget import ByteBudget
 from dataplane.transport.base import Buffer
-from dataplane.transport.peers.auth import NONCE_BYTES, Admitted, renewed
-from dataplane.transport.peers.exchange import HeldBytes
-from dataplane.transport.peers.messages import BadMessage, ConnectionSeal, Message, Seal
+from dataplane.transport.peers.auth import NONCE_BYTES, AuthenticatedRequest, derive_connection_key
+from dataplane.transport.peers.exchange import MemoryReservation
+from dataplane.transport.peers.messages import BadMessage, ConnectionAuthenticator, MessageAuthenticator, PeerMessage
 from dataplane.transport.peers.wire import NONCE_HEADER, PROTOCOL, MessageWire
 
 logger = logging.getLogger(__name__)
@@ -22,13 +22,13 @@ IDLE_SECONDS: Final = 180.0
 """The idle timeout of a connection. Peers close unused connections well before it expires."""
 
 
-class ServedStream(MessageWire):
+class ServerStream(MessageWire):
     """A peer connection on which `PeerServer` handlers receive requests and send responses, one at a time."""
 
     def __init__(
         self,
-        admitted: Admitted,
-        serve: Callable[[str, ServedStream], Awaitable[None]],
+        admitted: AuthenticatedRequest,
+        serve: Callable[[str, ServerStream], Awaitable[None]],
         memory: ByteBudget,
         step_seconds: float,
     ) -> None:
@@ -37,13 +37,13 @@ class ServedStream(MessageWire):
         `serve` is called with the path of each later request. `step_seconds` is the timeout for the next message within
         a request.
         """
-        super().__init__(Seal(admitted.key, asks=False))
+        super().__init__(MessageAuthenticator(admitted.key, asks=False))
         self.sender = admitted.sender
         self._nonce = os.urandom(NONCE_BYTES)
-        self._renewed = ConnectionSeal(renewed(admitted.key, self._nonce), asks=False)
+        self._connection_seal = ConnectionAuthenticator(derive_connection_key(admitted.key, self._nonce), asks=False)
         self._serve = serve
-        self._held = HeldBytes(memory)
-        self._next: Message | None = None
+        self._reservation = MemoryReservation(memory)
+        self._next: PeerMessage | None = None
         self._connections: set[Any] = set()
         self._task: asyncio.Task[None] | None = None
         self._step_seconds = step_seconds
@@ -82,7 +82,7 @@ class ServedStream(MessageWire):
 
     # -- one request ---------------------------------------------------------------------------------------------
 
-    async def hear(self) -> Message:
+    async def hear(self) -> PeerMessage:
         """Receive the next message. Raises `BadMessage` or `ConnectionError`."""
         if self._next is not None:
             message, self._next = self._next, None
@@ -92,7 +92,7 @@ class ServedStream(MessageWire):
 
     async def hold(self, count: int) -> None:
         """Release the memory reserved for the previous message and wait until `count` bytes are reserved."""
-        await self._held.hold(count)
+        await self._reservation.hold(count)
 
     async def answer(
         self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
@@ -104,10 +104,10 @@ class ServedStream(MessageWire):
         """Serve requests until the peer closes the connection or violates the protocol."""
         try:
             await self.receive(self.hold)
-            self.seal = self._renewed
+            self.seal = self._connection_seal
             await self.answer({})
             while not self._stopping:
-                self._held.let_go()
+                self._reservation.release()
                 self._serving = False
                 self._since = self.loop.time()
                 message = self._next = await self.receive(self.hold)
@@ -123,5 +123,5 @@ class ServedStream(MessageWire):
         except Exception:
             logger.exception("Could not answer a peer", extra={"peer": self.sender})
         finally:
-            self._held.let_go()
+            self._reservation.release()
             self.close()

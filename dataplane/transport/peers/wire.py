@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from dataplane.transport.base import Buffer
-from dataplane.transport.peers.messages import HEAD, Message, Seal, body_bytes
-from dataplane.transport.peers.receive_buffer import ByteIntake
+from dataplane.transport.peers.messages import HEAD, MessageAuthenticator, PeerMessage, body_bytes
+from dataplane.transport.peers.receive_buffer import PeerReceiveBuffer
 
 PROTOCOL: Final = "anvil-shards/1"
 """The protocol name in the `Upgrade` header.
@@ -28,17 +28,17 @@ STALL_SECONDS: Final = 60.0
 class MessageWire(asyncio.BufferedProtocol):
     """One end of a message connection. All transport failures are raised as ConnectionError."""
 
-    def __init__(self, seal: Seal) -> None:
+    def __init__(self, seal: MessageAuthenticator) -> None:
         self.seal = seal
         self.loop = asyncio.get_running_loop()
         self.transport: asyncio.Transport | None = None
-        self._intake = ByteIntake()
+        self._intake = PeerReceiveBuffer()
         self._early: memoryview | bytes = b""
         self._reading: asyncio.Future[None] | None = None
         self._paused = False
         self._draining: asyncio.Future[None] | None = None
         self._full = False
-        self.midway = False
+        self.mid_message = False
         """Whether a message is partly consumed. If it is not, a cancelled `receive` can safely be repeated."""
 
     # -- used by its owner ---------------------------------------------------------------------------------------
@@ -61,21 +61,21 @@ class MessageWire(asyncio.BufferedProtocol):
         transport.set_protocol(self)
         transport.set_write_buffer_limits(high=WRITE_BUFFER_BYTES)
         self._early = memoryview(received)
-        self._pour()
+        self._feed_early_data()
         self._resume()
 
-    async def receive(self, hold: Callable[[int], Awaitable[None]] | None = None) -> Message:
+    async def receive(self, hold: Callable[[int], Awaitable[None]] | None = None) -> PeerMessage:
         """Receive and verify the next message.
 
         `hold` is awaited with the size of the body before that is received. Raises `BadMessage`.
         """
-        head = bytes(await self._exactly(HEAD.size))
-        self.midway = True
+        head = bytes(await self._read_exactly(HEAD.size))
+        self.mid_message = True
         count = body_bytes(head)
         if hold is not None:
             await hold(count)
-        message = self.seal.open(head, await self._exactly(count))
-        self.midway = False
+        message = self.seal.open(head, await self._read_exactly(count))
+        self.mid_message = False
         return message
 
     def say(self, buffers: Sequence[Buffer]) -> None:
@@ -114,12 +114,12 @@ class MessageWire(asyncio.BufferedProtocol):
         return self._intake.free()
 
     def buffer_updated(self, nbytes: int) -> None:
-        intake = self._intake
-        intake.add(nbytes)
-        if intake.complete:
+        buffer = self._intake
+        buffer.add(nbytes)
+        if buffer.complete:
             if self._reading is not None and not self._reading.done():
                 self._reading.set_result(None)
-            if not intake.free():
+            if not buffer.free():
                 self._pause()
 
     def pause_writing(self) -> None:
@@ -139,11 +139,11 @@ class MessageWire(asyncio.BufferedProtocol):
 
     # -- receiving -----------------------------------------------------------------------------------------------
 
-    async def _exactly(self, count: int) -> Buffer:
-        intake = self._intake
-        if not intake.want(count):
-            self._pour()
-            if not intake.complete:
+    async def _read_exactly(self, count: int) -> Buffer:
+        buffer = self._intake
+        if not buffer.want(count):
+            self._feed_early_data()
+            if not buffer.complete:
                 if self.transport is None:
                     raise ConnectionResetError("the connection has ended")
                 self._resume()
@@ -152,9 +152,9 @@ class MessageWire(asyncio.BufferedProtocol):
                     await self._reading
                 finally:
                     self._reading = None
-        return intake.take()
+        return buffer.take()
 
-    def _pour(self) -> None:
+    def _feed_early_data(self) -> None:
         while self._early and (free := self._intake.free()):
             piece, self._early = self._early[: len(free)], self._early[len(free) :]
             free[: len(piece)] = piece

@@ -6,17 +6,17 @@ import time
 
 from dataplane.errors import AccessDenied
 from dataplane.search.hybrid import HybridSearch
-from dataplane.search.query import Near
-from dataplane.search.service import Searches
-from dataplane.search.vectors.values import Metric
+from dataplane.search.query import NearClause
+from dataplane.search.service import SearchService
+from dataplane.search.vectors.values import DistanceMetric
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.http.errors import not_implemented
 from s3gateway.operations.call import Call
 from s3gateway.vectors.call import SERVICE, VectorCall
-from s3gateway.vectors.parameters import Parameters, embedding_of
+from s3gateway.vectors.parameters import VectorParameters, parse_embedding
 
 
-async def hybrid_search(call: Call, near: Near, searches: Searches) -> HybridSearch:
+async def hybrid_search(call: Call, near: NearClause, searches: SearchService) -> HybridSearch:
     """Return a hybrid search on the vector index that `near` names, if the caller may query it.
 
     Raises `AccessDenied`, `InvalidArgument` or `NoSuchResource`.
@@ -27,8 +27,10 @@ async def hybrid_search(call: Call, near: Near, searches: Searches) -> HybridSea
     if principal is None:
         raise AccessDenied("Nobody has signed the request, and vector indexes are never public")
     values = request_values(call.request, principal, call.settings, time.time())
-    named = Parameters({"vectorBucketName": near.vector_bucket, "indexName": near.index})
-    index = await VectorCall(f"{SERVICE}:QueryVectors", named, principal, values, call.settings.region, vectors).index()
-    may_be_zero = index.metric is not Metric.COSINE
-    embedding = embedding_of({"float32": near.vector}, "near.vector", index.dimension, may_be_zero=may_be_zero)
+    parameters = VectorParameters({"vectorBucketName": near.vector_bucket, "indexName": near.index})
+    index = await VectorCall(
+        f"{SERVICE}:QueryVectors", parameters, principal, values, call.settings.region, vectors
+    ).index()
+    may_be_zero = index.metric is not DistanceMetric.COSINE
+    embedding = parse_embedding({"float32": near.vector}, "near.vector", index.dimension, may_be_zero=may_be_zero)
     return HybridSearch(searches, vectors, index, embedding)

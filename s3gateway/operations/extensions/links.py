@@ -2,7 +2,7 @@
 
 The target has the format of x-amz-copy-source, without the bucket. A link to a link is not followed, which prevents
 cycles. Operations that do not read content, such as deletion, tagging, renaming and expiration, affect only the link.
-`copy_source.read_target` looks up the target.
+`copy_source.read_link_target` looks up the target.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from dataplane.errors import BrokenLink
 from s3gateway.http.errors import S3Error
 from s3gateway.routing.addressing import parse_copy_source
 
-LINK: Final = "anvil-link"
+LINK_METADATA: Final = "anvil-link"
 
 
 def is_link(version: ObjectVersion) -> bool:
-    return not version.size and LINK in version.user_metadata
+    return not version.size and LINK_METADATA in version.user_metadata
 
 
 def target_name(bucket: str, link_key: str, metadata: Mapping[str, str]) -> tuple[str, str | None]:
     """Return the key and the version id that a link's metadata names. Raises `BrokenLink`."""
-    text = metadata[LINK]
+    text = metadata[LINK_METADATA]
     try:
         _, key, version_id = parse_copy_source(f"{bucket}/{text}")
     except S3Error:
@@ -33,7 +33,7 @@ def target_name(bucket: str, link_key: str, metadata: Mapping[str, str]) -> tupl
     return key, version_id
 
 
-def seen_through(link: ObjectVersion, target: ObjectVersion) -> ObjectVersion:
+def linked_version(link: ObjectVersion, target: ObjectVersion) -> ObjectVersion:
     """Return the target with the link's version ID and `anvil-link` metadata.
 
     The client can then repeat the read and distinguish the link from a plain object.
@@ -42,5 +42,5 @@ def seen_through(link: ObjectVersion, target: ObjectVersion) -> ObjectVersion:
         target,
         version_id=link.version_id,
         is_current=link.is_current,
-        user_metadata={**target.user_metadata, LINK: link.user_metadata[LINK]},
+        user_metadata={**target.user_metadata, LINK_METADATA: link.user_metadata[LINK_METADATA]},
     )

@@ -15,9 +15,9 @@ from dataplane.contracts.values import ObjectAttributes, WriteConditions
 from dataplane.errors import DomainError
 from dataplane.objects.digests import PARALLEL_PIECE_BYTES
 from dataplane.ports import Digest
-from dataplane.tasks.waiting import end
+from dataplane.tasks.waiting import cancel_and_wait
 from s3gateway.body.checksums import CHECKSUM_HEADER_PREFIX
-from s3gateway.body.decompression import UnpackedSource
+from s3gateway.body.decompression import DecompressingSource
 from s3gateway.body.reader import RequestBody, open_file
 from s3gateway.body.tar_headers import entry_headers
 from s3gateway.body.tar_reader import TarEntry, TarReader
@@ -29,7 +29,7 @@ from s3gateway.http.request import header_text
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.operations.new_object import new_object
-from s3gateway.operations.subrequest_log import Subrequest, SubrequestKind, failed, log_subrequests
+from s3gateway.operations.subrequest_log import Subrequest, SubrequestKind, failed_subrequest, log_subrequests
 from s3gateway.routing.addressing import check_key
 
 logger = logging.getLogger(__name__)
@@ -38,16 +38,16 @@ EXTRACT: Final = USER_METADATA_PREFIX + EXTRACT_METADATA.encode()
 MAX_ENTRIES: Final = 100_000
 """The maximum number of entries in an archive. The client waits until all of them are stored."""
 
-_TOGETHER: Final = 64
+_BATCH_SIZE: Final = 64
 """The maximum number of small files stored concurrently, so that they share a commit."""
-_TOGETHER_BYTES: Final = 256 * 1024
+_BATCH_BYTES: Final = 256 * 1024
 _SMALL_BYTES: Final = 64 * 1024
 
 _OPTION_PREFIX: Final = b"x-amz-meta-minio-snowball-"
 _PREFIX: Final = _OPTION_PREFIX + b"prefix"
 _IGNORE_FOLDERS: Final = _OPTION_PREFIX + b"ignore-dirs"
 _IGNORE_ERRORS: Final = _OPTION_PREFIX + b"ignore-errors"
-_OF_THE_ARCHIVE: Final = (
+_ARCHIVE_HEADERS: Final = (
     EXTRACT,
     _OPTION_PREFIX,
     CHECKSUM_HEADER_PREFIX.encode(),
@@ -63,7 +63,7 @@ All other headers, such as metadata, tags, locks and encryption, apply to the ex
 """
 
 
-def asks_to_extract(headers: Mapping[bytes, bytes]) -> bool:
+def is_extract_request(headers: Mapping[bytes, bytes]) -> bool:
     return EXTRACT in headers and _is_true(headers, EXTRACT)
 
 
@@ -88,7 +88,7 @@ def _feed(digests: Sequence[Digest], piece: bytes) -> None:
         digest.update(piece)
 
 
-class _Wanted(NamedTuple):
+class _PendingEntry(NamedTuple):
     """An archive entry that has been authorized and is ready to be stored."""
 
     entry: TarEntry
@@ -97,7 +97,7 @@ class _Wanted(NamedTuple):
     body: RequestBody
 
 
-class _Bytes:
+class _BytesSource:
     def __init__(self, data: bytes) -> None:
         self._data = data
 
@@ -110,14 +110,17 @@ class _Extraction:
     """Stores the entries of one archive, a few small ones at a time, since each waits for a commit."""
 
     def __init__(self, call: Call, reader: TarReader) -> None:
-        asked = call.request.headers
+        headers = call.request.headers
         self._call = call
         self._reader = reader
-        self._prefix = header_text(asked.get(_PREFIX, b"")).strip("/")
-        self._ignores_folders, self._ignores_errors = _is_true(asked, _IGNORE_FOLDERS), _is_true(asked, _IGNORE_ERRORS)
-        self._shared = {name: value for name, value in asked.items() if not name.startswith(_OF_THE_ARCHIVE)}
+        self._prefix = header_text(headers.get(_PREFIX, b"")).strip("/")
+        self._ignores_folders, self._ignores_errors = (
+            _is_true(headers, _IGNORE_FOLDERS),
+            _is_true(headers, _IGNORE_ERRORS),
+        )
+        self._shared = {name: value for name, value in headers.items() if not name.startswith(_ARCHIVE_HEADERS)}
         self._unlogged: list[Subrequest] = []
-        self._waiting: dict[str, _Wanted] = {}
+        self._waiting: dict[str, _PendingEntry] = {}
         """The entries of the next batch, by key."""
         self._waiting_bytes = 0
         self._storing: dict[asyncio.Task[None], TarEntry] = {}
@@ -131,40 +134,40 @@ class _Extraction:
         key = ""
         try:
             key = _key(entry, self._prefix)
-            wanted = await self._admit(entry, key)
+            pending = await self._admit(entry, key)
         except (DomainError, S3Error) as error:
             name = key or entry.name[:256].encode(errors="replace").decode()
-            self._unlogged.append(failed(SubrequestKind.ARCHIVE_ENTRY, name, error))
+            self._unlogged.append(failed_subrequest(SubrequestKind.ARCHIVE_ENTRY, name, error))
             self._fail(entry, error)
-            if len(self._unlogged) >= _TOGETHER:
+            if len(self._unlogged) >= _BATCH_SIZE:
                 await self._log()
             return
         if key in self._waiting:  # The last entry with a given name wins.
-            await self._begin()
-        self._waiting[key] = wanted
+            await self._start_batch()
+        self._waiting[key] = pending
         self._waiting_bytes += entry.size
         if entry.size > _SMALL_BYTES:
             await self.flush()  # Later entries cannot be read until this one is consumed.
-        elif len(self._waiting) == _TOGETHER or self._waiting_bytes > _TOGETHER_BYTES - _SMALL_BYTES:
-            await self._begin()
+        elif len(self._waiting) == _BATCH_SIZE or self._waiting_bytes > _BATCH_BYTES - _SMALL_BYTES:
+            await self._start_batch()
 
     async def flush(self) -> None:
         """Store the queued entries and wait for all writes to end. Raises the same errors as `store`."""
-        await self._begin()
-        await self._settle()
+        await self._start_batch()
+        await self._wait_for_batch()
 
     async def end(self) -> None:
         """Cancel any running writes and log the entries that were stored."""
-        await end(*self._storing)
+        await cancel_and_wait(*self._storing)
         await self._log()
 
-    async def _begin(self) -> None:
+    async def _start_batch(self) -> None:
         """Wait for the previous batch and then start storing the queued entries."""
         waiting, self._waiting, self._waiting_bytes = self._waiting, {}, 0
-        await self._settle()
+        await self._wait_for_batch()
         self._storing = {asyncio.create_task(self._put(key, each)): each.entry for key, each in waiting.items()}
 
-    async def _settle(self) -> None:
+    async def _wait_for_batch(self) -> None:
         results = await asyncio.gather(*self._storing, return_exceptions=True)
         entries, self._storing = self._storing.values(), {}
         await self._log()
@@ -176,7 +179,7 @@ class _Extraction:
         unlogged, self._unlogged = self._unlogged, []
         await log_subrequests(self._call, self._call.bucket, unlogged)
 
-    async def _admit(self, entry: TarEntry, key: str) -> _Wanted:
+    async def _admit(self, entry: TarEntry, key: str) -> _PendingEntry:
         """Take the entry through the steps of PutObject, as if the request had this key and the entry's headers."""
         if entry.special:
             raise S3Error("InvalidRequest", f"It is {entry.special}; an archive to unpack has files and folders only.")
@@ -186,21 +189,21 @@ class _Extraction:
         archive = call.context.key, call.request.headers
         call.context.key, call.request.headers = key, headers
         try:
-            await call.authorization.before_look_up()
+            await call.authorization.before_lookup()
             attributes = await new_object(call, headers, size=entry.size)
         finally:
             call.context.key, call.request.headers = archive
-        source = _Bytes(await self._reader.rest()) if entry.size <= _SMALL_BYTES else self._reader
+        source = _BytesSource(await self._reader.rest()) if entry.size <= _SMALL_BYTES else self._reader
         body = open_file(source, headers, call.settings, length=entry.size)
         body.expect_object()
-        return _Wanted(entry, attributes, write_conditions(headers), body)
+        return _PendingEntry(entry, attributes, write_conditions(headers), body)
 
-    async def _put(self, key: str, wanted: _Wanted) -> None:
+    async def _put(self, key: str, pending: _PendingEntry) -> None:
         call, kind = self._call, SubrequestKind.ARCHIVE_ENTRY
         try:
-            result = await call.objects.put(call.bucket, key, wanted.body, wanted.attributes, wanted.conditions)
+            result = await call.objects.put(call.bucket, key, pending.body, pending.attributes, pending.conditions)
         except (DomainError, S3Error) as error:
-            self._unlogged.append(failed(kind, key, error))
+            self._unlogged.append(failed_subrequest(kind, key, error))
             raise
         self.stored += 1
         self._unlogged.append(Subrequest(kind, key, result.version_id, result.size, result.etag))
@@ -211,7 +214,7 @@ class _Extraction:
             raise error
         failure = to_s3_error(error) if isinstance(error, DomainError) else error
         if not self._ignores_errors or self._reader.failed or failure.status >= 500:
-            raise _named(failure, f"Entry {entry.name[:256]!r}: ") from error
+            raise _annotate_error(failure, f"Entry {entry.name[:256]!r}: ") from error
         self.skipped += 1
 
 
@@ -222,7 +225,7 @@ async def extract_archive(call: Call) -> Response:
     if body.length is not None and body.length < call.settings.segment_bytes:
         await call.hold(call.settings.segment_bytes - body.length)  # A small archive may unpack to large objects.
     source = _VerifiedSource(body)
-    reader = TarReader(UnpackedSource(source, call.settings.max_put_bytes))
+    reader = TarReader(DecompressingSource(source, call.settings.max_put_bytes))
     extraction = _Extraction(call, reader)
     try:
         await _extract(extraction, reader)
@@ -235,7 +238,7 @@ async def extract_archive(call: Call) -> Response:
             await extraction.flush()
         except S3Error as earlier:
             failure = earlier
-        raise _named(failure, "", f" Objects stored before: {extraction.stored}.") from error
+        raise _annotate_error(failure, "", f" Objects stored before: {extraction.stored}.") from error
     finally:
         await extraction.end()
     if extraction.skipped:
@@ -259,21 +262,21 @@ def _key(entry: TarEntry, prefix: str) -> str:
 
     A folder's key ends with a slash. Raises `S3Error` for a name that contains `..`, and any error from `check_key`.
     """
-    steps = [step for step in entry.name.split("/") if step not in ("", ".")]
-    if ".." in steps or not steps:
+    segments = [segment for segment in entry.name.split("/") if segment not in ("", ".")]
+    if ".." in segments or not segments:
         raise S3Error("InvalidRequest", "Its name has '..' in it, or nothing at all.")
     try:
         entry.name.encode()
     except UnicodeEncodeError:
         raise S3Error("InvalidRequest", "Its name is not UTF-8.") from None
     if prefix:
-        steps.insert(0, prefix)
-    return check_key("/".join(steps) + ("/" if entry.folder else ""))
+        segments.insert(0, prefix)
+    return check_key("/".join(segments) + ("/" if entry.folder else ""))
 
 
 def _is_true(headers: Mapping[bytes, bytes], name: bytes) -> bool:
     return header_text(headers.get(name, b"")).lower() == "true"
 
 
-def _named(error: S3Error, before: str, after: str = "") -> S3Error:
+def _annotate_error(error: S3Error, before: str, after: str = "") -> S3Error:
     return S3Error(error.code, f"{before}{error.message}{after}", fields=error.fields, headers=error.headers)

@@ -16,22 +16,28 @@ from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from typing import Any, Final
 
-from anvil.personaldb.format.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, Kind, object_name
+from anvil.personaldb.format.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, EntryKind, object_name
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.contracts.values import ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, Unavailable
-from dataplane.metadata.listings.key_ranges import KeyRange, common
-from dataplane.personaldb.groups import NotAllowed, Payload, Proposal, UnreadablePayloadError, payload_of
-from dataplane.personaldb.heads import Heads
-from dataplane.personaldb.postgres.group_rows import Group, PayloadObject, StoredEntry
-from dataplane.personaldb.shared_group import Head
-from s3gateway.authorization.stages import Access
+from dataplane.metadata.listings.key_ranges import KeyRange, intersection
+from dataplane.personaldb.groups import (
+    ChangeDeniedError,
+    EntryPayload,
+    ProposedEntry,
+    UnreadablePayloadError,
+    payload_of,
+)
+from dataplane.personaldb.heads import HeadPoller
+from dataplane.personaldb.postgres.group_rows import PayloadObject, PersonalDbGroup, StoredEntry
+from dataplane.personaldb.shared_group import GroupHead
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_source
 from s3gateway.operations.extensions.search import json_response
-from s3gateway.operations.sse import unsealed
+from s3gateway.operations.sse import unseal_version
 
 _DIGITS: Final = 18
 """The maximum number of digits in an entry's index."""
@@ -39,7 +45,7 @@ _SHA256: Final = re.compile(r"[0-9a-f]{64}").fullmatch
 _NOT_INSTALLED: Final = "PersonalDB needs the package apsw on the node: pip install 'anvil-store[personaldb]'"
 
 
-class GroupOfCall:
+class RequestGroup:
     """Implements `dataplane.personaldb.shared_group.SharedGroup` for the group that a request addresses."""
 
     def __init__(self, call: Call) -> None:
@@ -50,10 +56,10 @@ class GroupOfCall:
         self._dbs = call.services.personal_dbs
 
     @property
-    def heads(self) -> Heads:
+    def heads(self) -> HeadPoller:
         return self._dbs.heads
 
-    async def create(self, schema: bytes) -> Head:
+    async def create(self, schema: bytes) -> GroupHead:
         if len(schema) > MAX_INLINE_BYTES:
             raise EntityTooLarge(len(schema), MAX_INLINE_BYTES)
         call = self._call
@@ -63,32 +69,34 @@ class GroupOfCall:
             await call.audit("personaldb.create", {"id": group.uid})
         return await self._with_keys(group)
 
-    async def head(self) -> Head:
+    async def head(self) -> GroupHead:
         return await self._with_keys(await self._dbs.renewed(await self._find()))
 
-    async def read(self, after: int) -> tuple[Head, Sequence[StoredEntry]]:
+    async def read(self, after: int) -> tuple[GroupHead, Sequence[StoredEntry]]:
         head = await self.head()
         if _index("after", after) >= head.group.head_index:
             return head, ()
         return head, await self._dbs.rows.page(head.group, after)
 
-    async def submit(self, index: int, previous: str, kind: Kind, payload: bytes, payload_hash: str) -> StoredEntry:
+    async def submit(
+        self, index: int, previous: str, kind: EntryKind, payload: bytes, payload_hash: str
+    ) -> StoredEntry:
         call = self._call
         # The response to a schema or snapshot depends on the group's rows, so it requires read permission.
-        if kind is not Kind.CHANGESET or not await call.authorization.allows(_writing(call, call.key)):
-            await call.authorization.require(Access(OBJECT_READ, ("s3:GetObject",), call.bucket, call.key))
-        if kind is Kind.SNAPSHOT and not payload_hash:
+        if kind is not EntryKind.CHANGESET or not await call.authorization.allows(_write_access(call, call.key)):
+            await call.authorization.require(ResourceAccess(OBJECT_READ, ("s3:GetObject",), call.bucket, call.key))
+        if kind is EntryKind.SNAPSHOT and not payload_hash:
             raise InvalidArgument("kind", kind.value, "a snapshot is an object, which sha256 names")
         if len(payload) > MAX_INLINE_BYTES:
             raise EntityTooLarge(len(payload), MAX_INLINE_BYTES)
         group = await self._find()
-        found = await _payload_of_object(call, kind, payload_hash) if payload_hash else payload_of(payload)
-        wanted = Proposal(_index("index", index), previous, kind, found, call.actor)
+        found = await _open_payload_object(call, kind, payload_hash) if payload_hash else payload_of(payload)
+        proposal = ProposedEntry(_index("index", index), previous, kind, found, call.actor)
         is_new = index == group.head_index + 1  # A retry succeeds even if the bucket is full.
         async with call.objects.room(call.bucket, size=len(found.inline or b"") if is_new else 0):
             try:
-                return await self._dbs.submit(group, wanted, _Rights(call), partial(_read_payload, call))
-            except NotAllowed as reason:
+                return await self._dbs.submit(group, proposal, _WritePermissions(call), partial(_read_payload, call))
+            except ChangeDeniedError as reason:
                 raise S3Error("AccessDenied", f"Access Denied: {reason}") from None
 
     async def delete(self) -> None:
@@ -99,17 +107,17 @@ class GroupOfCall:
             "personaldb.delete", {"id": group.uid, "entries": group.head_index, "hash": group.head_hash}
         )
 
-    async def _find(self) -> Group:
+    async def _find(self) -> PersonalDbGroup:
         return await self._dbs.rows.find(self._call.bucket.id, self._call.key)
 
-    async def _with_keys(self, group: Group) -> Head:
-        return Head(group, await self._dbs.keys.all())
+    async def _with_keys(self, group: PersonalDbGroup) -> GroupHead:
+        return GroupHead(group, await self._dbs.keys.all())
 
 
 async def create_personal_db(call: Call) -> Response:
     """Create a group. The body is its schema, as `anvil/personaldb/format/schema.py` writes it."""
-    group = GroupOfCall(call)
-    return json_response(_described(await group.create(await call.body.read_all(MAX_INLINE_BYTES))))
+    group = RequestGroup(call)
+    return json_response(_head_document(await group.create(await call.body.read_all(MAX_INLINE_BYTES))))
 
 
 async def get_personal_db(call: Call) -> Response:
@@ -118,8 +126,8 @@ async def get_personal_db(call: Call) -> Response:
     Each entry is a line of JSON with the payload's length, followed by the payload. The length is null if the payload
     is stored as an object.
     """
-    head, entries = await GroupOfCall(call).read(_number(call, "after"))
-    parts = [_line(_described(head))]
+    head, entries = await RequestGroup(call).read(_number(call, "after"))
+    parts = [_line(_head_document(head))]
     for entry in entries:
         parts.append(_line(_entry(entry)))
         parts.append(entry.payload or b"")
@@ -131,7 +139,7 @@ async def submit_personal_db(call: Call) -> Response:
 
     The payload is the request body or, if `sha256` is given, the object GROUP/KIND-SHA256.
     """
-    group, query = GroupOfCall(call), call.request.query
+    group, query = RequestGroup(call), call.request.query
     payload_hash = query.get("sha256")
     payload = b"" if payload_hash else await call.body.read_all(MAX_INLINE_BYTES)
     entry = await group.submit(_number(call, "index"), query.get("previous"), _kind(call), payload, payload_hash)
@@ -139,41 +147,45 @@ async def submit_personal_db(call: Call) -> Response:
 
 
 async def delete_personal_db(call: Call) -> Response:
-    await GroupOfCall(call).delete()
+    await RequestGroup(call).delete()
     return Response(204)
 
 
-class _Rights:
+class _WritePermissions:
     """The caller's write permissions. `GROUP/TABLE` names a table, and `GROUP/TABLE/KEY` names a row."""
 
     def __init__(self, call: Call) -> None:
         self._call = call
 
     async def has_all(self) -> bool:
-        return await self._call.authorization.allows(_writing(self._call, self._call.key))
+        return await self._call.authorization.allows(_write_access(self._call, self._call.key))
 
     async def refused(self, names: Sequence[str]) -> list[str]:
         call = self._call
-        allowed = await call.authorization.allows_each([_writing(call, f"{call.key}/{name}") for name in names])
+        allowed = await call.authorization.allows_each([_write_access(call, f"{call.key}/{name}") for name in names])
         return [name for name, may in zip(names, allowed, strict=True) if not may]
 
     def guarded(self, tables: Sequence[str]) -> list[str]:
         call = self._call
-        denied = call.authorization.denied_keys(_writing(call, call.key))
+        denied = call.authorization.denied_keys(_write_access(call, call.key))
         keys = {name: f"{call.key}/{name}" for name in tables}
-        return [name for name, key in keys.items() if common(denied, (KeyRange.of_key(key), KeyRange.below(f"{key}/")))]
+        return [
+            name
+            for name, key in keys.items()
+            if intersection(denied, (KeyRange.of_key(key), KeyRange.below(f"{key}/")))
+        ]
 
     async def first_denied(self, names: Sequence[str]) -> str | None:
         call = self._call
         for name in names:
             await asyncio.sleep(0)  # A long policy is slow to evaluate for thousands of rows.
-            if call.authorization.denies(_writing(call, f"{call.key}/{name}")):
+            if call.authorization.denies(_write_access(call, f"{call.key}/{name}")):
                 return name
         return None
 
 
-def _writing(call: Call, key: str) -> Access:
-    return Access(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key)
+def _write_access(call: Call, key: str) -> ResourceAccess:
+    return ResourceAccess(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key)
 
 
 def _number(call: Call, name: str) -> int:
@@ -187,39 +199,39 @@ def _index(name: str, value: int | str) -> int:
     return value
 
 
-def _kind(call: Call) -> Kind:
-    text = call.request.query.get("kind", Kind.CHANGESET)
-    if text not in (Kind.CHANGESET, Kind.SCHEMA, Kind.SNAPSHOT):
+def _kind(call: Call) -> EntryKind:
+    text = call.request.query.get("kind", EntryKind.CHANGESET)
+    if text not in (EntryKind.CHANGESET, EntryKind.SCHEMA, EntryKind.SNAPSHOT):
         raise InvalidArgument("kind", text, "it is changeset, schema or snapshot")
-    return Kind(text)
+    return EntryKind(text)
 
 
-def _described(head: Head) -> dict[str, Any]:
+def _head_document(head: GroupHead) -> dict[str, Any]:
     group, keys = head
     return {
         "group": group.uid,
         "index": group.head_index,
         "hash": group.head_hash,
         "snapshot": group.snapshot_index,
-        "keys": {key.name: _text(key.public_key) for key in keys},
+        "keys": {key.name: _base64(key.public_key) for key in keys},
         "revoked": [key.name for key in keys if key.revoked is not None],
     }
 
 
 def _entry(entry: StoredEntry) -> dict[str, Any]:
     size = None if entry.payload is None else len(entry.payload)
-    return {"statement": entry.statement, "signature": _text(entry.signature), "bytes": size}
+    return {"statement": entry.statement, "signature": _base64(entry.signature), "bytes": size}
 
 
 def _line(document: dict[str, Any]) -> bytes:
     return json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
 
 
-def _text(data: bytes) -> str:
+def _base64(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
-async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
+async def _open_payload_object(call: Call, kind: EntryKind, name: str) -> EntryPayload:
     """Open an uploaded payload object, and verify its size and hash.
 
     Raises AccessDenied, `NoSuchKey`, `EntityTooLarge` or `InvalidArgument`.
@@ -228,20 +240,20 @@ async def _payload_of_object(call: Call, kind: Kind, name: str) -> Payload:
         raise InvalidArgument("sha256", name[:100], "a SHA-256 has 64 hexadecimal digits, in lower case")
     key = f"{call.key}/{object_name(kind, name)}"
     # The submitter needs no read permission on its own upload.
-    if await call.authorization.allows(_writing(call, key)):
+    if await call.authorization.allows(_write_access(call, key)):
         version = await call.objects.open(call.bucket, key)
     else:
         version = await read_source(call, call.bucket, key)
     if version.size > MAX_PAYLOAD_BYTES:
         raise EntityTooLarge(version.size, MAX_PAYLOAD_BYTES)
     if version.seal is not None:
-        version = await unsealed(call, call.bucket, version, reads=True)
+        version = await unseal_version(call, call.bucket, version, reads=True)
     digest = hashlib.sha256()
     async for piece in _read(call, version):
         digest.update(piece)
     if digest.hexdigest() != name:
         raise InvalidArgument("sha256", name, "the object has another hash; upload it again")
-    return Payload(name, version.size, lambda: _read(call, version), None, PayloadObject(call.bucket, version))
+    return EntryPayload(name, version.size, lambda: _read(call, version), None, PayloadObject(call.bucket, version))
 
 
 async def _read_payload(call: Call, name: str) -> AsyncIterator[bytes | memoryview]:
@@ -249,7 +261,7 @@ async def _read_payload(call: Call, name: str) -> AsyncIterator[bytes | memoryvi
     try:
         version = await call.objects.open(call.bucket, f"{call.key}/{name}")
         if version.seal is not None:
-            version = await unsealed(call, call.bucket, version, reads=True)
+            version = await unseal_version(call, call.bucket, version, reads=True)
         async for piece in _read(call, version):
             yield piece
     except Unavailable:

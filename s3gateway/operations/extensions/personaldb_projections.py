@@ -9,9 +9,9 @@ from anvil.personaldb.format.entries import MAX_INLINE_BYTES
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.access.mandates import read_mandate, write_mandate
 from dataplane.errors import NoSuchKey
-from dataplane.personaldb.postgres.group_rows import Group, GroupRows
+from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
 from dataplane.personaldb.projections import CONTENT_TYPE, read_definition
-from s3gateway.authorization.stages import Access
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
@@ -26,24 +26,24 @@ async def put_personal_db_projections(call: Call) -> Response:
     """
     rows = _rows(call)
     definition = read_definition(await call.body.read_all(MAX_INLINE_BYTES))
-    await call.authorization.require(Access(OBJECT_READ, ("s3:GetObject",), call.bucket, call.key))
+    await call.authorization.require(ResourceAccess(OBJECT_READ, ("s3:GetObject",), call.bucket, call.key))
     for key in definition:
         if not key:
             raise invalid_argument("key", key, "The key of a projection cannot be empty.")
         check_key(key)
-        await call.authorization.require(Access(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key))
+        await call.authorization.require(ResourceAccess(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key))
     group = await rows.find(call.bucket.id, call.key)
     for key in definition.keys() - (await rows.projections.get(group.id)).definition.keys():
         await _require_free(call, key)
     await rows.projections.set(group.id, definition, write_mandate(call.mandate))
     await call.audit("personaldb.project", {"files": sorted(definition)})
-    return await _told(rows, group)
+    return await _status_response(rows, group)
 
 
 async def get_personal_db_projections(call: Call) -> Response:
     """Return the group's projections, the last entry that their files include, and the group's last entry."""
     rows = _rows(call)
-    return await _told(rows, await rows.find(call.bucket.id, call.key))
+    return await _status_response(rows, await rows.find(call.bucket.id, call.key))
 
 
 async def _require_free(call: Call, key: str) -> None:
@@ -56,7 +56,7 @@ async def _require_free(call: Call, key: str) -> None:
         raise invalid_argument("key", key, "Another object has this key. Delete it first, or choose another key.")
 
 
-async def _told(rows: GroupRows, group: Group) -> Response:
+async def _status_response(rows: GroupRows, group: PersonalDbGroup) -> Response:
     found = await rows.projections.get(group.id)
     author = None if found.mandate is None else read_mandate(found.mandate).actor
     progress = {"index": found.index, "head": group.head_index, "fault": found.fault}

@@ -14,13 +14,13 @@ from dataplane.access.actions import OBJECT_READ
 from dataplane.access.policy.scope import ANY_KEY
 from dataplane.contracts.values import ObjectVersion
 from dataplane.errors import InvalidArgument
-from dataplane.metadata.listings.key_ranges import KeyRange, Ranges, common, united
+from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, intersection, union
 from dataplane.search.hybrid import HybridSearch
-from dataplane.search.paging import MayRead, Reader
-from dataplane.search.query import MAX_QUERY_BYTES, Query, parse_query
-from dataplane.search.service import Page, Searches
-from s3gateway.authorization.condition_values import Known
-from s3gateway.authorization.stages import Access
+from dataplane.search.paging import ReadCheck, SearchCaller
+from dataplane.search.query import MAX_QUERY_BYTES, SearchQuery, parse_query
+from dataplane.search.service import SearchPage, SearchService
+from s3gateway.authorization.condition_values import ExtraValues
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import not_implemented
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
@@ -32,24 +32,24 @@ _GET_TAGS: Final = "s3:GetObjectTagging"
 
 async def search_objects(call: Call) -> Response:
     query = parse_query(await json_body(call), prefix=call.request.query.get("prefix"))
-    return json_response((await page_of(call, query)).document())
+    return json_response((await search_page(call, query)).document())
 
 
-async def page_of(call: Call, query: Query) -> Page:
+async def search_page(call: Call, query: SearchQuery) -> SearchPage:
     """Run a query, and return one page of hits. Raises `InvalidArgument`, `NoTextIndex` or `IndexNotReady`."""
-    searches: Searches | HybridSearch = searches_of(call)
+    searches: SearchService | HybridSearch = require_search_service(call)
     if query.near is not None:
-        searches = await hybrid_search(call, query.near, searches_of(call))
+        searches = await hybrid_search(call, query.near, require_search_service(call))
     elif query.semantic:
         if call.services.semantic is None:
             raise InvalidArgument(
                 "semantic", "true", "this store has no model; its operators set EMBEDDINGS_URL or EMBEDDINGS_FOLDER"
             )
-        searches = await call.services.semantic.search(searches_of(call), call.bucket, query.semantic)
+        searches = await call.services.semantic.search(require_search_service(call), call.bucket, query.semantic)
     return await searches.page(call.bucket, query, await _reader(call, query))
 
 
-def searches_of(call: Call) -> Searches:
+def require_search_service(call: Call) -> SearchService:
     if call.services.searches is None:
         assert call.context.operation is not None, "it was found before the handler"
         raise not_implemented(call.context.operation.name)
@@ -70,41 +70,42 @@ def json_response(document: object) -> Response:
     return Response(200, [(b"content-type", b"application/json")], text.encode())
 
 
-def readable_by(call: Call) -> MayRead:
+def read_checker(call: Call) -> ReadCheck:
     async def may_read(versions: Sequence[ObjectVersion], with_tags: bool) -> list[bool]:
-        return await readable(call, versions, with_tags=with_tags)
+        return await check_readable(call, versions, with_tags=with_tags)
 
     return may_read
 
 
-async def readable(call: Call, versions: Sequence[ObjectVersion], *, with_tags: bool) -> list[bool]:
+async def check_readable(call: Call, versions: Sequence[ObjectVersion], *, with_tags: bool) -> list[bool]:
     """Return whether the caller may call GetObject on each object, and with `with_tags` also GetObjectTagging."""
     bucket, authorization = call.bucket, call.authorization
     actions = (_GET, _GET_TAGS) if with_tags else (_GET,)
     accesses = [
-        Access(OBJECT_READ, actions, bucket, version.key, Known(existing_tags=version.tags)) for version in versions
+        ResourceAccess(OBJECT_READ, actions, bucket, version.key, ExtraValues(existing_tags=version.tags))
+        for version in versions
     ]
     allowed = await authorization.allows_each(accesses)
-    for place, (access, version) in enumerate(zip(accesses, versions, strict=True)):
+    for index, (access, version) in enumerate(zip(accesses, versions, strict=True)):
         foreign = version.owner not in ("", bucket.tenant_name)
-        if foreign or (version.acl and not allowed[place]):
-            allowed[place] = await authorization.may_use(access, version)
+        if foreign or (version.acl and not allowed[index]):
+            allowed[index] = await authorization.may_access_version(access, version)
     return allowed
 
 
-async def _reader(call: Call, query: Query) -> Reader:
+async def _reader(call: Call, query: SearchQuery) -> SearchCaller:
     scope = ANY_KEY
     if query.text is not None or query.order_by:
-        actions = (_GET, _GET_TAGS) if query.tells_of_tags else (_GET,)
-        scope = await call.authorization.scope(Access(OBJECT_READ, actions, call.bucket), query.prefix)
-    return Reader(call.actor, _listed(call, query.prefix), readable_by(call), scope)
+        actions = (_GET, _GET_TAGS) if query.uses_tags else (_GET,)
+        scope = await call.authorization.scope(ResourceAccess(OBJECT_READ, actions, call.bucket), query.prefix)
+    return SearchCaller(call.actor, _listable_ranges(call, query.prefix), read_checker(call), scope)
 
 
-def _listed(call: Call, prefix: str) -> Ranges:
+def _listable_ranges(call: Call, prefix: str) -> KeyRanges:
     """Return the key ranges below `prefix` that the caller may list, and therefore search."""
     below = (KeyRange.below(prefix),)
     visible = call.authorization.visible
     if visible is None:
         return below
-    places = (KeyRange.below(text) if whole else KeyRange.of_key(text) for text, whole in visible.places)
-    return common(below, united(places))
+    ranges = (KeyRange.below(text) if whole else KeyRange.of_key(text) for text, whole in visible.places)
+    return intersection(below, union(ranges))

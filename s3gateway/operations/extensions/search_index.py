@@ -5,21 +5,21 @@ from __future__ import annotations
 from dataplane.search.model.definition import parse_definition
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
-from s3gateway.operations.extensions.search import json_body, json_response, readable_by, searches_of
+from s3gateway.operations.extensions.search import json_body, json_response, read_checker, require_search_service
 
 
 async def put_search_index(call: Call) -> Response:
     """Create or rebuild the index. The old one serves searches until the new one is complete."""
-    searches = searches_of(call)
+    searches = require_search_service(call)
     await searches.indexes.put(call.bucket, parse_definition(await json_body(call)))
     return Response(200)
 
 
 async def get_search_index(call: Call) -> Response:
     """Return the index's definition and state, and the reasons why documents could not be indexed."""
-    searches = searches_of(call)
+    searches = require_search_service(call)
     index = await searches.index(call.bucket)
-    query, report = call.request.query, searches.report(index, readable_by(call))
+    query, report = call.request.query, searches.report(index, read_checker(call))
     page = await report.page(query.get("reason"), query.get("after"))
     document = {
         **index.definition.document(),
@@ -37,5 +37,5 @@ async def get_search_index(call: Call) -> Response:
 
 
 async def delete_search_index(call: Call) -> Response:
-    await searches_of(call).indexes.remove(call.bucket.id)
+    await require_search_service(call).indexes.remove(call.bucket.id)
     return Response(204)

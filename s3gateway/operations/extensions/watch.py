@@ -17,9 +17,9 @@ from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied, DomainError, InvalidArgument
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded, WatchTokenInvalid
 from dataplane.watch.event_stream import CONTENT_TYPE, expired_event, server_sent_events
-from dataplane.watch.filters import BUCKET_CREATED, BUCKET_REMOVED, Wanted, WatchQuery, require_events
-from dataplane.watch.tenant_watch import Permission, TenantWatch
-from dataplane.watch.watches import QUIET_SECONDS, OpenWatch, Watches
+from dataplane.watch.filters import BUCKET_CREATED, BUCKET_REMOVED, WatchFilter, WatchQuery, require_events
+from dataplane.watch.tenant_watch import TenantWatch, WatchPermission
+from dataplane.watch.watches import HEARTBEAT_SECONDS, OpenWatch, WatchManager
 from s3gateway.auth.authenticate import find_credential
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response
@@ -31,7 +31,7 @@ MAX_BUCKETS: Final = 1_000
 """The largest number of buckets that a tenant may have for a watch on all of them."""
 _KEEP_ALIVE: Final = b" "
 """The keep-alive message. Clients read lines and ignore leading spaces."""
-_ONE_BUCKET: Final = next(row for row in OPERATIONS if row.name == "ListenNotification")
+_LISTEN_OPERATION: Final = next(row for row in OPERATIONS if row.name == "ListenNotification")
 
 
 async def listen_notification(call: Call) -> Response:
@@ -41,17 +41,17 @@ async def listen_notification(call: Call) -> Response:
     Server-Sent Events, `after` or `Last-Event-ID` is the token to resume from, and `initial=true` lists the existing
     objects first.
     """
-    wanted, server_sent = Wanted(call.bucket, *_query(call)), _wants_server_sent(call)
-    pieces = _pieces(call, _watches(call), wanted, server_sent=server_sent)
+    watch_filter, server_sent = WatchFilter(call.bucket, *_query(call)), _wants_server_sent(call)
+    pieces = _stream_bucket(call, _watches(call), watch_filter, server_sent=server_sent)
     return await _respond(call, pieces, CONTENT_TYPE if server_sent else "application/json")
 
 
 async def listen_all_buckets(call: Call) -> Response:
     """Stream the events of all buckets of the caller's tenant in this region that the caller may watch."""
-    return await _respond(call, _lines_of_all_buckets(call, _watches(call)), "application/json")
+    return await _respond(call, _stream_all_buckets(call, _watches(call)), "application/json")
 
 
-def _watches(call: Call) -> Watches:
+def _watches(call: Call) -> WatchManager:
     if call.services.watches is None:
         raise not_implemented("ListenNotification")
     return call.services.watches
@@ -83,7 +83,9 @@ async def _respond(call: Call, pieces: AsyncGenerator[bytes, None], content_type
     return Response(200, headers, pieces)
 
 
-async def _pieces(call: Call, watches: Watches, wanted: Wanted, *, server_sent: bool) -> AsyncGenerator[bytes, None]:
+async def _stream_bucket(
+    call: Call, watches: WatchManager, watch_filter: WatchFilter, *, server_sent: bool
+) -> AsyncGenerator[bytes, None]:
     async def still_allowed() -> bool:
         permission = await _permission(call, call.bucket)
         # An unfiltered watch ends if the caller may now see only some of the keys.
@@ -93,26 +95,26 @@ async def _pieces(call: Call, watches: Watches, wanted: Wanted, *, server_sent: 
     token = (call.request.header(b"last-event-id") or query.get("after")) if server_sent else ""
     authorization = call.authorization
     shown = None if authorization.visible is None else authorization.listed
-    opened = watches.open(wanted, token=token, still_allowed=still_allowed, shown=shown)
+    opened = watches.open(watch_filter, token=token, still_allowed=still_allowed, shown=shown)
     async with opened as watch:
         yield b""
         if server_sent:
             objects = VisibleObjects(call) if query.get("initial") == "true" and not token else None
-            pieces = server_sent_events(watch, wanted, objects)
+            pieces = server_sent_events(watch, watch_filter, objects)
         else:
-            pieces = _lines(watch, wanted)
+            pieces = _lines(watch, watch_filter)
         async for piece in pieces:
             yield piece
 
 
-async def _lines(watch: OpenWatch, wanted: Wanted) -> AsyncGenerator[bytes, None]:
+async def _lines(watch: OpenWatch, watch_filter: WatchFilter) -> AsyncGenerator[bytes, None]:
     yield _KEEP_ALIVE  # The client gets the headers now, not with the first event.
     with suppress(DomainError):  # The client reconnects and gets the error then.
         async for events in watch.news():
-            yield _json_lines(map(wanted.minio_record, events)) or _KEEP_ALIVE
+            yield _json_lines(map(watch_filter.minio_record, events)) or _KEEP_ALIVE
 
 
-async def _lines_of_all_buckets(call: Call, watches: Watches) -> AsyncGenerator[bytes, None]:
+async def _stream_all_buckets(call: Call, watches: WatchManager) -> AsyncGenerator[bytes, None]:
     query, tenant_id = _query(call), call.tenant_id
     if tenant_id is None:
         raise S3Error("AccessDenied")
@@ -129,7 +131,7 @@ async def _lines_of_all_buckets(call: Call, watches: Watches) -> AsyncGenerator[
         with suppress(DomainError):  # The client reconnects and gets the error then.
             async with aclosing(watch.records(head)) as batches:
                 async for records in batches:
-                    if records or watches.clock.monotonic() - sent_at >= QUIET_SECONDS:
+                    if records or watches.clock.monotonic() - sent_at >= HEARTBEAT_SECONDS:
                         sent_at = watches.clock.monotonic()
                         yield _json_lines(records) or _KEEP_ALIVE
 
@@ -152,38 +154,38 @@ class _CallerBuckets:
         buckets.
         """
         call = self._call
-        if await _authorize_again(call, None) is None:
+        if await _reauthorize(call, None) is None:
             raise AccessDenied("The permission to list buckets was withdrawn.")
         buckets = await call.directory.list_buckets(self._tenant_id, limit=MAX_BUCKETS + 1)
         if len(buckets) > MAX_BUCKETS:
             raise InvalidArgument("bucket", "", f"The tenant has more than {MAX_BUCKETS:,} buckets; name one to watch")
         return [bucket for bucket in buckets if bucket.region == call.settings.region]
 
-    async def permission(self, bucket: BucketRecord) -> Permission | None:
+    async def permission(self, bucket: BucketRecord) -> WatchPermission | None:
         return await _permission(self._call, bucket)
 
 
-async def _permission(call: Call, bucket: BucketRecord) -> Permission | None:
-    again = await _authorize_again(call, bucket)
-    if again is None:
+async def _permission(call: Call, bucket: BucketRecord) -> WatchPermission | None:
+    new_call = await _reauthorize(call, bucket)
+    if new_call is None:
         return None
-    return Permission(None if again.authorization.visible is None else again.authorization.listed)
+    return WatchPermission(None if new_call.authorization.visible is None else new_call.authorization.listed)
 
 
-async def _authorize_again(call: Call, bucket: BucketRecord | None) -> Call | None:
+async def _reauthorize(call: Call, bucket: BucketRecord | None) -> Call | None:
     """Authorize the request under the present rules, as a watch on `bucket` if given. Return None if it is refused."""
     context = replace(call.context, bucket=None)
-    again = Call(context, call.services, call.stream, call.flight)
+    new_call = Call(context, call.services, call.stream, call.flight)
     try:
         if context.principal is not None:
             access_key, token = context.principal.access_key, call.request.security_token
             context.principal = (await find_credential(call.directory, access_key, token, time.time())).principal
         if bucket is not None:
-            context.operation, context.bucket_name = _ONE_BUCKET, bucket.name
-            context.bucket = await again.find_bucket(bucket.name)
+            context.operation, context.bucket_name = _LISTEN_OPERATION, bucket.name
+            context.bucket = await new_call.find_bucket(bucket.name)
             if context.bucket.id != bucket.id:
                 return None
-        await again.authorization.before_look_up()
+        await new_call.authorization.before_lookup()
     except S3Error:
         return None
-    return again
+    return new_call

@@ -10,7 +10,14 @@ from datetime import UTC, datetime, time
 from typing import Any, Final
 
 from dataplane.contracts.values import STORAGE_CLASSES
-from dataplane.lifecycle.rules import Configuration, Expiration, Filter, NoncurrentExpiration, Rule, Transition
+from dataplane.lifecycle.rules import (
+    Expiration,
+    LifecycleConfig,
+    LifecycleRule,
+    NoncurrentExpiration,
+    RuleFilter,
+    Transition,
+)
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.shapes.tagging import MAX_KEY_CHARACTERS, MAX_VALUE_CHARACTERS
 from s3gateway.xml.reader import Element
@@ -31,7 +38,7 @@ _TARGETS: Final = {
 _PREDICATES: Final = ("Prefix", "ObjectSizeGreaterThan", "ObjectSizeLessThan")
 
 
-def parse_lifecycle(root: Element, transition_minimum: str | None, new_id: Callable[[], str]) -> Configuration:
+def parse_lifecycle(root: Element, transition_minimum: str | None, new_id: Callable[[], str]) -> LifecycleConfig:
     """Parse and validate a `LifecycleConfiguration`. `new_id` generates IDs for rules that have none."""
     minimum = transition_minimum or TRANSITION_MINIMUMS[0]
     if minimum not in TRANSITION_MINIMUMS:
@@ -39,11 +46,11 @@ def parse_lifecycle(root: Element, transition_minimum: str | None, new_id: Calla
     if root.name != "LifecycleConfiguration" or not 1 <= len(root.children) <= MAX_RULES:
         raise _malformed(root, f"must be a <LifecycleConfiguration> with 1 to {MAX_RULES} rules")
     rules = tuple(_rule(element, new_id) for element in root.children)
-    _check_together(rules)
-    return Configuration(rules, minimum)
+    _check_consistency(rules)
+    return LifecycleConfig(rules, minimum)
 
 
-def _check_together(rules: Iterable[Rule]) -> None:
+def _check_consistency(rules: Iterable[LifecycleRule]) -> None:
     seen: set[str] = set()
     old_form: bool | None = None
     for rule in rules:
@@ -60,10 +67,10 @@ def _check_together(rules: Iterable[Rule]) -> None:
         old_form = rule.old_form
 
 
-def _rule(element: Element, new_id: Callable[[], str]) -> Rule:
+def _rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
     if element.name != "Rule":
         raise _malformed(element, "is not a <Rule>")
-    fields = fields_of(element, ("ID", "Status", "Prefix", "Filter", *_ACTIONS), repeated=_TRANSITIONS)
+    fields = children_by_name(element, ("ID", "Status", "Prefix", "Filter", *_ACTIONS), repeated=_TRANSITIONS)
     status = fields.get("Status")
     if status is None or status.text not in ("Enabled", "Disabled"):
         raise _malformed(element, "needs a <Status> of Enabled or Disabled")
@@ -75,17 +82,19 @@ def _rule(element: Element, new_id: Callable[[], str]) -> Rule:
     if not any(action in fields for action in _ACTIONS):
         raise S3Error("InvalidRequest", "At least one action needs to be specified in a rule")
     old_form = "Prefix" in fields
-    which = Filter(parse_prefix(fields["Prefix"])) if old_form else parse_filter(fields["Filter"])
-    rule = Rule(
+    rule_filter = RuleFilter(parse_prefix(fields["Prefix"])) if old_form else parse_filter(fields["Filter"])
+    rule = LifecycleRule(
         name or new_id(),
         status.text == "Enabled",
-        which,
+        rule_filter,
         old_form,
-        _expiration(fields["Expiration"], which) if "Expiration" in fields else None,
+        _expiration(fields["Expiration"], rule_filter) if "Expiration" in fields else None,
         _noncurrent(fields["NoncurrentVersionExpiration"], old_form)
         if "NoncurrentVersionExpiration" in fields
         else None,
-        _abort(fields["AbortIncompleteMultipartUpload"], which) if "AbortIncompleteMultipartUpload" in fields else None,
+        _abort(fields["AbortIncompleteMultipartUpload"], rule_filter)
+        if "AbortIncompleteMultipartUpload" in fields
+        else None,
         _transitions(element, "Transition", old_form),
         _transitions(element, "NoncurrentVersionTransition", old_form),
     )
@@ -97,7 +106,7 @@ def _malformed(element: Element, problem: str) -> S3Error:
     return S3Error("MalformedXML", f"The XML you provided is not valid: <{element.name[:100]}> {problem}.")
 
 
-def fields_of(element: Element, known: Collection[str], *, repeated: Collection[str] = ()) -> dict[str, Element]:
+def children_by_name(element: Element, known: Collection[str], *, repeated: Collection[str] = ()) -> dict[str, Element]:
     """Return an element's children by name. Raises MalformedXML for unknown children or disallowed duplicates."""
     fields: dict[str, Element] = {}
     for child in element.children:
@@ -112,17 +121,17 @@ def fields_of(element: Element, known: Collection[str], *, repeated: Collection[
 # ---------------------------------------------------------------- filters
 
 
-def parse_filter(element: Element) -> Filter:
+def parse_filter(element: Element) -> RuleFilter:
     """Parse a rule's filter, all of whose predicates must match.
 
     S3 requires multiple predicates to be inside `And`. Like Ceph, Anvil also accepts them without it or next to it.
     """
-    fields = fields_of(element, ("And", "Tag", *_PREDICATES))
+    fields = children_by_name(element, ("And", "Tag", *_PREDICATES))
     joined = fields.pop("And", None)
     tags = list(element.all("Tag"))
     if joined is None:
         return _predicates(fields, tags)
-    inside = fields_of(joined, ("Tag", *_PREDICATES), repeated=("Tag",))
+    inside = children_by_name(joined, ("Tag", *_PREDICATES), repeated=("Tag",))
     if len(joined.children) < 2:
         raise _malformed(joined, "needs at least two conditions")
     prefixes = sorted((each["Prefix"] for each in (fields, inside) if "Prefix" in each), key=lambda one: len(one.text))
@@ -134,17 +143,21 @@ def parse_filter(element: Element) -> Filter:
     return _predicates(both, tags + list(joined.all("Tag")))
 
 
-def _predicates(fields: dict[str, Element], tags: list[Element]) -> Filter:
+def _predicates(fields: dict[str, Element], tags: list[Element]) -> RuleFilter:
     larger, smaller = fields.get("ObjectSizeGreaterThan"), fields.get("ObjectSizeLessThan")
-    which = Filter(
+    rule_filter = RuleFilter(
         parse_prefix(fields["Prefix"]) if "Prefix" in fields else None,
         _tags(tags),
         None if larger is None else _size(larger, 0),
         None if smaller is None else _size(smaller, 1),
     )
-    if which.larger_than is not None and which.smaller_than is not None and which.larger_than >= which.smaller_than:
+    if (
+        rule_filter.larger_than is not None
+        and rule_filter.smaller_than is not None
+        and rule_filter.larger_than >= rule_filter.smaller_than
+    ):
         raise S3Error("InvalidRequest", "'ObjectSizeLessThan' has to be a value greater than 'ObjectSizeGreaterThan'.")
-    return which
+    return rule_filter
 
 
 def parse_prefix(element: Element) -> str:
@@ -153,17 +166,17 @@ def parse_prefix(element: Element) -> str:
     return element.text
 
 
-def _size(element: Element, least: int) -> int:
+def _size(element: Element, minimum: int) -> int:
     size = _integer(element)
-    if not least <= size <= MAX_FILTER_BYTES:
-        raise S3Error("InvalidRequest", f"'{element.name}' should be between {least} and {MAX_FILTER_BYTES}.")
+    if not minimum <= size <= MAX_FILTER_BYTES:
+        raise S3Error("InvalidRequest", f"'{element.name}' should be between {minimum} and {MAX_FILTER_BYTES}.")
     return size
 
 
 def _tags(elements: Iterable[Element]) -> tuple[tuple[str, str], ...]:
     tags: dict[str, str] = {}
     for element in elements:
-        fields = fields_of(element, ("Key", "Value"))
+        fields = children_by_name(element, ("Key", "Value"))
         if len(fields) != 2:
             raise _malformed(element, "needs <Key> and <Value>")
         key, value = fields["Key"].text, fields["Value"].text
@@ -180,8 +193,8 @@ def _tags(elements: Iterable[Element]) -> tuple[tuple[str, str], ...]:
 # ---------------------------------------------------------------- actions
 
 
-def _expiration(element: Element, which: Filter) -> Expiration:
-    fields = fields_of(element, ("Days", "Date", "ExpiredObjectDeleteMarker"))
+def _expiration(element: Element, rule_filter: RuleFilter) -> Expiration:
+    fields = children_by_name(element, ("Days", "Date", "ExpiredObjectDeleteMarker"))
     if len(fields) != 1:
         raise _malformed(element, "needs exactly one of <Days>, <Date> and <ExpiredObjectDeleteMarker>")
     if "Days" in fields:
@@ -191,13 +204,13 @@ def _expiration(element: Element, which: Filter) -> Expiration:
     flag = fields["ExpiredObjectDeleteMarker"].text.strip().lower()
     if flag not in ("true", "false"):
         raise _malformed(fields["ExpiredObjectDeleteMarker"], "must be true or false")
-    _require_onlyparse_prefix(which, "ExpiredObjectDeleteMarker")
+    _require_prefix_only(rule_filter, "ExpiredObjectDeleteMarker")
     return Expiration(expired_marker=flag == "true")
 
 
 def _noncurrent(element: Element, old_form: bool) -> NoncurrentExpiration:
     action = "NoncurrentVersionExpiration"
-    fields = fields_of(element, ("NoncurrentDays", "NewerNoncurrentVersions"))
+    fields = children_by_name(element, ("NoncurrentDays", "NewerNoncurrentVersions"))
     if "NoncurrentDays" not in fields:
         raise _malformed(element, "needs <NoncurrentDays>")
     days = _positive(fields["NoncurrentDays"], action)
@@ -212,11 +225,11 @@ def _newer_versions(fields: Mapping[str, Element], action: str, old_form: bool) 
     return _positive(fields["NewerNoncurrentVersions"], action)
 
 
-def _abort(element: Element, which: Filter) -> int:
-    fields = fields_of(element, ("DaysAfterInitiation",))
+def _abort(element: Element, rule_filter: RuleFilter) -> int:
+    fields = children_by_name(element, ("DaysAfterInitiation",))
     if not fields:
         raise _malformed(element, "needs <DaysAfterInitiation>")
-    _require_onlyparse_prefix(which, element.name)
+    _require_prefix_only(rule_filter, element.name)
     return _positive(fields["DaysAfterInitiation"], element.name)
 
 
@@ -228,12 +241,12 @@ def _transitions(rule: Element, name: str, old_form: bool) -> tuple[Transition, 
 
 
 def _transition(element: Element, old_form: bool) -> Transition:
-    past = element.name == "NoncurrentVersionTransition"
-    days_name = "NoncurrentDays" if past else "Days"
-    fields = fields_of(element, ("StorageClass", days_name, "NewerNoncurrentVersions" if past else "Date"))
+    noncurrent = element.name == "NoncurrentVersionTransition"
+    days_name = "NoncurrentDays" if noncurrent else "Days"
+    fields = children_by_name(element, ("StorageClass", days_name, "NewerNoncurrentVersions" if noncurrent else "Date"))
     date = _midnight(fields["Date"]) if "Date" in fields else None
     if "StorageClass" not in fields or (days_name in fields) == (date is not None):
-        raise _malformed(element, f"needs <StorageClass> and <{days_name}>" + ("" if past else " or <Date>"))
+        raise _malformed(element, f"needs <StorageClass> and <{days_name}>" + ("" if noncurrent else " or <Date>"))
     storage_class = fields["StorageClass"].text.strip()
     if storage_class not in STORAGE_CLASSES:
         raise _malformed(fields["StorageClass"], f"must be one of {', '.join(_TARGETS)}, not {storage_class[:100]!r}")
@@ -241,44 +254,44 @@ def _transition(element: Element, old_form: bool) -> Transition:
         raise invalid_argument("StorageClass", storage_class, "Invalid target Storage class for Transition action")
     if date is not None:
         return Transition(storage_class, date=date)
-    days, least = _count(fields[days_name]), _TARGETS[storage_class]
-    if days < least:
-        message = f"'{days_name}' in {element.name} action must be greater than or equal to {least} for storageClass "
+    days, minimum = _count(fields[days_name]), _TARGETS[storage_class]
+    if days < minimum:
+        message = f"'{days_name}' in {element.name} action must be greater than or equal to {minimum} for storageClass "
         raise invalid_argument(days_name, str(days), f"{message}'{storage_class}'")
     return Transition(storage_class, days, newer_versions=_newer_versions(fields, element.name, old_form))
 
 
-def _check_order(rule: Rule) -> None:
+def _check_order(rule: LifecycleRule) -> None:
     """Check that transitions come before expiration, and that both use days or both use dates."""
-    expiration, past = rule.expiration, rule.noncurrent_expiration
-    for moved in rule.transitions:
+    expiration, noncurrent = rule.expiration, rule.noncurrent_expiration
+    for transition in rule.transitions:
         if expiration is None or expiration.expired_marker is not None:
             break
-        if (moved.days is None) != (expiration.days is None):
+        if (transition.days is None) != (expiration.days is None):
             raise S3Error(
                 "InvalidRequest",
                 "Found mixed 'Date' and 'Days' based Expiration and Transition actions in lifecycle rule",
             )
-        _require_later("Days", expiration.days, moved.days, "Transition")
-        _require_later("Date", expiration.date, moved.date, "Transition")
-    for moved in rule.noncurrent_transitions if past is not None else ():
-        _require_later("NoncurrentDays", past and past.days, moved.days, "NoncurrentVersionTransition")
+        _require_later("Days", expiration.days, transition.days, "Transition")
+        _require_later("Date", expiration.date, transition.date, "Transition")
+    for transition in rule.noncurrent_transitions if noncurrent is not None else ():
+        _require_later("NoncurrentDays", noncurrent and noncurrent.days, transition.days, "NoncurrentVersionTransition")
 
 
-def _require_later(name: str, expired: Any, moved: Any, transition: str) -> None:
-    if expired is not None and expired <= moved:
+def _require_later(name: str, expires_at: Any, transitions_at: Any, transition: str) -> None:
+    if expires_at is not None and expires_at <= transitions_at:
         ending = "Expiration" if transition == "Transition" else "NoncurrentVersionExpiration"
         raise invalid_argument(
             name,
-            str(expired),
+            str(expires_at),
             f"'{name}' in the {ending} action must be greater than '{name}' in the {transition} action",
         )
 
 
-def _require_onlyparse_prefix(which: Filter, action: str) -> None:
-    if which.tags:
+def _require_prefix_only(rule_filter: RuleFilter, action: str) -> None:
+    if rule_filter.tags:
         raise S3Error("InvalidRequest", f"{action} cannot be specified with Tags.")
-    if which.larger_than is not None or which.smaller_than is not None:
+    if rule_filter.larger_than is not None or rule_filter.smaller_than is not None:
         raise S3Error("InvalidRequest", f"{action} cannot be specified with Object Size.")
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from dataplane.lifecycle.rules import Configuration, Filter, Rule
+from dataplane.lifecycle.rules import LifecycleConfig, LifecycleRule, RuleFilter
 from s3gateway.http.headers import iso_date
 from s3gateway.xml.writer import XmlWriter
 
 
-def lifecycle_document(configuration: Configuration) -> bytes:
+def lifecycle_document(configuration: LifecycleConfig) -> bytes:
     xml = XmlWriter("LifecycleConfiguration")
     for rule in configuration.rules:
         xml.open("Rule")
@@ -22,37 +22,37 @@ def lifecycle_document(configuration: Configuration) -> bytes:
     return xml.document()
 
 
-def _write_filter(xml: XmlWriter, which: Filter) -> None:
-    sizes = (which.larger_than, which.smaller_than)
-    joined = (which.prefix is not None) + len(which.tags) + sum(size is not None for size in sizes) > 1
+def _write_filter(xml: XmlWriter, rule_filter: RuleFilter) -> None:
+    sizes = (rule_filter.larger_than, rule_filter.smaller_than)
+    joined = (rule_filter.prefix is not None) + len(rule_filter.tags) + sum(size is not None for size in sizes) > 1
     xml.open("Filter")
     if joined:
         xml.open("And")
-    xml.optional("Prefix", which.prefix)
-    for key, value in which.tags:
+    xml.optional("Prefix", rule_filter.prefix)
+    for key, value in rule_filter.tags:
         xml.open("Tag")
         xml.text("Key", key)
         xml.text("Value", value)
         xml.close("Tag")
-    xml.optional("ObjectSizeGreaterThan", which.larger_than)
-    xml.optional("ObjectSizeLessThan", which.smaller_than)
+    xml.optional("ObjectSizeGreaterThan", rule_filter.larger_than)
+    xml.optional("ObjectSizeLessThan", rule_filter.smaller_than)
     if joined:
         xml.close("And")
     xml.close("Filter")
 
 
-def _write_actions(xml: XmlWriter, rule: Rule) -> None:
-    expiration, past = rule.expiration, rule.noncurrent_expiration
+def _write_actions(xml: XmlWriter, rule: LifecycleRule) -> None:
+    expiration, noncurrent = rule.expiration, rule.noncurrent_expiration
     for name, days_name, transitions in (
         ("Transition", "Days", rule.transitions),
         ("NoncurrentVersionTransition", "NoncurrentDays", rule.noncurrent_transitions),
     ):
-        for moved in transitions:
+        for transition in transitions:
             xml.open(name)
-            xml.optional(days_name, moved.days)
-            xml.optional("Date", iso_date(moved.date) if moved.date else None)
-            xml.optional("NewerNoncurrentVersions", moved.newer_versions or None)
-            xml.text("StorageClass", moved.storage_class)
+            xml.optional(days_name, transition.days)
+            xml.optional("Date", iso_date(transition.date) if transition.date else None)
+            xml.optional("NewerNoncurrentVersions", transition.newer_versions or None)
+            xml.text("StorageClass", transition.storage_class)
             xml.close(name)
     if expiration is not None:
         xml.open("Expiration")
@@ -61,10 +61,10 @@ def _write_actions(xml: XmlWriter, rule: Rule) -> None:
         if expiration.expired_marker is not None:
             xml.flag("ExpiredObjectDeleteMarker", expiration.expired_marker)
         xml.close("Expiration")
-    if past is not None:
+    if noncurrent is not None:
         xml.open("NoncurrentVersionExpiration")
-        xml.text("NoncurrentDays", past.days)
-        xml.optional("NewerNoncurrentVersions", past.newer_versions or None)
+        xml.text("NoncurrentDays", noncurrent.days)
+        xml.optional("NewerNoncurrentVersions", noncurrent.newer_versions or None)
         xml.close("NoncurrentVersionExpiration")
     if rule.abort_upload_days is not None:
         xml.open("AbortIncompleteMultipartUpload")

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Final
 
-from dataplane.contracts.log_lines import Destination
+from dataplane.contracts.log_lines import LogDestination
 from dataplane.contracts.values import BucketRecord
 from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
@@ -21,7 +21,7 @@ DELIVERY_DAY: Final = "*"
 """The value of a destination's `day` that means the day of delivery. "" means that keys have no date folders."""
 UNIQUE_CHARACTERS: Final = 16
 """The length of the unique suffix of a log object's key."""
-_SOME_MOMENT: Final = datetime(2000, 1, 1, tzinfo=UTC)
+_SAMPLE_TIME: Final = datetime(2000, 1, 1, tzinfo=UTC)
 
 
 class KeyFormat(enum.StrEnum):
@@ -61,16 +61,16 @@ class LoggingRule:
     extended: bool = False
     """Whether the configuration used any Ceph extension, in which case responses include the extensions."""
 
-    def destination(self, source: BucketRecord, moment: datetime) -> Destination:
+    def destination(self, source: BucketRecord, moment: datetime) -> LogDestination:
         """Return the log destination for a request to `source` at `moment` (UTC)."""
         if self.key_format is KeyFormat.SIMPLE:
-            return Destination(self.target_bucket, self.prefix, "", "")
+            return LogDestination(self.target_bucket, self.prefix, "", "")
         folders = f"{source.tenant_name}/{source.region}/{source.name}/"
         day = DELIVERY_DAY if self.key_format is KeyFormat.DELIVERY_TIME else f"{moment:%Y-%m-%d}"
-        return Destination(self.target_bucket, self.prefix, folders, day)
+        return LogDestination(self.target_bucket, self.prefix, folders, day)
 
 
-def object_key(destination: Destination, moment: datetime, unique: str) -> str:
+def object_key(destination: LogDestination, moment: datetime, unique: str) -> str:
     """Return a log object's key, `prefix[owner/region/bucket/YYYY/MM/DD/]YYYY-MM-DD-hh-mm-ss-unique`.
 
     When partitioning by event time, the time of day is 00-00-00.
@@ -83,9 +83,9 @@ def object_key(destination: Destination, moment: datetime, unique: str) -> str:
     return f"{destination.prefix}{folders}{day}-{clock}-{unique}"
 
 
-def allows_keys(destination: Destination) -> bool:
+def has_valid_keys(destination: LogDestination) -> bool:
     """Return whether the log keys are neither too long nor reserved, so that clients can read and delete the logs."""
-    longest = object_key(destination, _SOME_MOMENT, "0" * UNIQUE_CHARACTERS)
+    longest = object_key(destination, _SAMPLE_TIME, "0" * UNIQUE_CHARACTERS)
     return len(longest.encode()) <= MAX_KEY_BYTES and not longest.startswith(RESERVED_PREFIX)
 
 

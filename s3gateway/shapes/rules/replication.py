@@ -14,14 +14,14 @@ from itertools import pairwise
 from typing import Final
 
 from dataplane.contracts.values import STORAGE_CLASSES
-from dataplane.lifecycle.rules import Filter
-from dataplane.replication.rules import Replication, ReplicationRule
+from dataplane.lifecycle.rules import RuleFilter
+from dataplane.replication.rules import ReplicationConfig, ReplicationRule
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
-from s3gateway.shapes.rules.lifecycle import MAX_ID_CHARACTERS, MAX_RULES, fields_of, parse_filter, parse_prefix
-from s3gateway.shapes.stored_only_config import KeptForm, kept_document
+from s3gateway.shapes.rules.lifecycle import MAX_ID_CHARACTERS, MAX_RULES, children_by_name, parse_filter, parse_prefix
+from s3gateway.shapes.stored_only_config import ConfigSchema, normalize_config
 from s3gateway.xml.reader import Element
 
-_FORM: Final = KeptForm("ReplicationConfiguration", ("Role", "Rule"), {})
+_SCHEMA: Final = ConfigSchema("ReplicationConfiguration", ("Role", "Rule"), {})
 _ARN: Final = re.compile(r"arn:aws:s3:::(?P<bucket>[^/]+)")
 _REMOTE_ARN: Final = re.compile(
     r"arn:[a-z-]+:replication:[a-z0-9-]*:(?P<remote>[A-Za-z0-9][A-Za-z0-9._-]*):(?P<bucket>[A-Za-z0-9._-]+)"
@@ -35,17 +35,17 @@ _DESTINATION: Final = (
     "Bucket", "Account", "StorageClass", "AccessControlTranslation", "EncryptionConfiguration", "ReplicationTime",
     "Metrics",
 )  # fmt: skip
-_MOST_PRIORITY: Final = 2**31 - 1
+_MAX_PRIORITY: Final = 2**31 - 1
 
 
-def parse_replication(root: Element, since: datetime, new_id: Callable[[], str]) -> Replication:
+def parse_replication(root: Element, since: datetime, new_id: Callable[[], str]) -> ReplicationConfig:
     """Parse rules that replicate versions from `since` onwards. `new_id` generates IDs for rules that have none."""
-    document = kept_document(_FORM, root, "")
+    document = normalize_config(_SCHEMA, root, "")
     rules = tuple(_rule(element, since, new_id) for element in root.all("Rule"))
     if len(rules) > MAX_RULES or len({rule.id for rule in rules}) < len(rules):
         raise S3Error("InvalidRequest", f"A configuration has at most {MAX_RULES} rules, each with an ID of its own.")
-    _require_order(rules, ["Filter" not in fields_of(element, _FIELDS) for element in root.all("Rule")])
-    return Replication(rules, document.decode())
+    _require_order(rules, ["Filter" not in children_by_name(element, _FIELDS) for element in root.all("Rule")])
+    return ReplicationConfig(rules, document.decode())
 
 
 def _require_order(rules: Sequence[ReplicationRule], old_forms: Sequence[bool]) -> None:
@@ -66,28 +66,28 @@ def _require_order(rules: Sequence[ReplicationRule], old_forms: Sequence[bool]) 
 
 
 def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> ReplicationRule:
-    fields = fields_of(element, _FIELDS)
+    fields = children_by_name(element, _FIELDS)
     if "Destination" not in fields or ("Prefix" in fields and "Filter" in fields):
         raise S3Error("MalformedXML")
     name = fields["ID"].text if "ID" in fields else ""
     if len(name) > MAX_ID_CHARACTERS:
         raise invalid_argument("ID", name, f"ID length should not exceed allowed limit of {MAX_ID_CHARACTERS}")
     old_form = "Filter" not in fields
-    which = _filter(fields)
+    rule_filter = _filter(fields)
     if any(_is_on(each) for each in element.all("SourceSelectionCriteria") for each in each.children):
         raise not_implemented("Replication of objects with keys of KMS, or of changes to replicas")
     # As on AWS, rules in the legacy format replicate delete markers by default.
     markers = _is_enabled(fields, "DeleteMarkerReplication") or (old_form and "DeleteMarkerReplication" not in fields)
-    if markers and which.tags:
+    if markers and rule_filter.tags:
         raise S3Error("InvalidRequest", "Delete marker replication is not supported if any Tag filter is specified.")
-    destination = fields_of(fields["Destination"], _DESTINATION)
+    destination = children_by_name(fields["Destination"], _DESTINATION)
     if "EncryptionConfiguration" in destination:
         raise not_implemented("Replication with another key of KMS")
-    remote, bucket = _place(destination)
+    remote, bucket = _parse_destination(destination)
     return ReplicationRule(
         name or new_id(),
         _status(fields, "Status") == "Enabled",
-        which,
+        rule_filter,
         bucket,
         since,
         _priority(fields),
@@ -98,13 +98,13 @@ def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> Repli
     )
 
 
-def _filter(fields: dict[str, Element]) -> Filter:
+def _filter(fields: dict[str, Element]) -> RuleFilter:
     if "Filter" not in fields:
-        return Filter(parse_prefix(fields["Prefix"])) if "Prefix" in fields else Filter()
-    which = parse_filter(fields["Filter"])
-    if which.speaks_of_size:
+        return RuleFilter(parse_prefix(fields["Prefix"])) if "Prefix" in fields else RuleFilter()
+    rule_filter = parse_filter(fields["Filter"])
+    if rule_filter.has_size_condition:
         raise S3Error("MalformedXML")
-    return which
+    return rule_filter
 
 
 def _status(fields: dict[str, Element], name: str) -> str:
@@ -119,17 +119,17 @@ def _is_enabled(fields: dict[str, Element], name: str) -> bool:
 
 
 def _is_on(element: Element) -> bool:
-    return _status(fields_of(element, ("Status",)), "Status") == "Enabled"
+    return _status(children_by_name(element, ("Status",)), "Status") == "Enabled"
 
 
 def _priority(fields: dict[str, Element]) -> int:
     text = fields["Priority"].text.strip() if "Priority" in fields else "0"
-    if not text.isascii() or not text.isdecimal() or len(text) > 20 or int(text) > _MOST_PRIORITY:
+    if not text.isascii() or not text.isdecimal() or len(text) > 20 or int(text) > _MAX_PRIORITY:
         raise S3Error("MalformedXML")
     return int(text)
 
 
-def _place(destination: dict[str, Element]) -> tuple[str, str]:
+def _parse_destination(destination: dict[str, Element]) -> tuple[str, str]:
     """Return the destination's remote name ("" for this region) and bucket."""
     arn = destination["Bucket"].text.strip() if "Bucket" in destination else ""
     found = _ARN.fullmatch(arn) or _REMOTE_ARN.fullmatch(arn)

@@ -17,7 +17,7 @@ _STRAY_PERCENT = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class RedirectTarget:
     """The target of a redirect. A field that is None keeps the request's value."""
 
     host: str | None = None
@@ -30,7 +30,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class RoutingRule:
-    target: Target
+    target: RedirectTarget
     key_prefix: str | None = None
     error_status: int | None = None
 
@@ -39,7 +39,7 @@ class RoutingRule:
 class Website:
     index_suffix: str = ""
     error_key: str = ""
-    everything: Target | None = None
+    everything: RedirectTarget | None = None
     """The target of RedirectAllRequestsTo, which excludes all other settings."""
     rules: tuple[RoutingRule, ...] = ()
 
@@ -63,16 +63,16 @@ def route(site: Website, key: str, host: str, protocol: str, error_status: int |
         return _redirect(site.everything, quote(key, safe=_PLAIN), host, protocol)
     for rule in site.rules:
         if rule.error_status == error_status and key.startswith(rule.key_prefix or ""):
-            return _redirect(rule.target, _replaced(rule, key), host, protocol)
+            return _redirect(rule.target, _redirect_path(rule, key), host, protocol)
     return None
 
 
-def to_folder(key: str) -> Redirect:
+def folder_redirect(key: str) -> Redirect:
     """Return a redirect that adds a trailing slash, so that relative links in the index document resolve correctly."""
     return Redirect(302, f"/{quote(key, safe=_PLAIN)}/")
 
 
-def _replaced(rule: RoutingRule, key: str) -> str:
+def _redirect_path(rule: RoutingRule, key: str) -> str:
     """Return the encoded path of the redirect. The request's key is always data, never URL syntax."""
     target = rule.target
     if target.key is not None:
@@ -86,5 +86,5 @@ def _url_text(replacement: str) -> str:
     return _STRAY_PERCENT.sub("%25", quote(replacement, safe=_URL_SYNTAX))
 
 
-def _redirect(target: Target, path: str, host: str, protocol: str) -> Redirect:
+def _redirect(target: RedirectTarget, path: str, host: str, protocol: str) -> Redirect:
     return Redirect(target.status, f"{target.protocol or protocol}://{target.host or host}/{path}")

@@ -29,7 +29,7 @@ from s3gateway.shapes.object_lock import (
 )
 from s3gateway.shapes.tagging import parse_tagging, tagging_document
 from s3gateway.xml.error_document import error_document
-from s3gateway.xml.reader import MAX_DEPTH, MAX_ELEMENTS, Element, encoding_of, parse
+from s3gateway.xml.reader import MAX_DEPTH, MAX_ELEMENTS, Element, detect_encoding, parse
 from s3gateway.xml.writer import XmlWriter
 from tests.fuzz.target import Target
 
@@ -85,7 +85,7 @@ def _plain(name: str) -> str:
 def _compare(root: Element, data: bytes) -> None:
     """The standard library's tree of the same bytes, hardened, is ours. It is told the encoding where the bytes show
     it: we do not ask then what the document says of it."""
-    parser = defusedxml.ElementTree.XMLParser(encoding=encoding_of(data), forbid_dtd=True)
+    parser = defusedxml.ElementTree.XMLParser(encoding=detect_encoding(data), forbid_dtd=True)
     try:
         parser.feed(data)
         other = parser.close()

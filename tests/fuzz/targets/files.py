@@ -5,34 +5,34 @@ from __future__ import annotations
 import io
 from contextlib import suppress
 
-from dataplane.search.extraction.file_kinds import FileKind, Label, kind_of
+from dataplane.search.extraction.file_kinds import FileKind, FileLabel, detect_kind
 from dataplane.search.extraction.hyphenation import LINE_END_HYPHEN, Dehyphenator
 from dataplane.search.extraction.mail import read_mail
 from dataplane.search.extraction.office_xml import read_paragraphs
 from dataplane.search.extraction.packages import open_package, package_format
-from dataplane.search.extraction.results import NoText, collect
+from dataplane.search.extraction.results import ExtractionError, collect
 from dataplane.search.extraction.text_files import read_text
 from tests.fuzz.target import Target
 from tests.support import documents
 
 
 def run(data: bytes) -> None:
-    with suppress(NoText):
-        if kind_of(data, Label()) is FileKind.PACKAGE:
+    with suppress(ExtractionError):
+        if detect_kind(data, FileLabel()) is FileKind.PACKAGE:
             assert "/" in package_format(open_package(data))
 
 
 def run_text(data: bytes) -> None:
     content_type = data[:40].decode("latin-1")
-    with suppress(NoText):
-        kind_of(data, Label("", content_type))
-    readers = [read_text(data, Label(name, content_type)) for name in ("", "a.html", "a.xml", "a.json")]
+    with suppress(ExtractionError):
+        detect_kind(data, FileLabel("", content_type))
+    readers = [read_text(data, FileLabel(name, content_type)) for name in ("", "a.html", "a.xml", "a.json")]
     for reader in (*readers, read_mail(data, read_text)):
         found = collect([*reader])  # `collect` would hide an exception of the reader.
         assert b"\0" not in (found.text + found.detail).encode()
         assert found.text or (found.reason and found.detail)
     for is_office in (False, True):
-        with suppress(NoText):
+        with suppress(ExtractionError):
             "".join(read_paragraphs(io.BytesIO(data), is_office=is_office))
     assert LINE_END_HYPHEN not in Dehyphenator().restore(data.decode(errors="replace"))
 

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from dataplane.contracts.values import ChecksumType
 from dataplane.errors import InvalidRange, MetadataTooLarge
 from s3gateway.auth.claims import http_date_to_amz
-from s3gateway.body.checksums import announced_checksum, parse_content_md5, parse_object_checksum, upload_checksum
+from s3gateway.body.checksums import declared_checksum, parse_content_md5, parse_object_checksum, upload_checksum
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import (
     content_header_lines,
@@ -114,8 +114,8 @@ def _checksums(value: bytes) -> None:
     text = header_text(value)
     name, _, rest = text.partition(":")
     for read in (
-        lambda: announced_checksum({f"x-amz-checksum-{name}": rest}),
-        lambda: announced_checksum({}, trailer_header=name, sdk_algorithm=rest),
+        lambda: declared_checksum({f"x-amz-checksum-{name}": rest}),
+        lambda: declared_checksum({}, trailer_header=name, sdk_algorithm=rest),
         lambda: parse_content_md5(text),
         lambda: upload_checksum(name, rest),
         lambda: parse_object_checksum(f"x-amz-checksum-{name}", rest, ChecksumType.COMPOSITE),

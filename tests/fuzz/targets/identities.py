@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from dataplane.access.policy.document import Question
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy, parse_trust_policy
 from dataplane.access.sessions import SessionClaims, open_claims, seal_claims
 from dataplane.contracts.identity import PrincipalKind, Session
@@ -12,7 +12,7 @@ from dataplane.contracts.values import Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken, MalformedPolicy
 from s3gateway.authorization.condition_values import ConditionValues
-from s3gateway.http.client_address import Origin
+from s3gateway.http.client_address import ClientOrigin
 from s3gateway.http.request import S3Request
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
@@ -20,14 +20,14 @@ from tests.fuzz.target import Target
 RING = KeyRing("k", {"k": b"k" * 32})
 CLAIMS = SessionClaims("ASIA", "secret", PrincipalKind.ROLE, "7", Session("ann", 1, 2), ("{}",), {"a": ("b",)})
 CALLER = Principal(1, "t", 1, "a", "AK", tags={"team": ("red",)})
-_VALUES = ConditionValues(S3Request("GET", b"/b/k", b"", {}), CALLER, Origin("192.0.2.1", None), 0.0)
+_VALUES = ConditionValues(S3Request("GET", b"/b/k", b"", {}), CALLER, ClientOrigin("192.0.2.1", None), 0.0)
 
 
 def run_identity_policy(data: bytes) -> None:
     text = data.decode("latin-1")
     try:
         trust = parse_trust_policy(text)
-        trust.judge(Question(CALLER, True, ("sts:AssumeRole",), "arn:aws:iam::t:role/r", _VALUES))
+        trust.judge(PolicyRequest(CALLER, True, ("sts:AssumeRole",), "arn:aws:iam::t:role/r", _VALUES))
     except MalformedPolicy:
         pass
     try:
@@ -35,7 +35,7 @@ def run_identity_policy(data: bytes) -> None:
     except MalformedPolicy:
         return
     for resource in ("b", f"b/{'a' * 1024}", "arn:aws:iam::t:user/a"):
-        policies.standing(Question(CALLER, True, ("s3:GetObject", "iam:GetUser"), resource, _VALUES))
+        policies.standing(PolicyRequest(CALLER, True, ("s3:GetObject", "iam:GetUser"), resource, _VALUES))
 
 
 def run_session_token(data: bytes) -> None:

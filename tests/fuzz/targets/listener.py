@@ -19,14 +19,14 @@ from uvicorn.server import ServerState
 
 from anvil_http.http2.connection import PREFACE
 from anvil_http.http2.grpc_wire import (
-    GrpcRefusal,
+    GrpcStatusError,
     MessageReader,
     decode_metadata,
     frame_message,
-    only_message,
+    parse_single_message,
     timeout_seconds,
 )
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import mux_protocol
 from tests.fuzz.source import Source, cuts
 from tests.fuzz.target import Target
@@ -48,7 +48,9 @@ from tests.support.requests.raw_http2 import (
     settings_payload,
 )
 
-LIMITS = Limits(max_streams=8, header_bytes=4096, header_count=32, request_buffer_bytes=4096, stream_window_bytes=8192)
+LIMITS = ListenerLimits(
+    max_streams=8, header_bytes=4096, header_count=32, request_buffer_bytes=4096, stream_window_bytes=8192
+)
 _TURNS = 200
 _TOKEN = re.compile(rb"[!#$%&'*+\-.^_`|~0-9a-z]+")
 _METHOD = re.compile(r"[!-~]+")
@@ -60,12 +62,12 @@ class _Recorder:
 
     def __init__(self) -> None:
         self.requests: list[Request] = []
-        self.running = self.most_running = 0
+        self.running = self.max_running = 0
 
     async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
         _check_scope(scope)
         self.running += 1
-        self.most_running = max(self.most_running, self.running)
+        self.max_running = max(self.max_running, self.running)
         try:
             body = b"" if scope["raw_path"].startswith(b"/unread") else await self._read(receive)
             if body is None:
@@ -144,7 +146,7 @@ class _Bench:
         assert not self.complaints.records, [
             (record.getMessage(), record.exc_info) for record in self.complaints.records
         ]
-        assert app.most_running <= LIMITS.max_streams
+        assert app.max_running <= LIMITS.max_streams
         return app.requests
 
     async def _converse(self, app: _Recorder, pieces: Sequence[bytes]) -> None:
@@ -227,13 +229,13 @@ def run_grpc(data: bytes) -> None:
                 decode_metadata([(name, value)])
         else:
             assert 0 <= timeout_seconds(rest) < 10**12
-    except GrpcRefusal as refusal:
+    except GrpcStatusError as refusal:
         assert 0 < refusal.code <= 16
 
 
 def _grpc_messages(data: bytes) -> None:
     limit = 1000
-    if (only := only_message(memoryview(data), limit)) is not None:
+    if (only := parse_single_message(memoryview(data), limit)) is not None:
         assert frame_message(bytes(only)) == data and len(only) <= limit
     whole = MessageReader(limit).feed(data)
     assert all(len(message) <= limit for message in whole)

@@ -4,14 +4,23 @@ from __future__ import annotations
 
 import random
 
-from gossip.core.codec import pack_message, pack_news, pack_state, unpack_datagram, unpack_state
-from gossip.core.messages import Accusation, Alive, Belief, Broadcast, Gossip, Ping, PingRequest, Status
-from gossip.core.metadata import Malformed, Metadata
+from gossip.core.codec import pack_message, pack_state, pack_update, unpack_datagram, unpack_state
+from gossip.core.messages import (
+    Accusation,
+    AliveUpdate,
+    Broadcast,
+    Gossip,
+    MemberState,
+    MemberStatus,
+    Ping,
+    PingRequest,
+)
+from gossip.core.metadata import MalformedGossipError, MemberMetadata
 from gossip.core.swim import Swim
 from tests.fuzz.target import Target
 
 ME, SENDER, OTHER = (bytes([number]) * 16 for number in range(3))
-METADATA = Metadata(("/dns4/anvil1/udp/7443/quic-v1",), "eu", "rack1", "0.1.0", stores=4, capacity_bytes=1 << 40)
+METADATA = MemberMetadata(("/dns4/anvil1/udp/7443/quic-v1",), "eu", "rack1", "0.1.0", stores=4, capacity_bytes=1 << 40)
 
 
 def _core() -> Swim:
@@ -30,10 +39,10 @@ def run_datagram(data: bytes) -> None:
     swim = _core()
     try:
         swim.receive_datagram(data, SENDER, 0.0)
-    except Malformed:
+    except MalformedGossipError:
         return
     message, news = unpack_datagram(data)
-    assert pack_message(message) + b"".join(map(pack_news, news)) == data
+    assert pack_message(message) + b"".join(map(pack_update, news)) == data
     _go_on(swim)
 
 
@@ -41,26 +50,31 @@ def run_state(data: bytes) -> None:
     swim = _core()
     try:
         swim.receive_state(data, SENDER, 0.0)
-    except Malformed:
+    except MalformedGossipError:
         return
     assert pack_state(unpack_state(data)) == data
     _go_on(swim)
 
 
 def _datagrams() -> list[bytes]:
-    alive = pack_news(Alive(OTHER, 3, METADATA))
-    suspect = pack_news(Accusation(Status.SUSPECT, ME, 1, SENDER))
+    alive = pack_update(AliveUpdate(OTHER, 3, METADATA))
+    suspect = pack_update(Accusation(MemberStatus.SUSPECT, ME, 1, SENDER))
     return [
         pack_message(Ping(7)) + alive + suspect,
         pack_message(PingRequest(7, OTHER)) + alive,
-        pack_message(Gossip()) + alive + pack_news(Broadcast(b"12345678", b"bucket 7")),
+        pack_message(Gossip()) + alive + pack_update(Broadcast(b"12345678", b"bucket 7")),
     ]
 
 
 def _states() -> list[bytes]:
     return [
         pack_state([]),
-        pack_state([Belief(OTHER, Status.DEAD, 2, 60, METADATA), Belief(ME, Status.SUSPECT, 9, 0, METADATA)]),
+        pack_state(
+            [
+                MemberState(OTHER, MemberStatus.DEAD, 2, 60, METADATA),
+                MemberState(ME, MemberStatus.SUSPECT, 9, 0, METADATA),
+            ]
+        ),
     ]
 
 

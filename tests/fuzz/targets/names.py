@@ -8,15 +8,15 @@ from urllib.parse import unquote_to_bytes
 from s3gateway.http.errors import S3Error
 from s3gateway.http.percent import canonical_path, decode, encode, encode_path
 from s3gateway.http.request import S3Request, header_text
-from s3gateway.routing.addressing import Address, Addressing, parse_copy_source
+from s3gateway.routing.addressing import AddressParser, RequestAddress, parse_copy_source
 from s3gateway.routing.router import Router
-from s3gateway.routing.spec import Scope
+from s3gateway.routing.spec import ResourceScope
 from s3gateway.routing.table import OPERATIONS
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
 
 DOMAIN = "s3.example.com"
-ADDRESSING = Addressing((DOMAIN, "example.com"))
+ADDRESSING = AddressParser((DOMAIN, "example.com"))
 ROUTER = Router(OPERATIONS)
 METHODS = ("GET", "PUT", "POST", "DELETE", "HEAD", "PATCH", "TRACE")
 _NAME = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
@@ -47,17 +47,17 @@ def run_path(data: bytes) -> None:
     except S3Error as error:
         assert error.code in _ADDRESS_ERRORS, error
         return
-    if address.scope is Scope.SERVICE:
+    if address.scope is ResourceScope.SERVICE:
         assert path in (b"/", b"//")
         return
     check_bucket(address.bucket)
     assert host != b".s3.example.com", "a host without a bucket before the domain"
-    if address.scope is Scope.OBJECT:
+    if address.scope is ResourceScope.OBJECT:
         check_key(address.key)
         _check_spelling(address, path)
 
 
-def _check_spelling(address: Address, path: bytes) -> None:
+def _check_spelling(address: RequestAddress, path: bytes) -> None:
     """The key is the path, decoded once and never normalised; S3's own spelling of it names the same."""
     raw = path[1:] if address.virtual_host else path[1:].split(b"/", 1)[1]
     assert address.key.encode() == unquote_to_bytes(raw)
@@ -83,7 +83,7 @@ def run_copy_source(data: bytes) -> None:
 def run_query(data: bytes) -> None:
     """`method and scope, query`: at most one row is meant, and a deletion is never meant by accident."""
     source = Source(data)
-    method, scope = source.choose(METHODS), source.choose(tuple(Scope))
+    method, scope = source.choose(METHODS), source.choose(tuple(ResourceScope))
     headers = {b"x-amz-copy-source": b"/b/k"} if source.flag() else {}
     request = S3Request(method, b"/", source.rest(), headers)
     try:

@@ -12,14 +12,14 @@ from google.protobuf.message import DecodeError
 from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectVersion, Principal
 from dataplane.errors import BrokenLink, DomainError
 from dataplane.native import object_messages as values
-from dataplane.native.authorizer import Caller, Wanted
+from dataplane.native.authorizer import AccessRequest, NativeCaller
 from dataplane.native.servicers.leases import LeaseServicer
 from dataplane.native.servicers.links import LinkServicer
 from dataplane.native.servicers.streams import StreamServicer
 from dataplane.native.services import NativeService
 from dataplane.native.v1 import leases_pb2, links_pb2, objects_pb2, streams_pb2
-from dataplane.objects.bytes_body import WholeBody
-from s3gateway.operations.extensions.links import LINK, target_name
+from dataplane.objects.bytes_body import BytesBody
+from s3gateway.operations.extensions.links import LINK_METADATA, target_name
 from tests.fuzz.target import Target
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_leases import NOW, MemoryLeases
@@ -51,10 +51,10 @@ class Anybody:
     def __init__(self, principal: Principal = Principal(1, "acme", 1, "app", "AKID")) -> None:
         self._principal = principal
 
-    async def caller(self, context: Any) -> Caller:
-        return Caller(self._principal)
+    async def caller(self, context: Any) -> NativeCaller:
+        return NativeCaller(self._principal)
 
-    async def check(self, wanted: Wanted) -> BucketRecord:
+    async def check(self, wanted: AccessRequest) -> BucketRecord:
         return BUCKET
 
 
@@ -102,7 +102,7 @@ def run_any(data: bytes) -> None:
 
 async def _services() -> list[NativeService]:
     api = NativeApi()
-    await api.objects.put(api.directory.buckets["photos"], "here", WholeBody(b"data"), ObjectAttributes(owner="acme"))
+    await api.objects.put(api.directory.buckets["photos"], "here", BytesBody(b"data"), ObjectAttributes(owner="acme"))
     return api.services()
 
 
@@ -114,7 +114,7 @@ def _any() -> list[bytes]:
 def run_put_header(data: bytes) -> None:
     try:
         header = objects_pb2.PutObjectHeader.FromString(data)
-        values.guards_of(header.conditions, values.token_of(header))
+        values.guards_of(header.conditions, values.put_token_of(header))
         headers = values.headers_of_put(header)
     except (DecodeError, DomainError):
         return
@@ -135,7 +135,7 @@ def _leases() -> list[bytes]:
 def run_link(data: bytes) -> None:
     """What anybody can write into the metadata of an object."""
     text = data.decode("utf-8", "replace")
-    link = ObjectVersion(1, "link", "", 0, "", NOW, user_metadata={LINK: text})
+    link = ObjectVersion(1, "link", "", 0, "", NOW, user_metadata={LINK_METADATA: text})
     try:
         key, _ = target_name("photos", link.key, link.user_metadata)
     except BrokenLink:

@@ -21,21 +21,27 @@ from dataplane.contracts.values import StoreRecord
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import prepare_store
 from dataplane.transport.local import LocalTransport
-from dataplane.transport.peers.auth import Call, PeerKeys, RefusedCaller, UnknownCaller, renewed
+from dataplane.transport.peers.auth import (
+    PeerAuthError,
+    PeerKeys,
+    PeerRequestRejected,
+    SignedFields,
+    derive_connection_key,
+)
 from dataplane.transport.peers.messages import (
     DELETE,
     HEAD,
     LENGTHS,
     READ,
     WRITE,
-    ConnectionSeal,
-    Message,
-    Seal,
+    ConnectionAuthenticator,
+    MessageAuthenticator,
+    PeerMessage,
     body_bytes,
 )
-from dataplane.transport.peers.replay_cache import SeenNonces, create_nonce_table
+from dataplane.transport.peers.replay_cache import ReplayCache, create_nonce_table
 from dataplane.transport.peers.server import PeerServer
-from dataplane.transport.peers.server_stream import ServedStream
+from dataplane.transport.peers.server_stream import ServerStream
 from dataplane.transport.peers.wire import PROTOCOL
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
@@ -49,8 +55,8 @@ BLOB = str(UUID(int=7))
 PATHS = (WRITE, READ, LENGTHS, DELETE)
 
 
-def _call(path: str, number: int) -> Call:
-    return Call("POST", path, "sender", "target", int(NOW * 1000), f"{number:032x}")
+def _call(path: str, number: int) -> SignedFields:
+    return SignedFields("POST", path, "sender", "target", int(NOW * 1000), f"{number:032x}")
 
 
 VALID = KEYS.sign(_call(READ, 1))[0]
@@ -60,9 +66,9 @@ def run_proof(data: bytes) -> None:
     text = data.decode("latin-1")
     try:
         KEYS.admit(text, method="POST", path=READ, node_id="target", now=NOW)
-    except UnknownCaller:
+    except PeerAuthError:
         return
-    except RefusedCaller as error:
+    except PeerRequestRejected as error:
         raise AssertionError("only who has the secret is told anything") from error
     assert text == VALID
 
@@ -77,14 +83,14 @@ class _Peer:
         atexit.register(shutil.rmtree, path, ignore_errors=True)
         store_id = prepare_store(path).id
         self.stores = LocalTransport([(StoreRecord(1, store_id, "target"), StoreDirectory(1, path, store_id))])
-        self.server = PeerServer(self.stores, KEYS, "target", SeenNonces(create_nonce_table()), clock=CLOCK)
+        self.server = PeerServer(self.stores, KEYS, "target", ReplayCache(create_nonce_table()), clock=CLOCK)
         logging.getLogger("dataplane.transport").setLevel(logging.CRITICAL)
 
     async def ask(self, path: str, description: Any, payload: bytes) -> int:
         """The status of the reply to one message."""
         self.requests += 1
         authorization, key = KEYS.sign(_call(path, self.requests << 64 | self.requests))
-        body = b"".join(Seal(key, asks=True).seal(description, [payload]))
+        body = b"".join(MessageAuthenticator(key, asks=True).seal(description, [payload]))
         pieces = [body[: len(body) // 2], body[len(body) // 2 :]]
         statuses: list[int] = []
 
@@ -108,8 +114,12 @@ class _Peer:
         headers = [(b"authorization", authorization.encode()), (b"upgrade", PROTOCOL.encode())]
         stream = self.server.upgrade({"method": "POST", "path": LENGTHS, "headers": headers})
         assert stream is not None
-        connection = _Connection(stream, renewed(key, bytes.fromhex(dict(stream.headers)[b"anvil-nonce"].decode())))
-        stream.take_over(connection.transport, b"".join(Seal(key, asks=True).seal({"names": []})), set())
+        connection = _Connection(
+            stream, derive_connection_key(key, bytes.fromhex(dict(stream.headers)[b"anvil-nonce"].decode()))
+        )
+        stream.take_over(
+            connection.transport, b"".join(MessageAuthenticator(key, asks=True).seal({"names": []})), set()
+        )
         assert (await connection.answer()).description == {}
         return connection
 
@@ -117,9 +127,9 @@ class _Peer:
 class _Connection:
     """The peer's end of one, with no socket between."""
 
-    def __init__(self, stream: ServedStream, key: bytes) -> None:
+    def __init__(self, stream: ServerStream, key: bytes) -> None:
         self.stream = stream
-        self.seal = ConnectionSeal(key, asks=True)
+        self.seal = ConnectionAuthenticator(key, asks=True)
         self.transport = FakeTransport(stream)  # type: ignore[arg-type]
 
     async def feed(self, data: bytes) -> None:
@@ -132,7 +142,7 @@ class _Connection:
             free[: len(piece)] = piece
             self.stream.buffer_updated(len(piece))
 
-    async def answer(self) -> Message:
+    async def answer(self) -> PeerMessage:
         while not self.transport.written:
             assert not self.transport.ended, "the connection ended without an answer"
             await asyncio.sleep(0)
@@ -207,7 +217,7 @@ def _requests() -> list[bytes]:
 
 
 def _forgeries() -> list[bytes]:
-    return [b"".join(ConnectionSeal(bytes(32), asks=True).seal({"ask": path}, [b"payload"])) for path in PATHS]
+    return [b"".join(ConnectionAuthenticator(bytes(32), asks=True).seal({"ask": path}, [b"payload"])) for path in PATHS]
 
 
 _WORDS = (b'"shards"', b'"last": false', b"[[0, 1]]", b"null", b"1e999", b"-1", b"9" * 30, BLOB.encode(), b"{}", b"[]")

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 
-from dataplane.access.policy.document import Question
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.parse import parse_policy
 from dataplane.contracts.values import Principal
 from dataplane.errors import MalformedPolicy
 from s3gateway.authorization.condition_values import ConditionValues
-from s3gateway.http.client_address import Origin
+from s3gateway.http.client_address import ClientOrigin
 from s3gateway.http.request import S3Request
 from tests.fuzz.target import Target
 
@@ -23,9 +23,9 @@ def run_bucket_policy(data: bytes) -> None:
     except MalformedPolicy:
         return
     for caller in _CALLERS:
-        values = ConditionValues(_REQUEST, caller, Origin("192.0.2.1", None), 0.0)
+        values = ConditionValues(_REQUEST, caller, ClientOrigin("192.0.2.1", None), 0.0)
         for resource in ("b", f"b/{'a' * 1024}"):
-            policy.judge(Question(caller, False, ("s3:GetObject", "s3:ListBucket"), resource, values))
+            policy.judge(PolicyRequest(caller, False, ("s3:GetObject", "s3:ListBucket"), resource, values))
 
 
 def _seeds() -> list[bytes]:

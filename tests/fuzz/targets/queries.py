@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from s3gateway.select.errors import Refused
-from s3gateway.select.expressions import Kind, Term, Translator
+from s3gateway.select.errors import SelectError
+from s3gateway.select.expressions import SqlTerm, SqlTranslator, ValueKind
 from s3gateway.select.statement import PathStep, parse_statement
 from tests.fuzz.target import Target
 
 
 class _Columns:
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> Term | None:
-        return Term('"_1"', Kind.TEXT) if path[-1] == "_1" else None
+    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
+        return SqlTerm('"_1"', ValueKind.TEXT) if path[-1] == "_1" else None
 
-    def absent(self, name: str, *, quoted: bool) -> Term:
-        raise Refused("MissingHeaders")
+    def absent(self, name: str, *, quoted: bool) -> SqlTerm:
+        raise SelectError("MissingHeaders")
 
 
 def run_select(data: bytes) -> None:
     try:
         statement = parse_statement(data.decode("latin-1"))
-        translator = Translator(_Columns())
+        translator = SqlTranslator(_Columns())
         for node in statement.projections:
             if isinstance(node, exp.Alias):
                 translator.define(node.alias, node.this)
@@ -29,7 +29,7 @@ def run_select(data: bytes) -> None:
                 translator.term(node)
         if statement.where is not None:
             translator.condition(statement.where)
-    except Refused:
+    except SelectError:
         return
 
 

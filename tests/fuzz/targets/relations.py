@@ -8,8 +8,8 @@ from typing import Any
 
 from dataplane.errors import InvalidArgument, Overloaded
 from dataplane.native.services import NativeService, native_services
-from dataplane.relations.caveats import check_caveat, is_met
-from dataplane.relations.changes import Moment
+from dataplane.relations.caveats import check_caveat, evaluate_caveat
+from dataplane.relations.changes import ChangeLogPosition
 from dataplane.relations.relationship import parse_relationship
 from dataplane.relations.schema import Caveat
 from dataplane.relations.schema_parser import parse_schema
@@ -60,7 +60,7 @@ def run_caveat(data: bytes) -> None:
     try:
         check_caveat(caveat)
         value = json.loads(said or "null")
-        is_met(caveat, {}, {"it": value})
+        evaluate_caveat(caveat, {}, {"it": value})
     except (InvalidArgument, ValueError, RecursionError):
         return
 
@@ -72,12 +72,12 @@ class _Refusing:
         """`watched`: by a call that would wait for changes for ever."""
         self._watched = watched
 
-    async def latest(self, _tenant_id: int) -> Moment:
+    async def latest(self, _tenant_id: int) -> ChangeLogPosition:
         if self._watched:
             raise Overloaded("This")
-        return Moment("epoch", 0, datetime(2026, 1, 1, tzinfo=UTC))
+        return ChangeLogPosition("epoch", 0, datetime(2026, 1, 1, tzinfo=UTC))
 
-    async def write_schema(self, _tenant_id: int, text: str, *, actor: str) -> Moment:
+    async def write_schema(self, _tenant_id: int, text: str, *, actor: str) -> ChangeLogPosition:
         parse_schema(text)
         check_storable([text, actor])
         raise Overloaded("This")

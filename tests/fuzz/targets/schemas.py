@@ -7,13 +7,13 @@ from contextlib import closing, suppress
 from anvil.personaldb.engine.schema_changes.schema_comparison import compare
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.layout import definitions, layout_of
-from anvil.personaldb.format.lineage import Source
-from anvil.personaldb.format.migration import Fill, Migration, read_migration
-from anvil.personaldb.format.schema import Schema, tables_of
-from dataplane.personaldb.validation import check_migration, created
+from anvil.personaldb.format.lineage import TableSource
+from anvil.personaldb.format.migration import FillValue, Migration, read_migration
+from anvil.personaldb.format.schema import SqliteSchema, tables_of
+from dataplane.personaldb.validation import check_migration, create_database
 from tests.fuzz.target import Target
 
-_OLD = Schema((("table", "n", "CREATE TABLE n (id INTEGER PRIMARY KEY, a TEXT)"),), 0, 0)
+_OLD = SqliteSchema((("table", "n", "CREATE TABLE n (id INTEGER PRIMARY KEY, a TEXT)"),), 0, 0)
 _COLUMNS = (
     b"id INTEGER PRIMARY KEY AUTOINCREMENT, b TEXT NOT NULL DEFAULT 'x''y' CHECK (b != ')'), c AS (b) /* , */",
     b"[a b] INT DEFAULT -1 REFERENCES n ON DELETE SET NULL, \"c\" DEFAULT (1 + 2), d DEFAULT x'00', PRIMARY KEY (c, d)",
@@ -21,14 +21,14 @@ _COLUMNS = (
 _WORDS = (b" DEFAULT ", b" COLLATE NOCASE", b" UNIQUE", b" DESC", b"--", b"\n", b"`", b"\\u0000", b"\\ud800", b"1e999")
 
 
-def _schema(columns: bytes) -> Schema:
-    return Schema((("table", "n", f"CREATE TABLE n ({columns.decode(errors='replace')})"),), 0, 0)
+def _schema(columns: bytes) -> SqliteSchema:
+    return SqliteSchema((("table", "n", f"CREATE TABLE n ({columns.decode(errors='replace')})"),), 0, 0)
 
 
 def run_entry(data: bytes) -> None:
-    with suppress(NotShareable), closing(created(_OLD)) as database:
+    with suppress(NotShareable), closing(create_database(_OLD)) as database:
         migration = read_migration(data)
-        created(migration.schema).close()
+        create_database(migration.schema).close()
         database.execute("INSERT INTO n VALUES (1, NULL)")
         if not migration.changes:  # SQLite parses those
             check_migration(database, _OLD, migration)
@@ -39,7 +39,7 @@ def run_table(data: bytes) -> None:
     schema = _schema(data)
     definitions(schema.statements[0][2])
     try:
-        database = created(schema)
+        database = create_database(schema)
     except NotShareable:
         return
     with closing(database):
@@ -51,7 +51,7 @@ def run_table(data: bytes) -> None:
 
 
 def _entries() -> list[bytes]:
-    lineage, fills = {"n": Source("n", {"id": "id", "b": "a"})}, {("n", "b"): Fill(b"\1", is_certain=True)}
+    lineage, fills = {"n": TableSource("n", {"id": "id", "b": "a"})}, {("n", "b"): FillValue(b"\1", is_certain=True)}
     return [_OLD.document(), Migration(_schema(_COLUMNS[0]), lineage, fills).document()]
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 
-from control.object_access.highlight import marked
-from control.object_access.search_box import read_typed
+from control.object_access.highlight import highlight_terms
+from control.object_access.search_box import parse_search_box
 from dataplane.errors import InvalidArgument
 from dataplane.search.model.analysis import MAX_WORD, key_tokens, tokens
 from dataplane.search.model.name_matching import matches
@@ -22,7 +22,7 @@ _UNSAFE = re.compile(r"[\s\x00-/:-@\[-`{-\x7f]")
 def run_query(data: bytes) -> None:
     typed, _, key = data.decode(errors="replace").partition("\0")
     with suppress(InvalidArgument):
-        FilterSql(parse_query(read_typed(typed).document()).filter)
+        FilterSql(parse_query(parse_search_box(typed).document()).filter)
     for any_word in (False, True):
         try:
             tree = parse_text(typed, any_word=any_word).tree
@@ -32,7 +32,7 @@ def run_query(data: bytes) -> None:
         for term in (*tree.terms, *tree.excluded):
             assert term.words and not any(_UNSAFE.search(word.text) for word in term.words)
         matches(tree, key[:1_024])
-        assert "".join(part.text for part in marked(key[:240], tree.terms)) == key[:240]
+        assert "".join(part.text for part in highlight_terms(key[:240], tree.terms)) == key[:240]
 
 
 def run_analysis(data: bytes) -> None:

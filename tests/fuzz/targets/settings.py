@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from anvil_site.configuration import option_kinds
-from anvil_site.configuration.env_file import decoded, parse_env_file
-from anvil_site.configuration.option_kinds import Address, Kind
+from anvil_site.configuration.env_file import decode_text, parse_env_file
+from anvil_site.configuration.option_kinds import ListenAddress, OptionKind
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
 
-KINDS: tuple[Kind, ...] = (
+KINDS: tuple[OptionKind, ...] = (
     option_kinds.TEXT,
     option_kinds.BOOLEAN,
     option_kinds.ADDRESS,
@@ -43,7 +43,7 @@ def run(data: bytes) -> None:
         if kind in _SECRET_KINDS and len(text) > 16:
             assert text not in str(error), "the refusal of a secret repeats it"
         return
-    if isinstance(value, Address):
+    if isinstance(value, ListenAddress):
         assert kind.parse(str(value)) == value
         assert 0 <= value.port <= 65535
     elif kind is option_kinds.PUBLIC_ADDRESS or kind is option_kinds.CLUSTER_ADDRESS:
@@ -53,7 +53,7 @@ def run(data: bytes) -> None:
 def run_file(data: bytes) -> None:
     """A line without a problem gives its value; one with a problem gives none."""
     try:
-        text = decoded(data)
+        text = decode_text(data)
     except UnicodeDecodeError:
         return
     values, problems = parse_env_file(text, frozenset(("REGION",)))

@@ -10,14 +10,14 @@ import jwt
 from dataplane.access.tokens import MAX_TOKEN_BYTES, issue_token, parse_scope, verify_token, write_scope
 from dataplane.contracts.values import Grant, Principal
 from dataplane.errors import InvalidArgument, InvalidContinuationToken, InvalidToken
-from dataplane.metadata.journal.change_order import ChangePlace
+from dataplane.metadata.journal.change_order import ChangePosition
 from dataplane.watch.errors import WatchTokenInvalid
-from dataplane.watch.token import TokenSigner
+from dataplane.watch.token import WatchTokenSigner
 from s3gateway.shapes.listing_tokens import BUCKETS, OBJECTS, decode_token, encode_token
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
 
-WATCH_TOKENS = TokenSigner("fuzz")
+WATCH_TOKENS = WatchTokenSigner("fuzz")
 SECRET = "fuzz-secret-of-the-access-tokens-0123456789abcdef"
 NOW = datetime(2026, 11, 20, 7, 0, tzinfo=UTC)
 PRINCIPAL = Principal(1, "acme", 7, "app", "AKID", (Grant("*", "*"),))
@@ -80,7 +80,7 @@ def run_watch_token(data: bytes) -> None:
     """One tenant's token opens nothing of another's, and a changed one opens nothing."""
     source = Source(data)
     number, xid = source.integer(8) >> 1, source.integer(8) >> 1
-    place = ChangePlace(number, xid, NOW)
+    place = ChangePosition(number, xid, NOW)
     real = WATCH_TOKENS.write("epoch", place, tenant_id=1, bucket_id=2)
     assert WATCH_TOKENS.read(real, "epoch", tenant_id=1, bucket_id=2) == place
     assert WATCH_TOKENS.read(real, "another", tenant_id=1, bucket_id=2) is None
@@ -109,7 +109,7 @@ def _token_seeds() -> list[bytes]:
 
 
 def _watch_token_seeds() -> list[bytes]:
-    real = WATCH_TOKENS.write("epoch", ChangePlace(1, 1, NOW), tenant_id=1, bucket_id=3)
+    real = WATCH_TOKENS.write("epoch", ChangePosition(1, 1, NOW), tenant_id=1, bucket_id=3)
     return [bytes(16) + real.encode(), bytes(16) + real.encode() + b"=", b"\xff" * 16]
 
 

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 import pytest
 from pytest_django import DjangoDbBlocker
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.models import App, Region, Tenant
 from control.services.accounts import apps, tenants
 from control.services.accounts.credentials import IssuedCredential
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from tests.support.doubles.memory_regional_buckets import MemoryRegionalBuckets
@@ -28,8 +28,8 @@ def control_databases(databases: Databases, django_db_blocker: DjangoDbBlocker) 
 
 
 @pytest.fixture
-def origin() -> Origin:
-    return Origin("user:alice", reason="because", request_id="ticket-1")
+def origin() -> AuditOrigin:
+    return AuditOrigin("user:alice", reason="because", request_id="ticket-1")
 
 
 @pytest.fixture
@@ -43,22 +43,22 @@ def regional_buckets() -> MemoryRegionalBuckets:
 
 
 @pytest.fixture
-def regional(regional_buckets: MemoryRegionalBuckets) -> RegionalSide:
-    return RegionalSide(REGION, regional_buckets)
+def regional(regional_buckets: MemoryRegionalBuckets) -> RegionalServices:
+    return RegionalServices(REGION, regional_buckets)
 
 
 @pytest.fixture
-def region(control_databases: Databases, origin: Origin) -> Region:
+def region(control_databases: Databases, origin: AuditOrigin) -> Region:
     return regions.create(REGION, origin=origin)
 
 
 @pytest.fixture
-def tenant(control_databases: Databases, origin: Origin) -> Tenant:
+def tenant(control_databases: Databases, origin: AuditOrigin) -> Tenant:
     return tenants.create("acme", origin=origin)
 
 
 @pytest.fixture
-def issued(tenant: Tenant, key_ring: KeyRing, origin: Origin) -> IssuedCredential:
+def issued(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> IssuedCredential:
     """The app `acme/uploader` with its first credential."""
     return apps.create(tenant, "uploader", key_ring=key_ring, origin=origin)
 

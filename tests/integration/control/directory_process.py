@@ -14,7 +14,7 @@ import django
 
 
 async def answer(key_hex: str) -> None:
-    from control.deployment import RegionalSide
+    from control.deployment import RegionalServices
     from control.directory.invalidation import InvalidationListener
     from control.directory.lookups import DjangoDirectory
     from dataplane.crypto.keys import KeyRing
@@ -22,7 +22,7 @@ async def answer(key_hex: str) -> None:
 
     directory = DjangoDirectory(
         key_ring=KeyRing("k1", {"k1": bytes.fromhex(key_hex)}),
-        regional=RegionalSide("us-east-1", MemoryRegionalBuckets()),
+        regional=RegionalServices("us-east-1", MemoryRegionalBuckets()),
     )
     listener = InvalidationListener(os.environ["GLOBAL_DATABASE_URL"], directory)
     listening = asyncio.create_task(listener.run())

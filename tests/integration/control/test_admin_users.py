@@ -10,14 +10,14 @@ from django.db import IntegrityError, connections
 
 from control.models import AdminUser, AuditEntry, Role
 from control.services.accounts import admin_users, tenants
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource
 
 pytestmark = pytest.mark.usefixtures("control_databases")
 PASSWORD = "correct horse battery"
 
 
-def make(username: str, role: Role, origin: Origin) -> AdminUser:
+def make(username: str, role: Role, origin: AuditOrigin) -> AdminUser:
     return admin_users.create(username, password=PASSWORD, role=role, origin=origin)
 
 
@@ -29,7 +29,7 @@ def test_it_is_the_user_model_and_createsuperuser_makes_a_super_admin() -> None:
     assert (plain.role, plain.is_superuser) == (Role.READ_ONLY_VIEWER, False)
 
 
-def test_a_viewer_may_look_at_everything_and_change_nothing(origin: Origin) -> None:
+def test_a_viewer_may_look_at_everything_and_change_nothing(origin: AuditOrigin) -> None:
     viewer = make("eve", Role.READ_ONLY_VIEWER, origin)
     assert viewer.has_perm("control.view_bucket")
     assert viewer.has_module_perms("control")
@@ -40,12 +40,12 @@ def test_a_viewer_may_look_at_everything_and_change_nothing(origin: Origin) -> N
     assert not viewer.has_module_perms("control")
 
 
-def test_a_super_admin_may_do_everything(origin: Origin) -> None:
+def test_a_super_admin_may_do_everything(origin: AuditOrigin) -> None:
     root = make("root", Role.SUPER_ADMIN, origin)
     assert root.has_perm("control.delete_bucket")
 
 
-def test_role_and_superuser_flag_cannot_disagree(origin: Origin) -> None:
+def test_role_and_superuser_flag_cannot_disagree(origin: AuditOrigin) -> None:
     make("root", Role.SUPER_ADMIN, origin)
     viewer = make("eve", Role.READ_ONLY_VIEWER, origin)
     with pytest.raises(IntegrityError, match="admin_user_superuser_is_super_admin"):
@@ -60,7 +60,7 @@ def test_role_and_superuser_flag_cannot_disagree(origin: Origin) -> None:
     assert viewer.is_superuser
 
 
-def test_users_are_made_once_with_good_names_and_passwords(origin: Origin) -> None:
+def test_users_are_made_once_with_good_names_and_passwords(origin: AuditOrigin) -> None:
     make("root", Role.SUPER_ADMIN, origin)
     with pytest.raises(AlreadyExists, match="'root'"):
         make("root", Role.SUPER_ADMIN, origin)
@@ -74,7 +74,7 @@ def test_users_are_made_once_with_good_names_and_passwords(origin: Origin) -> No
     assert AdminUser.objects.count() == 1
 
 
-def test_changes_are_audited_without_passwords(origin: Origin) -> None:
+def test_changes_are_audited_without_passwords(origin: AuditOrigin) -> None:
     make("root", Role.SUPER_ADMIN, origin)
     user = make("eve", Role.READ_ONLY_VIEWER, origin)
     admin_users.update(user, role=Role.SUPER_ADMIN, email="eve@example.org", origin=origin)
@@ -91,7 +91,7 @@ def test_changes_are_audited_without_passwords(origin: Origin) -> None:
         admin_users.update(user, is_active=False, origin=origin)
 
 
-def test_a_tenant_admin_has_one_tenant_and_others_have_none(origin: Origin) -> None:
+def test_a_tenant_admin_has_one_tenant_and_others_have_none(origin: AuditOrigin) -> None:
     acme, globex = (tenants.create(name, origin=origin) for name in ("acme", "globex"))
     with pytest.raises(InvalidArgument, match="TenantAdmin needs one"):
         make("tom", Role.TENANT_ADMIN, origin)
@@ -112,7 +112,7 @@ def test_a_tenant_admin_has_one_tenant_and_others_have_none(origin: Origin) -> N
     tenants.delete(globex, origin=origin)
 
 
-def test_the_last_active_super_admin_stays(origin: Origin) -> None:
+def test_the_last_active_super_admin_stays(origin: AuditOrigin) -> None:
     root = make("root", Role.SUPER_ADMIN, origin)
     second = make("second", Role.SUPER_ADMIN, origin)
     admin_users.update(second, is_active=False, origin=origin)
@@ -126,7 +126,7 @@ def test_the_last_active_super_admin_stays(origin: Origin) -> None:
     assert AdminUser.objects.get() == root
 
 
-def test_two_super_admins_who_delete_each_other_leave_one(origin: Origin) -> None:
+def test_two_super_admins_who_delete_each_other_leave_one(origin: AuditOrigin) -> None:
     pair = [make("a", Role.SUPER_ADMIN, origin), make("b", Role.SUPER_ADMIN, origin)]
 
     def delete(user: AdminUser) -> str:

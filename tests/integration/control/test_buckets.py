@@ -10,13 +10,13 @@ import pytest
 from django.db import connections
 from django.db.models.functions import Now
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.models import AuditEntry, Bucket, BucketDocument, BucketPhase, OutboxEntry, Region, Tenant
 from control.services.accounts import tenants
 from control.services.buckets import bucket_documents, bucket_phases, buckets, outbox
-from control.services.buckets.bucket_documents import MAX_OF_A_KIND
-from control.services.origin import Origin
-from dataplane.contracts.values import NOTHING_SAID, DocumentKind, Versioning
+from control.services.buckets.bucket_documents import MAX_PER_KIND
+from control.services.origin import AuditOrigin
+from dataplane.contracts.values import EMPTY_DOCUMENTS, DocumentKind, Versioning
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -39,7 +39,7 @@ class Crash(BaseException):
 class Life:
     """Creates and deletes buckets of one tenant."""
 
-    def __init__(self, tenant: Tenant, regional: RegionalSide, origin: Origin) -> None:
+    def __init__(self, tenant: Tenant, regional: RegionalServices, origin: AuditOrigin) -> None:
         self.tenant = tenant
         self.regional = regional
         self.origin = origin
@@ -50,7 +50,7 @@ class Life:
         *,
         tenant: Tenant | None = None,
         object_lock: bool = False,
-        documents: Mapping[DocumentKind, str] = NOTHING_SAID,
+        documents: Mapping[DocumentKind, str] = EMPTY_DOCUMENTS,
     ) -> Bucket:
         return buckets.create(
             name,
@@ -65,19 +65,19 @@ class Life:
     def delete(self, bucket: Bucket) -> None:
         buckets.delete(bucket, origin=self.origin, regional=self.regional)
 
-    def drain_later(self) -> outbox.Drained:
+    def drain_later(self) -> outbox.OutboxDrainResult:
         """The outbox's next round after the grace has passed."""
         OutboxEntry.objects.update(available_at=Now() - timedelta(seconds=1))
         return outbox.drain(regional=self.regional)
 
 
 @pytest.fixture
-def life(tenant: Tenant, region: Region, regional: RegionalSide, origin: Origin) -> Life:
+def life(tenant: Tenant, region: Region, regional: RegionalServices, origin: AuditOrigin) -> Life:
     return Life(tenant, regional, origin)
 
 
 @pytest.fixture
-def globex(life: Life, origin: Origin) -> Tenant:
+def globex(life: Life, origin: AuditOrigin) -> Tenant:
     return tenants.create("globex", origin=origin)
 
 
@@ -167,8 +167,10 @@ def test_a_crash_while_creating_is_finished_later(
     if finisher == "same request":
         assert life.create().pk == claimed.pk
     else:
-        assert outbox.drain(regional=life.regional) == outbox.Drained(0, 0), "within the grace it is left alone"
-        assert life.drain_later() == outbox.Drained(1, 0)
+        assert outbox.drain(regional=life.regional) == outbox.OutboxDrainResult(0, 0), (
+            "within the grace it is left alone"
+        )
+        assert life.drain_later() == outbox.OutboxDrainResult(1, 0)
     assert Bucket.objects.get().state == BucketPhase.READY
     assert set(regional_buckets.states) == {claimed.pk}
     assert not OutboxEntry.objects.exists()
@@ -178,12 +180,12 @@ def test_a_crash_while_creating_is_finished_later(
 def test_a_crash_before_the_publication_commits_is_finished_later(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
     """The last transaction is under way when the process dies: PostgreSQL takes it back."""
     with monkeypatch.context() as patch:
-        patch.setattr(bucket_phases, "announce", lambda kind, key: crash("publish"))
+        patch.setattr(bucket_phases, "publish_invalidation", lambda kind, key: crash("publish"))
         with pytest.raises(Crash):
             life.create()
     assert Bucket.objects.get().state == BucketPhase.CREATING
     assert OutboxEntry.objects.exists()
-    assert life.drain_later() == outbox.Drained(1, 0)
+    assert life.drain_later() == outbox.OutboxDrainResult(1, 0)
     assert Bucket.objects.get().state == BucketPhase.READY
 
 
@@ -256,7 +258,7 @@ def test_a_crash_while_deleting_is_finished_later(
     if finisher == "same request":
         life.delete(bucket)
     else:
-        assert life.drain_later() == outbox.Drained(1, 0)
+        assert life.drain_later() == outbox.OutboxDrainResult(1, 0)
     assert not Bucket.objects.exists()
     assert not OutboxEntry.objects.exists()
     assert actions() == ["bucket.create", "bucket.delete"]
@@ -272,7 +274,7 @@ def test_a_crashed_deletion_of_a_bucket_that_is_in_use_again_is_withdrawn(
         life.delete(bucket)
     regional_buckets.before = nothing
     regional_buckets.occupied.add(bucket.pk)
-    assert life.drain_later() == outbox.Drained(1, 0)
+    assert life.drain_later() == outbox.OutboxDrainResult(1, 0)
     assert Bucket.objects.get().state == BucketPhase.READY
 
 
@@ -294,7 +296,7 @@ def test_a_refused_deletion_does_not_take_back_another_that_succeeded(
     assert not bucket_phases.finish_delete(refused, regional=life.regional)
     assert Bucket.objects.get().state == BucketPhase.DELETING
     assert OutboxEntry.objects.get() == succeeding
-    assert life.drain_later() == outbox.Drained(1, 0)
+    assert life.drain_later() == outbox.OutboxDrainResult(1, 0)
     assert not Bucket.objects.exists()
 
 
@@ -334,14 +336,14 @@ def test_a_region_that_is_away_is_asked_again_later_and_later(
     with pytest.raises(ConnectionError):
         life.create()
     for attempts in (1, 2):
-        assert life.drain_later() == outbox.Drained(0, 1)
+        assert life.drain_later() == outbox.OutboxDrainResult(0, 1)
         entry = OutboxEntry.objects.get()
         assert entry.attempts == attempts
         assert entry.last_error == "ConnectionError: the regional database is away"
         assert OutboxEntry.objects.filter(available_at__gt=Now() + timedelta(seconds=2**attempts - 1)).exists()
-        assert outbox.drain(regional=life.regional) == outbox.Drained(0, 0)
+        assert outbox.drain(regional=life.regional) == outbox.OutboxDrainResult(0, 0)
     regional_buckets.before = nothing
-    assert life.drain_later() == outbox.Drained(1, 0)
+    assert life.drain_later() == outbox.OutboxDrainResult(1, 0)
     assert Bucket.objects.get().state == BucketPhase.READY
 
 
@@ -351,8 +353,8 @@ def test_the_outbox_of_another_region_is_left_alone(life: Life, regional_buckets
         life.create()
     regional_buckets.before = nothing
     OutboxEntry.objects.update(available_at=Now())
-    elsewhere = RegionalSide("eu-west-1", regional_buckets)
-    assert outbox.drain(regional=elsewhere) == outbox.Drained(0, 0)
+    elsewhere = RegionalServices("eu-west-1", regional_buckets)
+    assert outbox.drain(regional=elsewhere) == outbox.OutboxDrainResult(0, 0)
     with pytest.raises(InvalidArgument, match="serves the region 'eu-west-1'"):
         buckets.delete(Bucket.objects.get(), origin=life.origin, regional=elsewhere)
 
@@ -410,9 +412,9 @@ def test_many_who_delete_one_bucket_all_succeed_or_find_it_gone(life: Life) -> N
 
 def test_configurations_of_a_kind_are_bounded(life: Life) -> None:
     bucket, kind = life.create(), DocumentKind.METRICS
-    names = [f"m{number}" for number in range(MAX_OF_A_KIND)]
+    names = [f"m{number}" for number in range(MAX_PER_KIND)]
     BucketDocument.objects.bulk_create(BucketDocument(bucket=bucket, kind=kind, name=name, text="") for name in names)
     with pytest.raises(TooManyDocuments, match="1000"):
         bucket_documents.put(bucket, kind, "one too many", name="new", origin=life.origin)
     bucket_documents.put(bucket, kind, "another text", name=names[0], origin=life.origin)
-    assert BucketDocument.objects.count() == MAX_OF_A_KIND
+    assert BucketDocument.objects.count() == MAX_PER_KIND

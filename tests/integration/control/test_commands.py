@@ -15,15 +15,15 @@ from control import deployment
 from control.deployment import Deployment
 from control.management.output import ControlCommand
 from control.models import AdminUser, AuditEntry, Bucket, Credential, Region
-from control.services.accounts.credentials import IssuedCredential, open_secret
-from control.services.buckets.bucket_phases import RegionalSide
+from control.services.accounts.credentials import IssuedCredential, decrypt_secret
+from control.services.buckets.bucket_phases import RegionalServices
 from dataplane.crypto.keys import KeyRing
 from tests.support.doubles.memory_regional_buckets import MemoryRegionalBuckets
 from tests.support.postgres import Databases
 
 
 @pytest.fixture(autouse=True)
-def installed(control_databases: Databases, key_ring: KeyRing, regional: RegionalSide) -> Iterator[None]:
+def installed(control_databases: Databases, key_ring: KeyRing, regional: RegionalServices) -> Iterator[None]:
     deployment.install(Deployment(key_ring, regional))
     yield
     deployment.install(None)
@@ -72,7 +72,7 @@ def test_the_documented_first_steps_work_as_typed(key_ring: KeyRing) -> None:
     run("policies_grant", "--tenant-name", "acme", "--app-name", "uploader", "--action", "*", "--resource", "*")
     run("policies_grant", "--app-name", "uploader", "--action", "object:read", "--resource", "photos/*")
     row = Credential.objects.get(access_key=made["client_id"])
-    assert open_secret(row, key_ring=key_ring) == made["client_secret"]
+    assert decrypt_secret(row, key_ring=key_ring) == made["client_secret"]
 
     again = run_json("apps_reset_secret", "--app-name", "uploader")
     assert again["client_id"] == made["client_id"]
@@ -273,4 +273,4 @@ def test_every_command_of_control_is_a_noun_and_a_verb_with_the_shared_base() ->
         assert isinstance(command, ControlCommand), name
         verb = name.partition("_")[2] or name
         only_looks = verb in {"check", "list", "objects", "show", "status", "subjects", "trace"}
-        assert command.changes_things != only_looks, name
+        assert command.modifies_state != only_looks, name

@@ -10,13 +10,13 @@ from typing import TypeVar
 import pytest
 from django.db import connections
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.directory.lookups import DjangoDirectory, first_with_document
 from control.models import AuditEntry, Bucket, Region
 from control.services.accounts import apps, credentials, grants, tenants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_phases
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import BucketRecord, DocumentKind, Grant
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import (
@@ -47,10 +47,10 @@ async def in_thread(function: Callable[[], R]) -> R:
 
 @pytest.fixture
 async def directory(
-    issued: IssuedCredential, region: Region, key_ring: KeyRing, regional: RegionalSide
+    issued: IssuedCredential, region: Region, key_ring: KeyRing, regional: RegionalServices
 ) -> AsyncIterator[DjangoDirectory]:
     directory = DjangoDirectory(key_ring=key_ring, regional=regional)
-    directory.hears_changes()
+    directory.on_listener_connected()
     yield directory
     directory.close()
 
@@ -71,7 +71,7 @@ async def test_it_is_what_the_data_plane_asks_for(directory: DjangoDirectory) ->
 
 
 async def test_a_credential_comes_with_its_secret_and_grants_and_is_kept(
-    directory: DjangoDirectory, issued: IssuedCredential, origin: Origin
+    directory: DjangoDirectory, issued: IssuedCredential, origin: AuditOrigin
 ) -> None:
     app = issued.credential.app
     await in_thread(lambda: grants.grant(app, action="object:*", resource="photos/*", origin=origin))
@@ -93,7 +93,7 @@ async def test_an_unknown_key_is_none(directory: DjangoDirectory) -> None:
 
 @pytest.mark.parametrize("what", ["tenant", "app", "credential"])
 async def test_a_disabled_tenant_app_or_credential_is_none_and_comes_back(
-    directory: DjangoDirectory, issued: IssuedCredential, origin: Origin, what: str
+    directory: DjangoDirectory, issued: IssuedCredential, origin: AuditOrigin, what: str
 ) -> None:
     row = issued.credential
 
@@ -167,7 +167,7 @@ async def test_a_bucket_that_holds_something_is_not_deleted(
 
 
 async def test_a_bucket_that_is_being_deleted_stays_visible_until_the_region_decides(
-    directory: DjangoDirectory, issued: IssuedCredential, origin: Origin
+    directory: DjangoDirectory, issued: IssuedCredential, origin: AuditOrigin
 ) -> None:
     bucket = await create(directory, issued)
     row = await in_thread(lambda: Bucket.objects.get(pk=bucket.id))
@@ -177,7 +177,7 @@ async def test_a_bucket_that_is_being_deleted_stays_visible_until_the_region_dec
 
 
 async def test_a_half_made_bucket_is_invisible(
-    directory: DjangoDirectory, issued: IssuedCredential, origin: Origin
+    directory: DjangoDirectory, issued: IssuedCredential, origin: AuditOrigin
 ) -> None:
     tenant_id = issued.credential.app.tenant_id
     await in_thread(
@@ -266,7 +266,7 @@ async def test_background_work_finds_buckets_by_their_documents(
 
 
 async def test_without_a_listener_nothing_is_trusted_for_longer_than_a_second(
-    issued: IssuedCredential, key_ring: KeyRing, regional: RegionalSide
+    issued: IssuedCredential, key_ring: KeyRing, regional: RegionalServices
 ) -> None:
     now_seconds = 0.0
     directory = DjangoDirectory(key_ring=key_ring, regional=regional, clock=lambda: now_seconds)
@@ -276,11 +276,11 @@ async def test_without_a_listener_nothing_is_trusted_for_longer_than_a_second(
         assert directory.cached_credential(issued.access_key) is not None
         now_seconds = 1.0
         assert directory.cached_credential(issued.access_key) is None
-        directory.hears_changes()
+        directory.on_listener_connected()
         await directory.credential(issued.access_key)
         now_seconds = 300.0
         assert directory.cached_credential(issued.access_key) is not None
-        directory.hears_nothing()
+        directory.on_listener_disconnected()
         assert directory.cached_credential(issued.access_key) is None
     finally:
         directory.close()

@@ -6,13 +6,13 @@ import pytest
 
 from control.models import AuditEntry, EncryptionKeyVersion, Tenant
 from control.services.accounts import encryption_keys, tenants
-from control.services.lookup import key_named
-from control.services.origin import Origin
-from dataplane.crypto.keys import BrokenSeal, KeyRing
+from control.services.lookup import get_encryption_key
+from control.services.origin import AuditOrigin
+from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource
 
 
-def test_a_rotated_key_keeps_its_versions(tenant: Tenant, key_ring: KeyRing, origin: Origin) -> None:
+def test_a_rotated_key_keeps_its_versions(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
     key = encryption_keys.create(tenant, "payroll", key_ring=key_ring, origin=origin)
     first = encryption_keys.find(tenant.pk, "payroll", key_ring=key_ring)
     encryption_keys.rotate(key, key_ring=key_ring, origin=origin)
@@ -27,7 +27,7 @@ def test_a_rotated_key_keeps_its_versions(tenant: Tenant, key_ring: KeyRing, ori
         assert repr(secret) not in repr(second)
 
 
-def test_keys_are_their_tenants(tenant: Tenant, key_ring: KeyRing, origin: Origin) -> None:
+def test_keys_are_their_tenants(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
     other = tenants.create("other", origin=origin)
     key = encryption_keys.create(tenant, "aws/s3", key_ring=key_ring, origin=origin)
     for reference in ("aws/s3", str(key.pk)):
@@ -36,11 +36,11 @@ def test_keys_are_their_tenants(tenant: Tenant, key_ring: KeyRing, origin: Origi
         encryption_keys.create(tenant, "aws/s3", key_ring=key_ring, origin=origin)
     encryption_keys.create(other, "aws/s3", key_ring=key_ring, origin=origin)
     with pytest.raises(InvalidArgument, match="several tenants"):
-        key_named("aws/s3")
-    assert key_named("aws/s3", tenant_name="acme") == key_named(str(key.pk)) == key
+        get_encryption_key("aws/s3")
+    assert get_encryption_key("aws/s3", tenant_name="acme") == get_encryption_key(str(key.pk)) == key
 
 
-def test_only_a_disabled_key_is_deleted(tenant: Tenant, key_ring: KeyRing, origin: Origin) -> None:
+def test_only_a_disabled_key_is_deleted(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
     key = encryption_keys.create(tenant, "payroll", key_ring=key_ring, origin=origin)
     with pytest.raises(InUse, match="disable it first"):
         encryption_keys.delete(key, origin=origin)
@@ -54,15 +54,17 @@ def test_only_a_disabled_key_is_deleted(tenant: Tenant, key_ring: KeyRing, origi
         encryption_keys.rotate(key, key_ring=key_ring, origin=origin)
 
 
-def test_a_sealed_key_moved_to_another_row_does_not_open(tenant: Tenant, key_ring: KeyRing, origin: Origin) -> None:
+def test_a_sealed_key_moved_to_another_row_does_not_open(
+    tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin
+) -> None:
     one, two = (encryption_keys.create(tenant, name, key_ring=key_ring, origin=origin) for name in ("one", "two"))
     taken = one.versions.get()
     two.versions.update(sealed_key=taken.sealed_key, server_key_id=taken.server_key_id)
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         encryption_keys.find(tenant.pk, "two", key_ring=key_ring)
 
 
 @pytest.mark.parametrize("name", ["", "1st", "a b", "a" * 129, "a1b2c3d4-0000-4000-8000-000000000000"])
-def test_names_that_are_none(tenant: Tenant, key_ring: KeyRing, origin: Origin, name: str) -> None:
+def test_names_that_are_none(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, name: str) -> None:
     with pytest.raises(InvalidArgument, match="key name"):
         encryption_keys.create(tenant, name, key_ring=key_ring, origin=origin)

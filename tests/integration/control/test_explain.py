@@ -11,17 +11,17 @@ import pytest
 from django.core.management import call_command
 from django.core.management.base import CommandError
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.models import App, IamRole, Region
 from control.services.accounts import grants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import groups, identity_policies, managed_policies
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import DocumentKind
 from dataplane.metadata.models import ObjectVersionRow, VectorBucketRow
 
-ORIGIN = Origin("test")
+ORIGIN = AuditOrigin("test")
 
 
 def statement(effect: str, action: str, **more: Any) -> dict[str, Any]:
@@ -39,7 +39,7 @@ def explained(access_key: str, action: str, resource: str, *more: str) -> Any:
     return json.loads(output.getvalue())
 
 
-def test_every_voice_is_named(issued: IssuedCredential, app: App, region: Region, regional: RegionalSide) -> None:
+def test_every_voice_is_named(issued: IssuedCredential, app: App, region: Region, regional: RegionalServices) -> None:
     wanted = {"tenant_id": app.tenant_id, "region": region.name, "object_lock": False}
     bucket = buckets.create("photos-of-acme", **wanted, origin=ORIGIN, regional=regional)
     key = "photos-of-acme/cat"
@@ -52,7 +52,7 @@ def test_every_voice_is_named(issued: IssuedCredential, app: App, region: Region
     group = groups.create(app.tenant_id, "staff", path="/", origin=ORIGIN)
     groups.add(group, app, origin=ORIGIN)
     identity_policies.put_inline(group, "read", policy(statement("Allow", "s3:Get*")), origin=ORIGIN)
-    identity_policies.attach(app, managed_policies.of_aws("AmazonS3ReadOnlyAccess"), origin=ORIGIN)
+    identity_policies.attach(app, managed_policies.get_aws_policy("AmazonS3ReadOnlyAccess"), origin=ORIGIN)
     closing = policy(statement("Deny", "s3:GetObject", Principal="*", Sid="closed"))
     bucket_documents.put(bucket, DocumentKind.POLICY, closing, origin=ORIGIN)
     assert explained(issued.access_key, "s3:GetObject", key) == {
@@ -88,7 +88,7 @@ def test_a_temporary_credential_is_not_called_unknown() -> None:
 
 
 def test_the_object_and_the_prefix_count_as_in_a_request(
-    issued: IssuedCredential, app: App, region: Region, regional: RegionalSide
+    issued: IssuedCredential, app: App, region: Region, regional: RegionalServices
 ) -> None:
     wanted = {"tenant_id": app.tenant_id, "region": region.name, "object_lock": False}
     bucket = buckets.create("photos-of-acme", **wanted, origin=ORIGIN, regional=regional)

@@ -7,14 +7,14 @@ import pytest
 from control.models import App, IamGroup, IamPolicy, IamRole, OpenIdProvider, Tenant
 from control.services.accounts import apps, tenants
 from control.services.iam import groups, identity_policies, managed_policies, providers, roles
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, InUse
 
 POLICY = '{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}'
 TRUST = '{"Statement": {"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}}'
 
 
-def test_all_of_it_goes_with_the_tenant(tenant: Tenant, app: App, origin: Origin) -> None:
+def test_all_of_it_goes_with_the_tenant(tenant: Tenant, app: App, origin: AuditOrigin) -> None:
     policy = managed_policies.create(tenant.pk, "p", POLICY, path="/", description="", tags={}, origin=origin)
     group = groups.create(tenant.pk, "g", path="/", origin=origin)
     given = {"path": "/", "description": "", "max_session_seconds": 3600, "tags": {}, "accountless": False}

@@ -51,7 +51,7 @@ async def test_one_that_failed_is_left_alone_for_a_while(issuer: OpenIdIssuer, m
         with pytest.raises(IssuerUnreachable, match="answered 404"):
             await keys.find(url, KEY_ID, ())
     assert issuer.asked == 1
-    monkeypatch.setattr(issuers, "FAILED_SECONDS", 0.0)
+    monkeypatch.setattr(issuers, "FAILURE_TTL_SECONDS", 0.0)
     with pytest.raises(IssuerUnreachable):
         await keys.find(url, KEY_ID, ())
     assert issuer.asked == 2
@@ -91,7 +91,7 @@ async def test_a_certificate_of_nobody_needs_its_thumbprint(tmp_path: Path) -> N
 
 
 async def test_an_issuer_that_drips_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(issuers, "WHOLE_SECONDS", 0.3)
+    monkeypatch.setattr(issuers, "TOTAL_TIMEOUT_SECONDS", 0.3)
     over = threading.Event()
 
     def drip(server: socket.socket) -> None:

@@ -6,15 +6,15 @@ from functools import partial
 
 import pytest
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.directory.lookups import DjangoDirectory
 from control.models import AdminUser, IamRole, Role
-from control.object_access.identities import identities_of, identity_named, signing_key
+from control.object_access.identities import get_identity, list_identities, signing_key
 from control.services.accounts import admin_users, apps, credentials, grants
 from control.services.accounts.credentials import IssuedCredential
-from control.services.origin import Origin
-from dataplane.access.decide import Reason, consult, decide
-from dataplane.access.policy.document import Question
+from control.services.origin import AuditOrigin
+from dataplane.access.decide import DecisionReason, decide, evaluate_policies
+from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.rules import NO_RULES
 from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.crypto.keys import KeyRing
@@ -25,20 +25,20 @@ pytestmark = pytest.mark.usefixtures("region")
 
 
 @pytest.fixture
-def person(issued: IssuedCredential, origin: Origin) -> AdminUser:
+def person(issued: IssuedCredential, origin: AuditOrigin) -> AdminUser:
     return admin_users.create("vic", password="correct-horse-battery", role=Role.READ_ONLY_VIEWER, origin=origin)
 
 
-def reason(principal: Principal, bucket: BucketRecord, action: str, name: str) -> Reason:
-    question = Question(principal, True, (name,), f"{bucket.name}/key", lambda _: None)
-    return decide(principal, action, question.resource, bucket, consult(NO_RULES, question)).reason
+def reason(principal: Principal, bucket: BucketRecord, action: str, name: str) -> DecisionReason:
+    question = PolicyRequest(principal, True, (name,), f"{bucket.name}/key", lambda _: None)
+    return decide(principal, action, question.resource, bucket, evaluate_policies(NO_RULES, question)).reason
 
 
 async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
     issued: IssuedCredential,
     key_ring: KeyRing,
-    regional: RegionalSide,
-    origin: Origin,
+    regional: RegionalServices,
+    origin: AuditOrigin,
     person: AdminUser,
 ) -> None:
     app = issued.credential.app
@@ -49,7 +49,7 @@ async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
         found = {}
         for role in (Role.READ_ONLY_VIEWER, Role.SUPER_ADMIN):
             person = await in_thread(partial(admin_users.update, person, role=role, origin=origin))
-            (identity,) = await in_thread(lambda: identities_of(app.tenant_id))
+            (identity,) = await in_thread(lambda: list_identities(app.tenant_id))
             key = signing_key(identity, person, region=regional.region, key_ring=key_ring, seconds=60)
             session = await directory.session(key.access_key, key.token)
             assert session is not None
@@ -62,18 +62,18 @@ async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
             )
     finally:
         directory.close()
-    assert found[Role.SUPER_ADMIN] == (Reason.GRANTED,) * 4
-    assert found[Role.READ_ONLY_VIEWER] == (Reason.GRANTED, *(Reason.CAPPED,) * 3)
+    assert found[Role.SUPER_ADMIN] == (DecisionReason.GRANTED,) * 4
+    assert found[Role.READ_ONLY_VIEWER] == (DecisionReason.GRANTED, *(DecisionReason.CAPPED,) * 3)
 
 
 @pytest.mark.parametrize("change", ["deleted", "disabled", "demoted"])
 async def test_a_link_ends_with_the_account_of_its_maker(
-    issued: IssuedCredential, key_ring: KeyRing, regional: RegionalSide, origin: Origin, change: str
+    issued: IssuedCredential, key_ring: KeyRing, regional: RegionalServices, origin: AuditOrigin, change: str
 ) -> None:
     tenant, now = issued.credential.app.tenant, [0.0]
     create_ann = partial(admin_users.create, "ann", password="correct-horse-battery", role=Role.TENANT_ADMIN)
     ann = await in_thread(lambda: create_ann(tenant=tenant, origin=origin))
-    (identity,) = await in_thread(lambda: identities_of(tenant.pk))
+    (identity,) = await in_thread(lambda: list_identities(tenant.pk))
     key = signing_key(identity, ann, region=regional.region, key_ring=key_ring, seconds=3600)
     changes = {
         "deleted": lambda: (admin_users.delete(ann, origin=origin), create_ann(tenant=tenant, origin=origin)),
@@ -82,7 +82,7 @@ async def test_a_link_ends_with_the_account_of_its_maker(
     }
     directory = DjangoDirectory(key_ring=key_ring, regional=regional, clock=lambda: now[0])
     try:
-        directory.hears_changes()
+        directory.on_listener_connected()
         assert await directory.session(key.access_key, key.token) is not None
         await in_thread(changes[change])
         now[0] += 1.1
@@ -92,17 +92,17 @@ async def test_a_link_ends_with_the_account_of_its_maker(
 
 
 def test_only_who_has_a_usable_credential_is_offered(
-    issued: IssuedCredential, key_ring: KeyRing, origin: Origin
+    issued: IssuedCredential, key_ring: KeyRing, origin: AuditOrigin
 ) -> None:
     tenant = issued.credential.app.tenant
     apps.create(tenant, "root", key_ring=key_ring, origin=origin)
     IamRole.objects.create(tenant=tenant, name="reader", trust_policy="{}")
-    assert [identity.value for identity in identities_of(tenant.pk)] == [
+    assert [identity.value for identity in list_identities(tenant.pk)] == [
         "app:root",
         f"app:{issued.credential.app.name}",
         "role:reader",
     ]
     credentials.set_enabled(issued.credential, enabled=False, origin=origin)
-    assert [identity.value for identity in identities_of(tenant.pk)] == ["app:root", "role:reader"]
+    assert [identity.value for identity in list_identities(tenant.pk)] == ["app:root", "role:reader"]
     with pytest.raises(NoSuchResource, match="usable credential"):
-        identity_named(tenant.pk, f"app:{issued.credential.app.name}")
+        get_identity(tenant.pk, f"app:{issued.credential.app.name}")

@@ -9,9 +9,9 @@ from django.db import connections
 
 from control.models import AdminUser, App, AuditEntry, Credential, Node, Region, Role, Store, Tenant
 from control.services.accounts import apps, tenants
-from control.services.accounts.credentials import open_secret
-from control.services.origin import Origin
-from control.services.provisioning import FirstSecrets, Provisioned, new_first_secrets, provision_defaults
+from control.services.accounts.credentials import decrypt_secret
+from control.services.origin import AuditOrigin
+from control.services.provisioning import InitialSecrets, ProvisioningResult, new_initial_secrets, provision_defaults
 from control.services.topology import regions
 from control.services.topology.nodes import STORE_NUMBER_LIMIT, register_node, register_store, stores_of
 from dataplane.contracts.values import StoreRecord
@@ -21,11 +21,13 @@ from dataplane.errors import InvalidArgument, NoSuchResource, QuotaExceeded
 pytestmark = pytest.mark.usefixtures("control_databases")
 
 
-def provision(key_ring: KeyRing, origin: Origin, first_secrets: FirstSecrets | None = None) -> Provisioned:
+def provision(
+    key_ring: KeyRing, origin: AuditOrigin, first_secrets: InitialSecrets | None = None
+) -> ProvisioningResult:
     return provision_defaults(region="us-east-1", key_ring=key_ring, origin=origin, first_secrets=first_secrets)
 
 
-def test_a_first_start_makes_everything_needed_and_tells_the_secrets(key_ring: KeyRing, origin: Origin) -> None:
+def test_a_first_start_makes_everything_needed_and_tells_the_secrets(key_ring: KeyRing, origin: AuditOrigin) -> None:
     made = provision(key_ring, origin)
     assert made.region_created
     assert Region.objects.get().name == "us-east-1"
@@ -34,7 +36,7 @@ def test_a_first_start_makes_everything_needed_and_tells_the_secrets(key_ring: K
     assert [(grant.action, grant.resource) for grant in app.grants.all()] == [("*", "*")]
     row = Credential.objects.get()
     assert row.access_key == made.client_id
-    assert open_secret(row, key_ring=key_ring) == made.client_secret
+    assert decrypt_secret(row, key_ring=key_ring) == made.client_secret
     user = AdminUser.objects.get()
     assert (user.username, user.role, user.is_superuser, user.is_staff) == ("admin", "SuperAdmin", True, True)
     assert made.admin_password is not None
@@ -43,22 +45,22 @@ def test_a_first_start_makes_everything_needed_and_tells_the_secrets(key_ring: K
     assert made.admin_password not in repr(made)
 
 
-def test_a_second_start_changes_nothing_and_tells_nothing(key_ring: KeyRing, origin: Origin) -> None:
+def test_a_second_start_changes_nothing_and_tells_nothing(key_ring: KeyRing, origin: AuditOrigin) -> None:
     provision(key_ring, origin)
     count = AuditEntry.objects.count()
-    assert provision(key_ring, origin) == Provisioned(False, None, None, None, None)
+    assert provision(key_ring, origin) == ProvisioningResult(False, None, None, None, None)
     assert AuditEntry.objects.count() == count
 
 
-def test_secrets_that_are_on_disk_already_are_used(key_ring: KeyRing, origin: Origin) -> None:
-    first_secrets = new_first_secrets()
+def test_secrets_that_are_on_disk_already_are_used(key_ring: KeyRing, origin: AuditOrigin) -> None:
+    first_secrets = new_initial_secrets()
     made = provision(key_ring, origin, first_secrets)
     assert made.client_id == first_secrets.client_id
-    assert open_secret(Credential.objects.get(), key_ring=key_ring) == first_secrets.client_secret
+    assert decrypt_secret(Credential.objects.get(), key_ring=key_ring) == first_secrets.client_secret
     assert AdminUser.objects.get().check_password(first_secrets.admin_password)
 
 
-def test_deleted_defaults_do_not_come_back(key_ring: KeyRing, origin: Origin) -> None:
+def test_deleted_defaults_do_not_come_back(key_ring: KeyRing, origin: AuditOrigin) -> None:
     provision(key_ring, origin)
     tenants.create("acme", origin=origin)
     apps.delete(App.objects.get(), origin=origin)
@@ -67,8 +69,8 @@ def test_deleted_defaults_do_not_come_back(key_ring: KeyRing, origin: Origin) ->
     assert not App.objects.exists()
 
 
-def test_nodes_that_start_together_provision_once(key_ring: KeyRing, origin: Origin) -> None:
-    def start(_: int) -> Provisioned:
+def test_nodes_that_start_together_provision_once(key_ring: KeyRing, origin: AuditOrigin) -> None:
+    def start(_: int) -> ProvisioningResult:
         try:
             return provision(key_ring, origin)
         finally:
@@ -80,7 +82,7 @@ def test_nodes_that_start_together_provision_once(key_ring: KeyRing, origin: Ori
     assert Credential.objects.count() == AdminUser.objects.count() == Tenant.objects.count() == 1
 
 
-def test_a_node_registers_and_says_what_changed(region: Region, origin: Origin) -> None:
+def test_a_node_registers_and_says_what_changed(region: Region, origin: AuditOrigin) -> None:
     node = register_node("node-1", region=region.name, origin=origin, cell="rack-1", hostname="a", version="0.1.0")
     assert (node.cell.name if node.cell else None) == "rack-1"
     count = AuditEntry.objects.count()
@@ -96,7 +98,7 @@ def test_a_node_registers_and_says_what_changed(region: Region, origin: Origin) 
     assert Node.objects.count() == 1
 
 
-def test_a_node_stays_in_its_region(region: Region, origin: Origin) -> None:
+def test_a_node_stays_in_its_region(region: Region, origin: AuditOrigin) -> None:
     register_node("node-1", region=region.name, origin=origin)
     regions.create("eu-west-1", origin=origin)
     with pytest.raises(InvalidArgument, match="cannot change its region"):
@@ -105,7 +107,7 @@ def test_a_node_stays_in_its_region(region: Region, origin: Origin) -> None:
         register_node("node-1", region="ap-south-1", origin=origin)
 
 
-def test_a_store_keeps_its_number_also_on_another_node(region: Region, origin: Origin) -> None:
+def test_a_store_keeps_its_number_also_on_another_node(region: Region, origin: AuditOrigin) -> None:
     first = register_node("node-1", region=region.name, origin=origin)
     second = register_node("node-2", region=region.name, origin=origin)
     assert register_store("store-a", node=first, origin=origin, capacity_bytes=2**41) == 1
@@ -118,7 +120,7 @@ def test_a_store_keeps_its_number_also_on_another_node(region: Region, origin: O
     ]
 
 
-def test_store_numbers_count_within_a_region_and_are_never_used_twice(region: Region, origin: Origin) -> None:
+def test_store_numbers_count_within_a_region_and_are_never_used_twice(region: Region, origin: AuditOrigin) -> None:
     regions.create("eu-west-1", origin=origin)
     here = register_node("node-1", region=region.name, origin=origin)
     there = register_node("node-2", region="eu-west-1", origin=origin)
@@ -134,7 +136,7 @@ def test_store_numbers_count_within_a_region_and_are_never_used_twice(region: Re
         register_store("store-e", node=here, origin=origin)
 
 
-def test_stores_that_register_together_get_numbers_of_their_own(region: Region, origin: Origin) -> None:
+def test_stores_that_register_together_get_numbers_of_their_own(region: Region, origin: AuditOrigin) -> None:
     node = register_node("node-1", region=region.name, origin=origin)
 
     def register(number: int) -> int:

@@ -14,16 +14,16 @@ from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from control import deployment
-from control.deployment import Deployment, RegionalSide
+from control.deployment import Deployment, RegionalServices
 from control.directory.subscriptions import open_remote, remote_ids
 from control.models import AuditEntry, Remote, Tenant
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import TaskRow
-from dataplane.tasks.registry import Postponed
+from dataplane.tasks.registry import TaskPostponed
 
 
 @pytest.fixture(autouse=True)
-def installed(key_ring: KeyRing, regional: RegionalSide, tenant: Tenant) -> Iterator[None]:
+def installed(key_ring: KeyRing, regional: RegionalServices, tenant: Tenant) -> Iterator[None]:
     deployment.install(Deployment(key_ring, regional))
     yield
     deployment.install(None)
@@ -62,7 +62,7 @@ def test_a_paused_remote_holds_its_tasks_until_it_is_resumed(key_ring: KeyRing, 
     secret.write_text("s3cr3t")
     run("create", *named, "--url", "https://s3.example.com", "--access-key", "AK", "--secret-key-file", str(secret))
     assert run("pause", *named)["paused"] is True
-    with pytest.raises(Postponed, match="anvil admin remotes resume offsite --tenant-name acme") as postponed:
+    with pytest.raises(TaskPostponed, match="anvil admin remotes resume offsite --tenant-name acme") as postponed:
         open_remote(tenant.pk, "offsite", key_ring)
     later = timezone.now() + timedelta(hours=1)
     for reason in (str(postponed.value), "another reason"):

@@ -17,7 +17,7 @@ import psycopg
 import pytest
 from django.db import connections
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.directory import invalidation
 from control.directory.invalidation import InvalidationListener
 from control.directory.lookups import DjangoDirectory
@@ -25,7 +25,7 @@ from control.models import Region
 from control.services.accounts import apps, credentials, tenants
 from control.services.accounts import grants as accounts_grants
 from control.services.accounts.credentials import IssuedCredential
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from tests.support.postgres import Databases
 from tests.support.programs.pgbouncer import pgbouncer
@@ -41,7 +41,7 @@ FORGETS_SECONDS = 15.0
 class LocalWorker:
     """A directory and its listener in the test's own process."""
 
-    def __init__(self, url: str, key_ring: KeyRing, regional: RegionalSide) -> None:
+    def __init__(self, url: str, key_ring: KeyRing, regional: RegionalServices) -> None:
         self.directory = DjangoDirectory(key_ring=key_ring, regional=regional)
         self.listener = InvalidationListener(url, self.directory)
         self.task = asyncio.create_task(self.listener.run())
@@ -107,7 +107,7 @@ Workers = tuple[LocalWorker, RemoteWorker]
 
 @pytest.fixture
 async def workers(
-    control_databases: Databases, region: Region, key_ring: KeyRing, regional: RegionalSide
+    control_databases: Databases, region: Region, key_ring: KeyRing, regional: RegionalServices
 ) -> AsyncIterator[Workers]:
     remote = await RemoteWorker.start(control_databases, (b"1" * 32).hex())
     local = LocalWorker(control_databases.global_url, key_ring, regional)
@@ -151,7 +151,7 @@ async def kept_answer(worker: LocalWorker | RemoteWorker, access_key: str) -> di
 
 
 async def test_every_revocation_reaches_both_workers_within_a_second(
-    workers: Workers, issued: IssuedCredential, key_ring: KeyRing, origin: Origin
+    workers: Workers, issued: IssuedCredential, key_ring: KeyRing, origin: AuditOrigin
 ) -> None:
     app, row, key = issued.credential.app, issued.credential, issued.access_key
     changes: list[tuple[Callable[[], object], dict[str, Any]]] = [
@@ -186,7 +186,7 @@ async def test_every_revocation_reaches_both_workers_within_a_second(
 
 
 async def test_a_worker_that_hears_nothing_still_forgets_within_about_a_second_and_recovers(
-    workers: Workers, control_databases: Databases, issued: IssuedCredential, origin: Origin
+    workers: Workers, control_databases: Databases, issued: IssuedCredential, origin: AuditOrigin
 ) -> None:
     """Its listening connection is cut and kept from coming back; then it may come back."""
     local, _ = workers
@@ -220,10 +220,10 @@ class Recorder:
     def forget(self, kind: str, key: str) -> None:
         self.heard.append(f"{kind}:{key}")
 
-    def hears_changes(self) -> None:
+    def on_listener_connected(self) -> None:
         self.heard.append("changes")
 
-    def hears_nothing(self) -> None:
+    def on_listener_disconnected(self) -> None:
         self.heard.append("nothing")
 
 
@@ -260,7 +260,7 @@ async def test_a_pooler_that_passes_no_notices_on_is_not_believed(
 ) -> None:
     """A PgBouncer that pools by transaction accepts LISTEN all the same."""
     monkeypatch.setattr(invalidation, "PROBE_TIMEOUT_SECONDS", 0.1)
-    monkeypatch.setattr(invalidation, "DEAF_RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(invalidation, "PROBE_RETRY_SECONDS", 0.01)
     with pgbouncer(tmp_path, control_databases.global_url) as through:
         url, recorder = through(control_databases.global_url), Recorder()
         async with listening_for(recorder, url, 0.01):

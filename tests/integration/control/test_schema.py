@@ -13,7 +13,7 @@ from django.db import DataError, IntegrityError, connection, models
 import control.models
 from control.models import Bucket, BucketDocument, OutboxEntry, OutboxKind, Region, Store, Tenant
 from control.services.buckets import bucket_documents
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology.nodes import register_node
 from dataplane.access.acl import Ownership
 from dataplane.contracts.values import DocumentKind
@@ -59,7 +59,7 @@ def test_buckets_from_before_acls_keep_what_was_in_force(region: Region, tenant:
     assert bucket_documents.get(chosen.pk, DocumentKind.OWNERSHIP) == Ownership.WRITER
 
 
-def test_postgresql_itself_refuses_what_may_not_be(region: Region, tenant: Tenant, origin: Origin) -> None:
+def test_postgresql_itself_refuses_what_may_not_be(region: Region, tenant: Tenant, origin: AuditOrigin) -> None:
     node = register_node("node-1", region=region.name, origin=origin)
     Bucket.objects.create(name="photos", tenant=tenant, region=region)
     refused: list[tuple[str, Callable[[], object]]] = [
@@ -110,6 +110,6 @@ def test_the_regional_half_is_reachable_by_no_foreign_key() -> None:
                     assert field.related_model._meta.app_label != "metadata"
 
 
-def test_creation_times_come_from_the_database(origin: Origin) -> None:
+def test_creation_times_come_from_the_database(origin: AuditOrigin) -> None:
     region = Region.objects.create(name="eu-west-1")
     assert region.created_at.tzinfo is not None

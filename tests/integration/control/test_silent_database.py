@@ -16,7 +16,7 @@ from anvil_site.databases.database_urls import django_database
 from control.directory.lookups import DjangoDirectory
 from control.models import Region
 from control.services.accounts.credentials import IssuedCredential
-from control.services.buckets.bucket_phases import RegionalSide
+from control.services.buckets.bucket_phases import RegionalServices
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database import timeout_connection
@@ -47,10 +47,10 @@ async def test_credentials_are_found_again(
     credential: IssuedCredential,
     relay: SilentRelay,
     key_ring: KeyRing,
-    regional: RegionalSide,
+    regional: RegionalServices,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(timeout_connection, "SILENT_SECONDS", 0.5)
+    monkeypatch.setattr(timeout_connection, "RESPONSE_TIMEOUT_SECONDS", 0.5)
     directory = DjangoDirectory(key_ring=key_ring, regional=regional)
     try:
         await asyncio.gather(*(directory.credential(f"unknown{number}") for number in range(4 * THREADS)))
@@ -69,7 +69,7 @@ async def test_a_restart_of_the_database_is_not_told_to_who_looks_up(
     credential: IssuedCredential,
     relay: SilentRelay,
     key_ring: KeyRing,
-    regional: RegionalSide,
+    regional: RegionalServices,
 ) -> None:
     directory = DjangoDirectory(key_ring=key_ring, regional=regional)
     try:

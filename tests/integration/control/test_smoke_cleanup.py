@@ -7,17 +7,17 @@ from collections.abc import Iterator
 import pytest
 from django.utils import timezone
 
-from anvil_site.smoke.context import LEFT_BEHIND, ORIGIN, remove_all
+from anvil_site.smoke.context import ORIGIN, STALE_AFTER, remove_all
 from control import deployment
-from control.deployment import Deployment, RegionalSide
+from control.deployment import Deployment, RegionalServices
 from control.models import Tenant
 from control.services.accounts import tenants
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 
 
 @pytest.fixture(autouse=True)
-def installed(key_ring: KeyRing, regional: RegionalSide, tenant: Tenant) -> Iterator[None]:
+def installed(key_ring: KeyRing, regional: RegionalServices, tenant: Tenant) -> Iterator[None]:
     deployment.install(Deployment(key_ring, regional))
     yield
     deployment.install(None)
@@ -25,6 +25,6 @@ def installed(key_ring: KeyRing, regional: RegionalSide, tenant: Tenant) -> Iter
 
 def test_a_customer_with_a_similar_name_stays() -> None:
     tenants.create("smoke-0123456789ab", origin=ORIGIN)
-    tenants.create("smoke-detectors", origin=Origin("user:alice"))
-    Tenant.objects.update(created_at=timezone.now() - 2 * LEFT_BEHIND)
+    tenants.create("smoke-detectors", origin=AuditOrigin("user:alice"))
+    Tenant.objects.update(created_at=timezone.now() - 2 * STALE_AFTER)
     assert remove_all("", "us-east-1", "smoke-of-this-run") == ["smoke-0123456789ab"]

@@ -12,7 +12,7 @@ from django.core.management import call_command, load_command_class
 from django.db import connections
 
 from control.models import AuditEntry
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.repair import tasks
 from dataplane.errors import InvalidArgument, NoSuchResource, OperationAborted
 from dataplane.metadata.models import LeaseRow, TaskRow
@@ -41,17 +41,17 @@ def audited() -> list[tuple[str, str]]:
     return list(AuditEntry.objects.order_by("pk").values_list("action", "target"))
 
 
-def test_a_dead_task_lives_again_with_all_its_tries(origin: Origin) -> None:
+def test_a_dead_task_lives_again_with_all_its_tries(origin: AuditOrigin) -> None:
     row = dead(key="x")
     again = tasks.requeue(row.pk, origin=origin)
     assert (again.pk, again.dead, again.last_error, again.attempts - again.forgiven) == (row.pk, False, None, 0)
-    assert tasks.state_of(again) == tasks.State.PENDING
+    assert tasks.state_of(again) == tasks.TaskDisplayState.PENDING
     entry = AuditEntry.objects.get()
     assert (entry.action, entry.target, entry.actor) == ("task.requeue", f"Probe/{row.pk}", "user:alice")
     assert entry.before["last_error"] == "RuntimeError: broken"
 
 
-def test_one_that_was_enqueued_again_takes_on_what_the_dead_one_knew(origin: Origin) -> None:
+def test_one_that_was_enqueued_again_takes_on_what_the_dead_one_knew(origin: AuditOrigin) -> None:
     first, second = (dead(key="x", payload={"shards": {name: "owed"}}, priority=1) for name in "12")
     living = task(key="x", payload={"shards": {"3": "corrupt"}}, priority=2)
     assert tasks.requeue(first.pk, origin=origin).pk == living.pk
@@ -61,15 +61,15 @@ def test_one_that_was_enqueued_again_takes_on_what_the_dead_one_knew(origin: Ori
     assert (row.priority, row.changed) == (1, 2)
 
 
-def test_one_that_waits_is_due_at_once(origin: Origin) -> None:
+def test_one_that_waits_is_due_at_once(origin: AuditOrigin) -> None:
     row = task(attempts=3, last_error="broken")
     TaskRow.objects.filter(pk=row.pk).update(due="2100-01-01T00:00:00Z")
     row.refresh_from_db()
-    assert tasks.state_of(row) == tasks.State.WAITING
-    assert tasks.state_of(tasks.requeue(row.pk, origin=origin)) == tasks.State.PENDING
+    assert tasks.state_of(row) == tasks.TaskDisplayState.WAITING
+    assert tasks.state_of(tasks.requeue(row.pk, origin=origin)) == tasks.TaskDisplayState.PENDING
 
 
-def test_what_runs_and_what_is_not_there_is_left_alone(origin: Origin) -> None:
+def test_what_runs_and_what_is_not_there_is_left_alone(origin: AuditOrigin) -> None:
     row = running()
     with pytest.raises(OperationAborted, match="it is running"):
         tasks.requeue(row.pk, origin=origin)
@@ -85,8 +85,8 @@ def test_what_runs_and_what_is_not_there_is_left_alone(origin: Origin) -> None:
     assert audited() == [("task.discard", f"Probe/{row.pk}")]
 
 
-def test_all_dead_ones_of_a_kind_at_once(origin: Origin, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tasks, "ROWS_AT_ONCE", 2)
+def test_all_dead_ones_of_a_kind_at_once(origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tasks, "BATCH_SIZE", 2)
     for number in range(5):
         dead(key=str(number % 2))
     other, waiting = dead("Other"), task()
@@ -101,7 +101,7 @@ def test_all_dead_ones_of_a_kind_at_once(origin: Origin, monkeypatch: pytest.Mon
     assert audited() == [("task.requeue_kind", "Probe"), ("task.discard_kind", "Other")]
 
 
-def test_what_waits_after_a_failure_is_tried_with_the_dead_where_that_is_asked(origin: Origin) -> None:
+def test_what_waits_after_a_failure_is_tried_with_the_dead_where_that_is_asked(origin: AuditOrigin) -> None:
     """A receiver is back after a night: nobody waits another hour for its messages."""
     failed, put_off = task(attempts=3, last_error="RuntimeError: broken"), task()
     TaskRow.objects.update(due="2100-01-01T00:00:00Z")
@@ -110,11 +110,11 @@ def test_what_waits_after_a_failure_is_tried_with_the_dead_where_that_is_asked(o
     output = io.StringIO()
     call_command("tasks_requeue", "--kind", "Probe", "--waiting", "--format", "json", stdout=output)
     assert json.loads(output.getvalue())["requeued"] == 1
-    assert tasks.state_of(tasks.task_numbered(failed.pk)) is tasks.State.PENDING
-    assert tasks.state_of(tasks.task_numbered(put_off.pk)) is tasks.State.WAITING
+    assert tasks.state_of(tasks.get_task(failed.pk)) is tasks.TaskDisplayState.PENDING
+    assert tasks.state_of(tasks.get_task(put_off.pk)) is tasks.TaskDisplayState.WAITING
 
 
-def test_two_operators_and_a_program_at_once(control_databases: Databases, origin: Origin) -> None:
+def test_two_operators_and_a_program_at_once(control_databases: Databases, origin: AuditOrigin) -> None:
     """Requeued by two while it is enqueued by a third: one task is left, and nobody fails."""
 
     def requeued(task_id: int) -> int | None:
@@ -144,15 +144,15 @@ def test_two_operators_and_a_program_at_once(control_databases: Databases, origi
             assert not left.dead
 
 
-def test_states_are_told_apart(origin: Origin) -> None:
+def test_states_are_told_apart(origin: AuditOrigin) -> None:
     made = {"pending": task(), "running": running(), "dead": dead(), "waiting": task()}
     TaskRow.objects.filter(pk=made["waiting"].pk).update(due="2100-01-01T00:00:00Z")
     for state, row in made.items():
-        assert [found.pk for found in tasks.tasks_in(state)] == [row.pk]
+        assert [found.pk for found in tasks.list_tasks(state)] == [row.pk]
         row.refresh_from_db()
         assert tasks.state_of(row) == state
     with pytest.raises(InvalidArgument):
-        tasks.tasks_in("lost")
+        tasks.list_tasks("lost")
 
 
 def run_json(command: str, *arguments: str) -> Any:

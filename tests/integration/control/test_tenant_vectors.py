@@ -9,29 +9,31 @@ from django.db import connections
 from anvil_site.node.features.tenant_vectors import tenant_vectors_job
 from control.models import Tenant
 from control.services.accounts import tenants
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.search.vectors.bucket_rows import BucketRows
+from dataplane.search.vectors.bucket_rows import VectorBucketRows
 from dataplane.search.vectors.upkeep import VectorUpkeep
-from dataplane.search.vectors.values import IndexDefinition, Metric, Mode
+from dataplane.search.vectors.values import DistanceMetric, VectorIndexDefinition, VectorIndexMode
 from tests.support.postgres import Databases
 
 UNKNOWN = 1_000_000
 """The number of a tenant that the global database has never had: a backup of it may have been restored."""
 
 
-def delete(tenant: Tenant, origin: Origin) -> None:
+def delete(tenant: Tenant, origin: AuditOrigin) -> None:
     tenants.delete(tenant, origin=origin)
     connections.close_all()  # of this thread
 
 
-async def test_vectors_go_with_their_tenant(control_databases: Databases, tenant: Tenant, origin: Origin) -> None:
+async def test_vectors_go_with_their_tenant(control_databases: Databases, tenant: Tenant, origin: AuditOrigin) -> None:
     pool = MetadataPool(control_databases.regional_url, size=2)
     await pool.open()
-    buckets = BucketRows(pool)
+    buckets = VectorBucketRows(pool)
     for number in (tenant.pk, UNKNOWN):
         bucket = await buckets.add_bucket(number, "media", {})
-        await buckets.add_index(bucket, IndexDefinition("texts", 3, Metric.COSINE, Mode.CLASSIC))
+        await buckets.add_index(
+            bucket, VectorIndexDefinition("texts", 3, DistanceMetric.COSINE, VectorIndexMode.CLASSIC)
+        )
     try:
         with tenant_vectors_job(pool) as job:
             await job.run()

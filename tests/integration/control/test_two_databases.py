@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.models import Bucket, Region, Tenant
 from control.services.buckets import bucket_phases, buckets
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import Versioning
 from dataplane.errors import BucketNotEmpty, OperationAborted
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
@@ -15,18 +15,18 @@ from dataplane.metadata.models import BucketStateRow, ObjectVersionRow, TaskRow,
 
 
 @pytest.fixture
-def regional() -> RegionalSide:
-    return RegionalSide("us-east-1", RegionalBucketStates())
+def regional() -> RegionalServices:
+    return RegionalServices("us-east-1", RegionalBucketStates())
 
 
-def create(tenant: Tenant, regional: RegionalSide, origin: Origin, *, object_lock: bool = False) -> Bucket:
+def create(tenant: Tenant, regional: RegionalServices, origin: AuditOrigin, *, object_lock: bool = False) -> Bucket:
     return buckets.create(
         "photos", tenant_id=tenant.pk, region="us-east-1", object_lock=object_lock, origin=origin, regional=regional
     )
 
 
 @pytest.mark.usefixtures("region")
-def test_a_bucket_lives_and_dies_in_both(tenant: Tenant, regional: RegionalSide, origin: Origin) -> None:
+def test_a_bucket_lives_and_dies_in_both(tenant: Tenant, regional: RegionalServices, origin: AuditOrigin) -> None:
     bucket = create(tenant, regional, origin, object_lock=True)
     state = BucketStateRow.objects.get()
     assert (state.bucket_id, state.versioning, state.object_lock, state.deleted) == (
@@ -54,7 +54,7 @@ def test_a_bucket_lives_and_dies_in_both(tenant: Tenant, regional: RegionalSide,
 
 
 def test_a_creation_overtaken_by_a_deletion_leaves_nothing_writable(
-    region: Region, tenant: Tenant, regional: RegionalSide, origin: Origin
+    region: Region, tenant: Tenant, regional: RegionalServices, origin: AuditOrigin
 ) -> None:
     half_made = bucket_phases.claim("photos", tenant_id=tenant.pk, region=region.name, object_lock=False, origin=origin)
     buckets.delete(half_made, origin=origin, regional=regional)

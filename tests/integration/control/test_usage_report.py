@@ -8,10 +8,10 @@ from pathlib import Path
 import psycopg
 
 from anvil_site.node.features.usage_report import UsageReport
-from anvil_site.observability.usage_table import BucketFigures, TenantFigures, UsageTable, read_table
+from anvil_site.observability.usage_table import BucketUsageEntry, TenantUsageEntry, UsageTable, read_table
 from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services.accounts import tenants
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import regions
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.usage_rows import UsageRows
@@ -24,7 +24,7 @@ def report(databases: Databases, directory: Path) -> UsageTable:
         pool = MetadataPool(databases.regional_url, size=2)
         await pool.open()
         try:
-            await UsageReport(UsageRows(pool), REGION, directory, buckets_at_once=2).run()
+            await UsageReport(UsageRows(pool), REGION, directory, page_size=2).run()
         finally:
             await pool.close()
 
@@ -40,7 +40,7 @@ def hold(databases: Databases, bucket: Bucket, versions: int, size: int) -> None
 
 
 def test_buckets_of_the_region_stand_in_the_table_with_what_they_hold(
-    control_databases: Databases, region: Region, tenant: Tenant, origin: Origin, tmp_path: Path
+    control_databases: Databases, region: Region, tenant: Tenant, origin: AuditOrigin, tmp_path: Path
 ) -> None:
     globex = tenants.create("globex", origin=origin)
     abroad = regions.create("mars", origin=origin)
@@ -56,12 +56,12 @@ def test_buckets_of_the_region_stand_in_the_table_with_what_they_hold(
     hold(control_databases, made("unborn", tenant, state=BucketPhase.CREATING), 9, 9)
     assert report(control_databases, tmp_path) == UsageTable(
         [
-            BucketFigures("acme", "films", 5000, 1),
-            BucketFigures("acme", "photos", 300, 3),
-            BucketFigures("globex", "letters", 20, 2),
-            BucketFigures("globex", "empty", 0, 0),
+            BucketUsageEntry("acme", "films", 5000, 1),
+            BucketUsageEntry("acme", "photos", 300, 3),
+            BucketUsageEntry("globex", "letters", 20, 2),
+            BucketUsageEntry("globex", "empty", 0, 0),
         ],
-        [TenantFigures("acme", 5300), TenantFigures("globex", 20)],
+        [TenantUsageEntry("acme", 5300), TenantUsageEntry("globex", 20)],
     )
 
     Bucket.objects.filter(tenant=tenant).delete()

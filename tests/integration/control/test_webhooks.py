@@ -11,12 +11,12 @@ import pytest
 from django.core.management import call_command
 
 from control import deployment
-from control.deployment import Deployment, RegionalSide
+from control.deployment import Deployment, RegionalServices
 from control.directory.subscriptions import bucket_ids_with, open_webhook, subscribed_buckets
 from control.models import AuditEntry, Tenant, Webhook
 from control.services.accounts import tenants, webhooks
 from control.services.buckets import bucket_documents, buckets
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument
@@ -25,7 +25,7 @@ URL = "https://example.com/events"
 
 
 @pytest.fixture(autouse=True)
-def installed(key_ring: KeyRing, regional: RegionalSide, tenant: Tenant) -> Iterator[None]:
+def installed(key_ring: KeyRing, regional: RegionalServices, tenant: Tenant) -> Iterator[None]:
     deployment.install(Deployment(key_ring, regional))
     yield
     deployment.install(None)
@@ -76,13 +76,13 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing) -> None:
         ("http://example.com/" + "a" * 2000, "2000 characters"),
     ],
 )
-def test_urls_that_cannot_be(tenant: Tenant, key_ring: KeyRing, origin: Origin, url: str, reason: str) -> None:
+def test_urls_that_cannot_be(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, url: str, reason: str) -> None:
     with pytest.raises(InvalidArgument, match=reason):
         webhooks.create(tenant, "hook", url, key_ring=key_ring, origin=origin)
     assert not Webhook.objects.exists()
 
 
-def test_names_are_a_tenants_own(tenant: Tenant, key_ring: KeyRing, origin: Origin) -> None:
+def test_names_are_a_tenants_own(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
     webhooks.create(tenant, "hook", URL, key_ring=key_ring, origin=origin)
     with pytest.raises(AlreadyExists):
         webhooks.create(tenant, "hook", URL, key_ring=key_ring, origin=origin)
@@ -94,7 +94,7 @@ def test_names_are_a_tenants_own(tenant: Tenant, key_ring: KeyRing, origin: Orig
 
 @pytest.mark.usefixtures("region")
 def test_subscribed_buckets_come_with_their_tenants_webhooks(
-    tenant: Tenant, key_ring: KeyRing, origin: Origin, regional: RegionalSide
+    tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, regional: RegionalServices
 ) -> None:
     hook = webhooks.create(tenant, "hook", URL, key_ring=key_ring, origin=origin).webhook
     off = webhooks.create(tenant, "off", URL, key_ring=key_ring, origin=origin).webhook

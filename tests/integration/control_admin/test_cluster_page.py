@@ -30,7 +30,9 @@ def nodes(installed: object) -> None:
     for number in range(1, 6):
         node = register_node(f"node-{number}", region="us-east-1", origin=ORIGIN, hostname=f"anvil{number}")
         register_store(f"store-{number}", node=node, origin=ORIGIN)
-    stores.seen(dict.fromkeys(range(1, 6), StoreSpace(80 << 30, 20 << 30, device=1)), region="us-east-1", machine="m")
+    stores.record_heartbeat(
+        dict.fromkeys(range(1, 6), StoreSpace(80 << 30, 20 << 30, device=1)), region="us-east-1", machine="m"
+    )
 
 
 def after(client: Client, url: str, **given: str) -> str:
@@ -77,7 +79,7 @@ def test_what_stops_or_moves_everything_is_asked_before(client: Client, url: str
 def test_degraded_objects_and_full_stores_are_seen_at_once(client: Client, url: str) -> None:
     for size in (1 << 20, 2 << 20):
         BlobRow.objects.create(id=uuid4(), size=size, segment_bytes=1 << 20, k=2, m=1, stores=[1, 2, 3])
-    shard_counts.look()
+    shard_counts.refresh()
     Store.objects.filter(number=1).update(last_seen_at=datetime.now(UTC) - timedelta(hours=1))
     Store.objects.filter(number=5).update(free_bytes=1 << 20)
     shown = client.get(url).content.decode()

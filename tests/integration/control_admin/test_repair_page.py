@@ -133,6 +133,6 @@ def test_a_database_that_is_away_is_said(client: Client, url: str, monkeypatch: 
         raise OperationalError("it does not answer")
 
     monkeypatch.setattr(repair_status, "status", away)
-    monkeypatch.setattr(repair_status, "glance", away)
+    monkeypatch.setattr(repair_status, "summarize", away)
     assert "regional database is unreachable" in text_of(client, url)
     assert "regional database is unreachable" in text_of(client, reverse("admin:index"))

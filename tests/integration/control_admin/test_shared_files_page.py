@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from django.test import Client
 from django.urls import reverse
 
-from anvil.personaldb.format.entries import GENESIS, Kind, Statement, sha256
+from anvil.personaldb.format.entries import GENESIS, EntryKind, EntryStatement, sha256
 from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
@@ -20,7 +20,9 @@ def test_who_changed_a_file_last(viewer_client: Client) -> None:
         bucket_id=7, name="notes", uid=uuid.uuid4(), head_index=2, head_hash=GENESIS, tables={}
     )
     for index, author in ((1, "app:acme/laptop"), (2, "app:acme/<phone>")):
-        text = Statement(str(group.uid), index, GENESIS, Kind.CHANGESET, GENESIS, 9, author, 10**15, "k").text()
+        text = EntryStatement(
+            str(group.uid), index, GENESIS, EntryKind.CHANGESET, GENESIS, 9, author, 10**15, "k"
+        ).text()
         PersonalDbEntryRow.objects.create(group_id=group.pk, index=index, statement=text, signature=b"", payload=b"")
     listing = viewer_client.get(reverse("admin:metadata_personaldbgrouprow_changelist")).content.decode()
     assert "7/notes" in listing
@@ -34,7 +36,9 @@ def test_the_chain_is_checked(viewer_client: Client, monkeypatch: pytest.MonkeyP
     PersonalDbKeyRow.objects.create(name="k", public_key=key.public_key().public_bytes_raw(), sealed_key=b"")
     group = PersonalDbGroupRow.objects.create(bucket_id=7, name="notes", uid=uuid.uuid4(), head_index=3, tables={})
     for index in (1, 2, 3):
-        text = Statement(str(group.uid), index, previous, Kind.CHANGESET, sha256(b"x"), 1, "ann", 10**15, "k").text()
+        text = EntryStatement(
+            str(group.uid), index, previous, EntryKind.CHANGESET, sha256(b"x"), 1, "ann", 10**15, "k"
+        ).text()
         signature, previous = key.sign(text.encode()), sha256(text)
         PersonalDbEntryRow.objects.create(
             group_id=group.pk, index=index, statement=text, signature=signature, payload=b"x"

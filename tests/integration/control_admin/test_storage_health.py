@@ -14,7 +14,7 @@ from django.urls import reverse
 from rest_framework.test import APIClient
 
 from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from control import deployment
 from control.models import AdminUser
 from control.services.topology import store_faults, stores
@@ -35,20 +35,20 @@ MIRRORED = DatabaseStatus("/d1", 1, (MirrorStatus("/d2", "current", 5 << 20),), 
 
 
 def see(*numbers: int) -> None:
-    stores.seen(dict.fromkeys(numbers, StoreSpace(80 << 30, 20 << 30)), region=REGION)
+    stores.record_heartbeat(dict.fromkeys(numbers, StoreSpace(80 << 30, 20 << 30)), region=REGION)
 
 
 @pytest.fixture(autouse=True)
-def layout(installed: object, tmp_path: Path) -> Layout:
+def layout(installed: object, tmp_path: Path) -> StorageLayout:
     """One healthy node with three stores, whose supervisor has published nothing yet."""
     node = register_node("n", region=REGION, origin=ORIGIN, hostname="anvil1")
     for store in PROBED:
         register_store(store.id, node=node, origin=ORIGIN)
     see(1, 2, 3)
     store_faults.record("n", PROBED, {})
-    made = Layout(tmp_path)
+    made = StorageLayout(tmp_path)
     made.run.mkdir()
-    deployment.install(replace(deployment.installed(), database=lambda: read_database_status(made)))
+    deployment.install(replace(deployment.get_deployment(), database=lambda: read_database_status(made)))
     return made
 
 
@@ -112,7 +112,7 @@ def test_a_fault_survives_a_restart_until_a_node_without_reports_sees_the_store(
 
 
 def test_mirrors_are_shown_and_only_their_problems_are_troubles(
-    client: Client, rest: APIClient, layout: Layout
+    client: Client, rest: APIClient, layout: StorageLayout
 ) -> None:
     assert rest.get("/api/v1/cluster/").json()["database"] is None
     assert "Embedded database" not in page(client, "index")

@@ -31,7 +31,7 @@ from control.models import (
     Tenant,
     Webhook,
 )
-from control.object_access.port import StoreAccess, StoreReply, StoreRequest, StoreSilent
+from control.object_access.port import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
 from control.services.accounts import apps, encryption_keys, grants, remotes, tenants, webhooks
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
@@ -100,8 +100,8 @@ def fill(name: str, installed: Deployment) -> IssuedCredential:
     return issued
 
 
-def silent(request: StoreRequest) -> StoreReply:
-    raise StoreSilent("no reply")
+def silent(request: StoreRequest) -> StoreResponse:
+    raise StoreTimeout("no reply")
 
 
 @pytest.fixture
@@ -223,8 +223,8 @@ def test_administrator_looks_after_the_tenant(tenant_client: Client, ours: Issue
 def test_events_tab_offers_a_new_webhook_only_to_who_may_add_it(
     tenant_client: Client, client: Client, installed: Deployment
 ) -> None:
-    def nothing_set(request: StoreRequest) -> StoreReply:
-        return StoreReply(200, {}, b"<NotificationConfiguration/>")
+    def nothing_set(request: StoreRequest) -> StoreResponse:
+        return StoreResponse(200, {}, b"<NotificationConfiguration/>")
 
     deployment.install(replace(installed, store=StoreAccess("us-east-1", "", 9000, nothing_set)))
     events, add = reverse("admin:control_bucket_events", args=["ours-bucket"]), reverse("admin:control_webhook_add")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.search.embeddings import Embeddings, EmbeddingServer, EmbeddingsUnavailable
+from dataplane.search.embeddings import EmbeddingServer, EmbeddingsUnavailable, RemoteEmbedder
 from tests.support.programs.embedding_server import KEY, embedding_server
 
 
@@ -19,14 +19,14 @@ from tests.support.programs.embedding_server import KEY, embedding_server
 async def test_the_index_of_a_vector_may_be_omitted(data: list[object]) -> None:
     with embedding_server() as server:
         server.answer = lambda *_: (200, {"data": data})  # type: ignore[method-assign]
-        embeddings = Embeddings(EmbeddingServer(server.url, key=KEY))
+        embeddings = RemoteEmbedder(EmbeddingServer(server.url, key=KEY))
         assert await embeddings.of(["one", "two"]) == [[1], [2]]
         embeddings.close()
 
 
 async def test_answers_that_are_no_vectors() -> None:
     with embedding_server() as server:
-        embeddings = Embeddings(EmbeddingServer(server.url, key=KEY, text_characters=9))
+        embeddings = RemoteEmbedder(EmbeddingServer(server.url, key=KEY, text_characters=9))
         assert await embeddings.of(["a car", "a storm that is long"]) == [[0.1, 1, 0, 0], [0.1, 0, 0, 1]]
         assert server.texts == ["a car", "a storm t"]
         server.status = 302
@@ -39,7 +39,7 @@ async def test_answers_that_are_no_vectors() -> None:
             with pytest.raises(EmbeddingsUnavailable):
                 await embeddings.of(["a car"])
         embeddings.close()
-        stranger = Embeddings(EmbeddingServer(server.url, key="sk-another"))
+        stranger = RemoteEmbedder(EmbeddingServer(server.url, key="sk-another"))
         server.answer = lambda *_: (401, "the key sk-ano*** is wrong")  # type: ignore[method-assign]
         with pytest.raises(EmbeddingsUnavailable, match="check EMBEDDINGS_KEY") as caught:
             await stranger.of(["a car"])

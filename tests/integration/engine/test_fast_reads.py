@@ -22,7 +22,7 @@ from dataplane.shards import spans
 from dataplane.shards.reader import ReadSettings, ShardReader
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
-from dataplane.transport.drive_executor import Lane
+from dataplane.transport.drive_executor import DriveExecutor
 from tests.support.engine import RING, Stores, make_stores
 
 SEGMENT = 1 << 18
@@ -74,7 +74,7 @@ def only_fast(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_args: object, **_options: object) -> None:
         raise AssertionError("the fast path did not return all")
 
-    monkeypatch.setattr("dataplane.shards.reader._BlobReading", refuse)
+    monkeypatch.setattr("dataplane.shards.reader._SegmentReader", refuse)
 
 
 def test_the_native_part_is_built_and_finds_libcrypto() -> None:
@@ -96,15 +96,15 @@ async def test_every_range_comes_by_the_fast_path(stored: Stored) -> None:
 async def test_what_is_not_in_the_page_cache_is_read_in_a_thread(
     stored: Stored, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(spans.SpanReader, "at_once", lambda *_: None)
+    monkeypatch.setattr(spans.SpanReader, "read_cached", lambda *_: None)
     read = []
-    original = Lane.read
+    original = DriveExecutor.read
 
-    async def noted(lane: Lane, job: object) -> object:
+    async def noted(lane: DriveExecutor, job: object) -> object:
         read.append(lane.name)
         return await original(lane, job)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(Lane, "read", noted)
+    monkeypatch.setattr(DriveExecutor, "read", noted)
     assert await stored.read(5, 10) == DATA[5:10]
     assert len(read) == 1
 
@@ -114,12 +114,12 @@ async def test_what_is_not_in_the_page_cache_is_read_in_a_thread(
 async def test_from_where_the_page_cache_ends_a_thread_reads_on(
     stored: Stored, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    original = spans.SpanReader.at_once
+    original = spans.SpanReader.read_cached
 
     def cached(reader: spans.SpanReader, span: Sequence[SegmentRange]) -> bytes | None:
         return original(reader, span) if span[0].index < 3 else None
 
-    monkeypatch.setattr(spans.SpanReader, "at_once", cached)
+    monkeypatch.setattr(spans.SpanReader, "read_cached", cached)
     assert await stored.read(5, SIZE - 5) == DATA[5 : SIZE - 5]
 
 
@@ -128,14 +128,14 @@ async def test_from_where_the_page_cache_ends_a_thread_reads_on(
 async def test_a_long_read_is_decrypted_beside_the_loop_while_it_is_the_only_one(
     stored: Stored, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    original, on_loop = spans.SpanReader.at_once, []
+    original, on_loop = spans.SpanReader.read_cached, []
 
     def noted(reader: spans.SpanReader, span: Sequence[SegmentRange]) -> bytes | None:
         if threading.current_thread() is threading.main_thread():
             on_loop.append(span[0].index)
         return original(reader, span)
 
-    monkeypatch.setattr(spans.SpanReader, "at_once", noted)
+    monkeypatch.setattr(spans.SpanReader, "read_cached", noted)
     stored.reader.settings = ReadSettings(spare_core=True)
     first, second = (stored.reader.read(stored.blob, 0, SIZE) for _ in range(2))
     async with aclosing(first), aclosing(second):

@@ -9,18 +9,18 @@ from contextlib import closing
 
 import pytest
 
-from dataplane.net.http_client import Answer, CallPool, HttpCall, Unreached
+from dataplane.net.http_client import CallPool, HttpCall, HttpResponse, ServerUnreachableError
 
 TARGET = "/a/../%7e%2f?token=hunter2%3d"
 
 
-async def call(url: str, max_bytes: int = 4) -> Answer:
+async def call(url: str, max_bytes: int = 4) -> HttpResponse:
     with closing(CallPool(1, "test")) as pool:
         headers = {"Authorization": "Bearer hunter2"}
-        return await HttpCall(url, b"", headers, timeout_seconds=30, most_bytes=max_bytes).send(pool)
+        return await HttpCall(url, b"", headers, timeout_seconds=30, max_bytes=max_bytes).send(pool)
 
 
-async def exchange(response: bytes, max_bytes: int = 4) -> tuple[Answer, list[bytes]]:
+async def exchange(response: bytes, max_bytes: int = 4) -> tuple[HttpResponse, list[bytes]]:
     """Call a server that sends `response`. Return the result and the request lines that the server received."""
     requests = []
 
@@ -46,7 +46,7 @@ async def test_the_body_is_limited_and_not_decompressed(max_bytes: int) -> None:
 
 @pytest.mark.parametrize("response", [b"", b"not HTTP\r\n\r\n", b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n1"])
 async def test_an_invalid_response_is_reported_without_secrets(response: bytes) -> None:
-    with pytest.raises(Unreached, match="is unreachable") as caught:
+    with pytest.raises(ServerUnreachableError, match="is unreachable") as caught:
         await exchange(response)
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
 
@@ -55,5 +55,5 @@ async def test_an_invalid_response_is_reported_without_secrets(response: bytes) 
 async def test_the_reason_for_a_failure_is_reported(path: str, reason: str) -> None:
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
-        with pytest.raises(Unreached, match=reason):
+        with pytest.raises(ServerUnreachableError, match=reason):
             await call(f"http://127.0.0.1:{unused.getsockname()[1]}{path}")

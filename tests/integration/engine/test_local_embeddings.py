@@ -14,9 +14,9 @@ from tokenizers import Tokenizer, models, pre_tokenizers
 
 from anvil_site.checks import check_model
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.node.features.embeddings import embeddings_of
-from dataplane.search.embeddings import EmbeddingsUnavailable, TextRefused
-from dataplane.search.local_embeddings import MAX_TOKENS, LocalEmbeddings
+from anvil_site.node.features.embeddings import create_embedder
+from dataplane.search.embeddings import EmbeddingsUnavailable, TextRejectedError
+from dataplane.search.local_embeddings import MAX_TOKENS, LocalEmbedder
 
 MODEL = """
     <ir_version: 8, opset_import: ["" : 17]>
@@ -39,18 +39,18 @@ def folder(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def embeddings(folder: Path) -> Iterator[LocalEmbeddings]:
-    embeddings = LocalEmbeddings(folder)
+def embeddings(folder: Path) -> Iterator[LocalEmbedder]:
+    embeddings = LocalEmbedder(folder)
     yield embeddings
     embeddings.close()
 
 
-async def test_a_vector_is_the_mean_of_the_first_tokens(embeddings: LocalEmbeddings) -> None:
+async def test_a_vector_is_the_mean_of_the_first_tokens(embeddings: LocalEmbedder) -> None:
     texts = ["car storm", "storm storm storm car", "car \ud800", "car " * MAX_TOKENS + "storm"]
     assert await embeddings.of(texts) == [[0.5, 0.5], [0.25, 0.75], [0.5, 0], [1, 0]]
     assert os.environ["ORT_DISABLE_TELEMETRY"] == "1"
     for text in (" ", "unknown"):
-        with pytest.raises(TextRefused):
+        with pytest.raises(TextRejectedError):
             await embeddings.of([text])
 
 
@@ -63,14 +63,14 @@ async def test_a_vector_is_the_mean_of_the_first_tokens(embeddings: LocalEmbeddi
     ],
 )
 async def test_the_model_says_how_it_is_used(
-    folder: Path, embeddings: LocalEmbeddings, name: str, settings: dict[str, object], vector: list[float]
+    folder: Path, embeddings: LocalEmbedder, name: str, settings: dict[str, object], vector: list[float]
 ) -> None:
     (folder / name).parent.mkdir(exist_ok=True)
     (folder / name).write_text(json.dumps(settings))
     assert await embeddings.of(["car storm storm storm"]) == [vector]
 
 
-async def test_half_a_download_is_no_fault_of_the_text(folder: Path, embeddings: LocalEmbeddings) -> None:
+async def test_half_a_download_is_no_fault_of_the_text(folder: Path, embeddings: LocalEmbedder) -> None:
     weights = folder / "onnx" / "model.onnx"
     whole = weights.read_bytes()
     weights.write_bytes(whole[: len(whole) // 2])
@@ -83,7 +83,7 @@ async def test_half_a_download_is_no_fault_of_the_text(folder: Path, embeddings:
 def test_a_node_starts_with_a_whole_model_only(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("EMBEDDINGS_FOLDER", str(folder))
     assert check_model() == []
-    embeddings = embeddings_of(load_options(os.environ))
+    embeddings = create_embedder(load_options(os.environ))
     assert embeddings is not None and embeddings.model == "two-words"
     embeddings.close()
     (folder / "onnx" / "model.onnx").unlink()

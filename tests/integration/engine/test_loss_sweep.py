@@ -34,7 +34,7 @@ def lost(number: int, state: str) -> float:
 
 
 async def test_nothing_is_reported_of_whole_stores(bench: PassBench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(losses_module, "BLOBS_AT_ONCE", 3)
+    monkeypatch.setattr(losses_module, "BLOBS_PER_PAGE", 3)
     blobs = [await bench.put(f"key-{number}", 70_000) for number in range(7)]
     await bench.orphan()
     flip(shard_file(bench.engine.stores, blobs[0], 0), 70)
@@ -76,8 +76,8 @@ async def test_metrics_fall_soon_after_the_repair(bench: PassBench) -> None:
     file.write_bytes(good)
     await sweep.run()
     assert lost(number, "missing") == 1, "not yet"
-    bench.clock.ahead_seconds += losses_module.AGAIN_SECONDS
-    assert SETTINGS.sweep_interval_seconds > losses_module.AGAIN_SECONDS
+    bench.clock.ahead_seconds += losses_module.RECHECK_SECONDS
+    assert SETTINGS.sweep_interval_seconds > losses_module.RECHECK_SECONDS
     await sweep.run()
     assert lost(number, "missing") == 0
 
@@ -152,8 +152,8 @@ async def test_a_full_queue_slows_the_sweep_down_and_does_not_stop_it(
     bench: PassBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(losses_module, "MAX_WAITING_REPAIRS", 1)
-    monkeypatch.setattr(losses_module, "ROOM_WAIT_SECONDS", 0.05)
-    monkeypatch.setattr(losses_module, "ROOM_LOOK_SECONDS", 0.01)
+    monkeypatch.setattr(losses_module, "QUEUE_WAIT_SECONDS", 0.05)
+    monkeypatch.setattr(losses_module, "QUEUE_POLL_SECONDS", 0.01)
     asked: list[int] = []
     waiting = bench.rows.waiting_repairs
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from dataplane.notifications.delivery import RETRY, NotDeliveredError, NotifyWebhook, Webhook
+from dataplane.notifications.delivery import RETRY, DeliveryError, WebhookEndpoint, WebhookSender
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.doubles.no_connections import no_connections
 from tests.support.programs.webhook_receiver import is_signed, webhook_receiver
@@ -19,8 +19,8 @@ class Webhooks:
     def __init__(self, *urls: str) -> None:
         self.urls = urls
 
-    async def webhook(self, webhook_id: int) -> Webhook | None:
-        return Webhook(self.urls[webhook_id], "secret") if webhook_id < len(self.urls) else None
+    async def webhook(self, webhook_id: int) -> WebhookEndpoint | None:
+        return WebhookEndpoint(self.urls[webhook_id], "secret") if webhook_id < len(self.urls) else None
 
 
 @pytest.fixture
@@ -32,12 +32,12 @@ def hanging_url() -> Iterator[str]:
 
 async def test_2xx_takes_a_message_and_nothing_else_does() -> None:
     with webhook_receiver([201, 500, 302]) as receiver:
-        notify = NotifyWebhook(Webhooks(receiver.url + "?for=me"))
+        notify = WebhookSender(Webhooks(receiver.url + "?for=me"))
         await notify.run({"webhook": 0, "message": MESSAGE})
         notify.close()
         for status in (500, 302):
-            fresh = NotifyWebhook(Webhooks(receiver.url))
-            with pytest.raises(NotDeliveredError, match=f"answered {status}"):
+            fresh = WebhookSender(Webhooks(receiver.url))
+            with pytest.raises(DeliveryError, match=f"answered {status}"):
                 await fresh.run({"webhook": 0, "message": MESSAGE})
             fresh.close()
         assert receiver.messages == [MESSAGE]
@@ -46,7 +46,7 @@ async def test_2xx_takes_a_message_and_nothing_else_does() -> None:
 
 
 async def test_a_webhook_that_is_gone_ends_the_task() -> None:
-    notify = NotifyWebhook(Webhooks())
+    notify = WebhookSender(Webhooks())
     await notify.run({"webhook": 0, "message": MESSAGE})
     notify.close()
 
@@ -57,8 +57,8 @@ async def test_a_webhook_that_is_gone_ends_the_task() -> None:
 )
 async def test_an_ipv6_address_keeps_its_last_group(url: str, port: int, monkeypatch: pytest.MonkeyPatch) -> None:
     connected = no_connections(monkeypatch)
-    notify = NotifyWebhook(Webhooks(url))
-    with pytest.raises(NotDeliveredError, match="is unreachable"):
+    notify = WebhookSender(Webhooks(url))
+    with pytest.raises(DeliveryError, match="is unreachable"):
         await notify.run({"webhook": 0, "message": MESSAGE})
     assert ("2001:db8::1", port) in connected  # threads that outlive another test may connect too
     notify.close()
@@ -72,14 +72,14 @@ async def test_one_that_hangs_is_left_alone_for_a_while(hanging_url: str) -> Non
 
     clock = TickingClock()
     with webhook_receiver() as receiver:
-        notify = NotifyWebhook(Webhooks(hanging_url, receiver.url), timeout_seconds=0.1, clock=clock)
+        notify = WebhookSender(Webhooks(hanging_url, receiver.url), timeout_seconds=0.1, clock=clock)
         for reason in ("did not answer within", "not attempted"):
-            with pytest.raises(NotDeliveredError, match=reason):
+            with pytest.raises(DeliveryError, match=reason):
                 await notify.run({"webhook": 0, "message": MESSAGE})
         await notify.run({"webhook": 1, "message": MESSAGE})
         assert receiver.messages == [MESSAGE]
         clock.seconds += 10
-        with pytest.raises(NotDeliveredError, match="did not answer within"):
+        with pytest.raises(DeliveryError, match="did not answer within"):
             await notify.run({"webhook": 0, "message": MESSAGE})
         notify.close()
 

@@ -24,7 +24,7 @@ from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS
 from dataplane.jobs.scans.passes import request_pass
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.layout import shard_path
-from dataplane.shards.sweep_mark import raise_mark
+from dataplane.shards.sweep_mark import advance_mark
 from tests.support.crashes.damage import flip, shard_file
 from tests.support.engine import MemoryBody
 from tests.support.metadata import assert_consistent, rows
@@ -164,20 +164,20 @@ async def test_a_moved_shard_goes_only_when_its_new_place_is_good(bench: PassBen
     assert metric("anvil_orphan_files", store=str(old_store), kind="misplaced") == 1
 
     named.unlink()
-    bench.clock.ahead_seconds += orphans_module.AGAIN_SECONDS
+    bench.clock.ahead_seconds += orphans_module.RECHECK_SECONDS
     await sweep.run()
     assert left_behind.exists()
     assert bench.reports.seen[-1] == (blob.id, 0, RepairReason.MISSING)
 
     away = bench.paths[blob.stores[0] - 1]
     away.rename(away.with_name("away"))
-    bench.clock.ahead_seconds += orphans_module.AGAIN_SECONDS
+    bench.clock.ahead_seconds += orphans_module.RECHECK_SECONDS
     await sweep.run()
     assert left_behind.exists(), "nothing is known of the named one"
     away.with_name("away").rename(away)
 
     named.write_bytes(good)
-    bench.clock.ahead_seconds += orphans_module.AGAIN_SECONDS
+    bench.clock.ahead_seconds += orphans_module.RECHECK_SECONDS
     await sweep.run()
     assert not left_behind.exists()
     assert metric("anvil_orphan_files", store=str(old_store), kind="misplaced") == 0
@@ -285,7 +285,7 @@ async def test_a_database_that_was_rolled_back_removes_nothing(
 
 async def test_a_drive_from_elsewhere_that_was_swept_there_is_held(bench: PassBench) -> None:
     await bench.orphan()
-    raise_mark(bench.paths[0], 1000.0)
+    advance_mark(bench.paths[0], 1000.0)
     bench.clock.ahead_seconds += 2 * GRACE
     await bench.sweep_orphans()
     assert bench.files() == 1
@@ -293,7 +293,7 @@ async def test_a_drive_from_elsewhere_that_was_swept_there_is_held(bench: PassBe
 
 
 async def test_a_database_that_lost_nothing_is_trusted_again(bench: PassBench) -> None:
-    raise_mark(bench.paths[0], 1000.0)
+    advance_mark(bench.paths[0], 1000.0)
     await bench.orphan_sweep(1).run()
     await bench.orphan()
     bench.clock.ahead_seconds += 2 * GRACE

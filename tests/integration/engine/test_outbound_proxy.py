@@ -18,7 +18,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from control.iam.issuers import IssuerKeys
-from dataplane.net.http_client import CallPool, HttpCall, Unreached
+from dataplane.net.http_client import CallPool, HttpCall, ServerUnreachableError
 from tests.support.doubles.no_connections import no_connections
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.open_id import KEY_ID, OpenIdIssuer
@@ -84,7 +84,7 @@ async def test_an_issuer_is_reached_through_the_proxy(proxy: Proxy, tmp_path: Pa
 
 
 async def test_a_call_verifies_the_certificate_behind_the_proxy(proxy: Proxy) -> None:
-    with pytest.raises(Unreached, match="certificate verify failed"):
+    with pytest.raises(ServerUnreachableError, match="certificate verify failed"):
         await call("https://outside.test:8443/events")
     assert proxy.requests == [("outside.test:8443", AUTHORIZATION)]
 
@@ -96,7 +96,7 @@ async def test_internal_hosts_are_not_proxied(url: str, monkeypatch: pytest.Monk
     connected = no_connections(monkeypatch)
     monkeypatch.setenv("https_proxy", "proxy.test:3128")
     monkeypatch.setenv("no_proxy", ".corp.test")
-    with pytest.raises(Unreached):
+    with pytest.raises(ServerUnreachableError):
         await call(url)
     assert (urlsplit(url).hostname, 1) in connected
 
@@ -105,6 +105,6 @@ async def test_internal_hosts_are_not_proxied(url: str, monkeypatch: pytest.Monk
 async def test_a_malformed_proxy_is_reported_without_its_password(value: str, monkeypatch: pytest.MonkeyPatch) -> None:
     no_connections(monkeypatch)
     monkeypatch.setenv("https_proxy", value)
-    with pytest.raises(Unreached, match="https_proxy must have the form") as caught:
+    with pytest.raises(ServerUnreachableError, match="https_proxy must have the form") as caught:
         await call("https://outside.test")
     assert "hunter2" not in str(caught.value)

@@ -10,10 +10,10 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
-from dataplane.jobs.cleanup.delete_object import DeleteObject, ShardsLeftError
-from dataplane.jobs.redundancy.repair_blob import RepairBlob, RepairIncomplete
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
+from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.store_selection import WriteSettings
@@ -35,7 +35,7 @@ async def region(tmp_path: Path) -> AsyncIterator[Region]:
 
 
 async def put(region: Region) -> BlobRecord:
-    writer = ShardWriter(region.transport, Envelope(RING), WriteSettings(wanted_profile=Profile(2, 1)))
+    writer = ShardWriter(region.transport, Envelope(RING), WriteSettings(wanted_profile=ErasureProfile(2, 1)))
     writing = writer.begin(len(DATA))
     for start in range(0, len(DATA), 1 << 20):
         await writing.write(DATA[start : start + (1 << 20)], last=start + (1 << 20) >= len(DATA))
@@ -49,7 +49,7 @@ def far_shard(blob: BlobRecord) -> tuple[int, int]:
 
 async def repair(region: Region, rows: Rows, away: int | None = None) -> None:
     conditions = {number: replace(condition, away=number == away) for number, condition in region.conditions().items()}
-    job = RepairBlob(rows, region.transport, lambda: conditions, Throttle(RATE), bytes_per_second=RATE)
+    job = RepairHandler(rows, region.transport, lambda: conditions, Throttle(RATE), bytes_per_second=RATE)
     assert rows.blob is not None
     await job.run({"blob_id": str(rows.blob.id), "shards": {}})
 
@@ -81,7 +81,7 @@ async def test_a_shard_that_vanished_on_another_node_asks_for_a_scan_of_its_stor
     [file] = region.nodes[f"n{number}"].shard_files()
     file.unlink()
     requested: list[int] = []
-    job = RepairBlob(
+    job = RepairHandler(
         Rows(blob),
         region.transport,
         region.conditions,
@@ -118,7 +118,7 @@ class Released:
     async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
         return self.blob
 
-    async def forget_blob(self, blob_id: UUID) -> None:
+    async def delete_blob_row(self, blob_id: UUID) -> None:
         self.blob = None
 
 
@@ -126,9 +126,9 @@ async def test_deletions_wait_for_a_node_that_is_away(region: Region) -> None:
     blob = await put(region)
     _, number = far_shard(blob)
     released = Released(blob)
-    job = DeleteObject(released, region.transport)
+    job = DeleteObjectHandler(released, region.transport)
     region.without(f"n{number}")
-    with pytest.raises(ShardsLeftError, match=f"1 of 3 shards .* unreachable, as is its node n{number}"):
+    with pytest.raises(ShardDeletionError, match=f"1 of 3 shards .* unreachable, as is its node n{number}"):
         await job.run({"blob_id": str(blob.id)})
     assert released.blob == blob
     assert len(region.shard_files()) == 1

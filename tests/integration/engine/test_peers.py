@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, Profile, StoreCondition, StoreState
+from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import QuorumNotReached
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.fragments import Patience
+from dataplane.shards.fragments import FragmentTimeouts
 from dataplane.shards.reader import ReadSettings, ShardReader
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import BlobWriter, ShardWriter, WrittenBlob
@@ -26,7 +26,7 @@ from tests.support.waiting import until
 
 MIB = 1 << 20
 SETTINGS = WriteSettings(straggler_grace_seconds=0.2)
-PATIENT = ReadSettings(patience=Patience(hedge_seconds=0.2, give_up_seconds=20.0))
+PATIENT = ReadSettings(patience=FragmentTimeouts(hedge_seconds=0.2, give_up_seconds=20.0))
 
 MakeRegion = Callable[..., AbstractAsyncContextManager[Region]]
 
@@ -83,7 +83,7 @@ async def test_objects_of_every_size_lie_on_three_nodes(make_region: MakeRegion)
     async with make_region(3) as region:
         for size in (0, 1, 1000, MIB - 1, MIB, MIB + 1, 3 * MIB, 3 * MIB + 1):
             written = await put(region, data_of(size))
-            assert (written.blob.profile, written.owed) == (Profile(2, 1), ())
+            assert (written.blob.profile, written.owed) == (ErasureProfile(2, 1), ())
             assert await get(region, written.blob) == data_of(size)
         await is_clean(region, files=8 * 3)
         assert all(len(node.shard_files()) == 8 for node in region.nodes.values())
@@ -100,7 +100,7 @@ async def test_peers_that_die_before_a_write_are_replaced(make_region: MakeRegio
         await region.nodes["n4"].kill()
         for size in (1000, 2 * MIB + 1, 3 * MIB):
             written = await put(region, data_of(size))
-            assert written.blob.profile == Profile(2, 2)
+            assert written.blob.profile == ErasureProfile(2, 2)
             assert 4 not in written.blob.stores
             assert await get(region, written.blob) == data_of(size)
         await is_clean(region, files=3 * 4)
@@ -184,18 +184,18 @@ async def test_nobody_waits_for_a_node_that_is_no_member_any_more(make_region: M
 async def test_a_process_that_just_started_waits_to_hear_who_lives(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
         before = await put(region, data_of(1000))
-        region.begin_anew()
+        region.discard_and_rebuild()
         writing = asyncio.create_task(put(region, data_of(1000)))
         reading = asyncio.create_task(get(region, before.blob))
         await asyncio.wait([writing, reading], timeout=0.1)
         region.know_all()
-        assert (await writing).blob.profile == Profile(2, 1)
+        assert (await writing).blob.profile == ErasureProfile(2, 1)
         assert await reading == data_of(1000)
 
 
 async def test_no_object_is_on_one_node_because_the_others_were_not_asked(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
-        region.begin_anew(first_word_seconds=0.01)
+        region.discard_and_rebuild(first_word_seconds=0.01)
         with pytest.raises(QuorumNotReached):
             await put(region, data_of(1000))
         region.know_all()
@@ -204,14 +204,14 @@ async def test_no_object_is_on_one_node_because_the_others_were_not_asked(make_r
         with pytest.raises(QuorumNotReached):
             await put(region, data_of(1000))
         region.without("n2", "n3")
-        assert (await put(region, data_of(1000))).blob.profile == Profile(1, 0)
+        assert (await put(region, data_of(1000))).blob.profile == ErasureProfile(1, 0)
 
 
 async def test_a_full_store_of_a_peer_is_passed_over(tmp_path: Path) -> None:
     nodes = [PeerNode(tmp_path / f"n{n}", f"n{n}", [n], reserve_bytes=1 << 60 if n == 2 else 0) for n in range(1, 4)]
     async with running_region(nodes) as region:
         written = await put(region, data_of(1000))
-        assert (written.blob.profile, written.owed) == (Profile(1, 1), ())
+        assert (written.blob.profile, written.owed) == (ErasureProfile(1, 1), ())
         assert sorted(written.blob.stores) == [1, 3]
         await is_clean(region, files=2)
 
@@ -245,7 +245,7 @@ async def test_a_store_that_is_away_is_told_from_a_shard_that_is_missing(make_re
         assert "unreachable, as is its node n3" in str(failures[away])
         record = region.nodes["n3"].records[3]
         conditions = {3: StoreCondition(record, StoreState.REMOVED)}
-        region.transport.obey(conditions)
+        region.transport.apply_store_states(conditions)
         assert await region.transport.delete(blob_id, {away: 3}) == {}
         region.know_all()
         assert await region.transport.delete(blob_id, stores) == {}
@@ -268,7 +268,7 @@ async def test_nodes_of_two_versions_work_together(make_region: MakeRegion) -> N
         old, new = region.nodes["n2"], region.nodes["n3"]
         for size in (1000, 3 * MIB + 1):
             written = await put(region, data_of(size))
-            assert (written.blob.profile, written.owed) == (Profile(2, 1), ())
+            assert (written.blob.profile, written.owed) == (ErasureProfile(2, 1), ())
             assert await get(region, written.blob) == data_of(size)
             await region.transport.delete(written.blob.id, dict(enumerate(written.blob.stores)))
         await is_clean(region)

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from dataplane.contracts.values import BlobRecord, BucketRecord, ObjectAttributes, StoreCondition
-from dataplane.jobs.redundancy.rebalance import Rebalance
+from dataplane.jobs.redundancy.rebalance import RebalanceJob
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
-from dataplane.jobs.scans.passes import PassKeeper
+from dataplane.jobs.scans.passes import PassRunner
 from dataplane.metadata.redundancy.repair_rows import RepairRows
-from dataplane.metadata.redundancy.sweep_rows import HealingRows
+from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.store import MetadataStore
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_tasks import MemoryPassRows
 from tests.support.engine import Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket
@@ -35,14 +35,14 @@ async def blobs(engine: Engine, bucket: BucketRecord) -> list[BlobRecord]:
     return [blob for blob in found if blob is not None]
 
 
-def job(engine: Engine, metadata: MetadataStore, rows: MemoryPassRows) -> Rebalance:
-    return Rebalance(
-        HealingRows(metadata.pool),
+def job(engine: Engine, metadata: MetadataStore, rows: MemoryPassRows) -> RebalanceJob:
+    return RebalanceJob(
+        RepairScanRows(metadata.pool),
         RepairRows(metadata.pool),
         engine.stores.transport,
         lambda: {record.number: StoreCondition(record) for record in engine.stores.records},
         Throttle(1 << 40),
-        passes=PassKeeper(rows, LeaseKeeper(rows, "steward")),
+        passes=PassRunner(rows, LeaseManager(rows, "steward")),
         settle_seconds=0,
     )
 

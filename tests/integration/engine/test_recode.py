@@ -19,27 +19,27 @@ from dataplane.contracts.values import (
     BucketRecord,
     CompletedPart,
     DeleteItem,
+    ErasureProfile,
     ObjectAttributes,
-    Profile,
     StoreCondition,
 )
 from dataplane.crypto.envelope import Envelope
-from dataplane.jobs.cleanup.delete_object import DeleteObject
-from dataplane.jobs.redundancy.bucket_profiles import BucketProfiles
-from dataplane.jobs.redundancy.rebalance import INTERVAL_SECONDS, SHORT_SECONDS, Rebalance
-from dataplane.jobs.redundancy.recode import Recode
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
+from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
+from dataplane.jobs.redundancy.rebalance import INTERVAL_SECONDS, OUTAGE_INTERVAL_SECONDS, RebalanceJob
+from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
-from dataplane.jobs.scans.passes import PassKeeper
-from dataplane.jobs.verify.blob_check import BlobProver
-from dataplane.jobs.verify.verdicts import Depth, Totals
-from dataplane.jobs.verify.verify import VerifiedBucket, Verifier
+from dataplane.jobs.scans.passes import PassRunner
+from dataplane.jobs.verify.blob_check import BlobVerifier
+from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyTotals
+from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.redundancy.profile_marks import ProfileMarks
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.objects.settings import ObjectSettings
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from tests.support.crashes.damage import flip, shard_file
 from tests.support.engine import RING, MemoryBody
 from tests.support.metadata import assert_consistent, make_bucket, rows, take_lease
@@ -65,26 +65,28 @@ class Ground:
     profiles: dict[int, str] = field(default_factory=dict)
     """Of buckets that have one of their own."""
 
-    def recode(self, *, spare_bytes: int = 0) -> Recode:
+    def recode(self, *, spare_bytes: int = 0) -> BlobRecoder:
         bench = self.bench
         rows = RecodeRows(bench.metadata.pool)
         transport = bench.engine.stores.transport
-        return Recode(rows, transport, Envelope(RING), Throttle(1 << 40), spare_bytes=spare_bytes)
+        return BlobRecoder(rows, transport, Envelope(RING), Throttle(1 << 40), spare_bytes=spare_bytes)
 
     async def _profiles(self) -> dict[int, str]:
         return dict(self.profiles)
 
-    def rebalance(self, recode: Recode | None = None) -> Rebalance:
+    def rebalance(self, recode: BlobRecoder | None = None) -> RebalanceJob:
         bench = self.bench
-        return Rebalance(
+        return RebalanceJob(
             bench.rows,
             RepairRows(bench.metadata.pool),
             bench.engine.stores.transport,
             lambda: {record.number: StoreCondition(record) for record in bench.engine.stores.records},
             Throttle(1 << 40),
-            passes=PassKeeper(bench.leases, LeaseKeeper(bench.leases, "steward"), clock=bench.clock),
+            passes=PassRunner(bench.leases, LeaseManager(bench.leases, "steward"), clock=bench.clock),
             recode=recode or self.recode(),
-            bucket_profiles=BucketProfiles(self._profiles, ProfileMarks(bench.metadata.pool, ["REDUCED_REDUNDANCY"])),
+            bucket_profiles=BucketProfileTracker(
+                self._profiles, ProfileMarks(bench.metadata.pool, ["REDUCED_REDUNDANCY"])
+            ),
             settle_seconds=0,
         )
 
@@ -97,16 +99,16 @@ class Ground:
         return await self.bench.engine.read_all(await self.bench.engine.objects.open(self.bucket, key))
 
     async def delete_released(self) -> None:
-        job = DeleteObject(self.bench.metadata, self.bench.engine.stores.transport)
+        job = DeleteObjectHandler(self.bench.metadata, self.bench.engine.stores.transport)
         for (payload,) in rows(self.bench.url, "SELECT payload FROM task WHERE kind = 'DeleteObject'"):
             await job.run(payload)
 
-    async def verify(self) -> Totals:
-        totals, held, envelope = Totals(), Inventory(self.bench.metadata.pool), Envelope(RING)
+    async def verify(self) -> VerifyTotals:
+        totals, held, envelope = VerifyTotals(), Inventory(self.bench.metadata.pool), Envelope(RING)
         with ThreadPoolExecutor(2) as pool:
             transport = self.bench.engine.stores.transport
-            prover = BlobProver(held, transport, envelope, pool, totals, depth=Depth.READ)
-            verifier = Verifier(held, prover, envelope, totals, depth=Depth.READ)
+            prover = BlobVerifier(held, transport, envelope, pool, totals, depth=VerifyDepth.READ)
+            verifier = BucketVerifier(held, prover, envelope, totals, depth=VerifyDepth.READ)
             found = [finding async for finding in verifier.run(VerifiedBucket(self.bucket.id, self.bucket.name))]
         assert found == []
         return totals
@@ -239,7 +241,7 @@ async def test_no_room_means_a_smaller_profile_or_none(databases: Databases, tmp
         three = ground.bench.engine.stores.records[:3]
         recode = ground.recode()
         assert await recode.run(lease, old, recode.better(old, ground.bench.engine.stores.records), three)
-        assert (await ground.blob("one segment")).profile == Profile(2, 1)
+        assert (await ground.blob("one segment")).profile == ErasureProfile(2, 1)
 
 
 async def test_who_lost_the_race_leaves_nothing(databases: Databases, tmp_path: Path) -> None:
@@ -248,11 +250,11 @@ async def test_who_lost_the_race_leaves_nothing(databases: Databases, tmp_path: 
         lease = take_lease(ground.bench.url, "test")
         stores = ground.bench.engine.stores.records
         old = await ground.blob("a rest")
-        runs = [ground.recode().run(lease, old, [Profile(4, 2)], stores) for _ in range(3)]
+        runs = [ground.recode().run(lease, old, [ErasureProfile(4, 2)], stores) for _ in range(3)]
         assert sorted(await asyncio.gather(*runs)) == [False, False, True]
         gone = await ground.blob("one segment")
         await ground.bench.engine.objects.delete(ground.bucket, [DeleteItem("one segment")])
-        assert not await ground.recode().run(lease, gone, [Profile(4, 2)], stores)
+        assert not await ground.recode().run(lease, gone, [ErasureProfile(4, 2)], stores)
         await ground.delete_released()
         assert ground.blob_ids_of_files() == {(await ground.blob("a rest")).shards_id}
         assert await ground.read("a rest") == data_of("a rest")
@@ -263,7 +265,7 @@ async def test_new_shards_that_were_taken_for_orphans_are_not_named(databases: D
     async with grown(databases, tmp_path, "one segment") as ground:
         lease = take_lease(ground.bench.url, "test")
         old = await ground.blob("one segment")
-        new = replace(old, profile=Profile(1, 1), stores=(1, 2), coded_as=UUID(int=7))
+        new = replace(old, profile=ErasureProfile(1, 1), stores=(1, 2), coded_as=UUID(int=7))
         assert await ground.bench.rows.bar([UUID(int=7)], keep_seconds=60) == {UUID(int=7)}
         assert not await RecodeRows(ground.bench.metadata.pool).change_shards(lease, old, new)
         assert await ground.blob("one segment") == old
@@ -302,12 +304,14 @@ async def test_stores_that_were_away_for_a_moment_start_a_pass(
             patched.setattr(transport, "writable", four)
             await rebalance.run()
             await ground.bench.engine.objects.put(ground.bucket, "meanwhile", MemoryBody(data_of("meanwhile")), PLAIN)
-        assert (await ground.blob("meanwhile")).profile == Profile(2, 2)
+        assert (await ground.blob("meanwhile")).profile == ErasureProfile(2, 2)
         await rebalance.run()
-        assert (await ground.blob("meanwhile")).profile == Profile(2, 2), "a store that comes and goes starts few"
-        ground.bench.clock.ahead_seconds += SHORT_SECONDS + 1
+        assert (await ground.blob("meanwhile")).profile == ErasureProfile(2, 2), (
+            "a store that comes and goes starts few"
+        )
+        ground.bench.clock.ahead_seconds += OUTAGE_INTERVAL_SECONDS + 1
         await rebalance.run()
-        assert (await ground.blob("meanwhile")).profile == Profile(4, 2)
+        assert (await ground.blob("meanwhile")).profile == ErasureProfile(4, 2)
         assert not ground.recode().better(await ground.blob("meanwhile"), records[:4]), "it waits for its stores"
 
 
@@ -325,7 +329,7 @@ async def test_a_bucket_gets_what_it_asks_for(databases: Databases, tmp_path: Pa
             blobs = [part.blob for version in versions for part in version.parts]
             return {str(blob.profile) for blob in [*blobs, *(version.blob for version in versions)] if blob}
 
-        asking = replace(bench.bucket, profile=Profile(3, 3))
+        asking = replace(bench.bucket, profile=ErasureProfile(3, 3))
         ground.profiles[asking.id] = "3+3"
         await objects.put(asking, "new", MemoryBody(data_of("new")), PLAIN)
         assert await profiles(asking, "new") == {"3+3"}
@@ -354,24 +358,24 @@ async def test_a_bucket_gets_what_it_asks_for(databases: Databases, tmp_path: Pa
 async def test_too_few_stores_for_what_a_bucket_asks_for(databases: Databases, tmp_path: Path) -> None:
     """It gets what all others get, and its own profile when there are enough."""
     async with pass_bench(databases, tmp_path, stores=4) as bench:
-        bucket = replace(bench.bucket, profile=Profile(3, 3))
+        bucket = replace(bench.bucket, profile=ErasureProfile(3, 3))
         await bench.engine.objects.put(bucket, "key", MemoryBody(data_of("key")), PLAIN)
-        assert (await Ground(bench, bucket).blob("key")).profile == Profile(2, 2)
+        assert (await Ground(bench, bucket).blob("key")).profile == ErasureProfile(2, 2)
     async with pass_bench(databases, tmp_path) as bench:
         ground = Ground(bench, bucket, profiles={bucket.id: "3+3"})
         await ground.rebalance().run()
-        assert (await ground.blob("key")).profile == Profile(3, 3)
+        assert (await ground.blob("key")).profile == ErasureProfile(3, 3)
         assert await ground.read("key") == data_of("key")
 
 
 async def test_storage_classes_go_before_their_bucket(databases: Databases, tmp_path: Path) -> None:
-    settings = ObjectSettings(digest_threads=2, class_profiles={"REDUCED_REDUNDANCY": Profile(2, 1)})
+    settings = ObjectSettings(digest_threads=2, class_profiles={"REDUCED_REDUNDANCY": ErasureProfile(2, 1)})
     async with pass_bench(databases, tmp_path, engine=settings) as bench:
-        ground = Ground(bench, replace(bench.bucket, profile=Profile(3, 3)), profiles={bench.bucket.id: "3+3"})
+        ground = Ground(bench, replace(bench.bucket, profile=ErasureProfile(3, 3)), profiles={bench.bucket.id: "3+3"})
         for key, storage_class in (("reduced", "REDUCED_REDUNDANCY"), ("whole", "STANDARD")):
             attributes = ObjectAttributes(storage_class=storage_class)
             await bench.engine.objects.put(ground.bucket, key, MemoryBody(data_of(key)), attributes)
         for _ in range(2):
-            assert (await ground.blob("reduced")).profile == Profile(2, 1)
-            assert (await ground.blob("whole")).profile == Profile(3, 3)
+            assert (await ground.blob("reduced")).profile == ErasureProfile(2, 1)
+            assert (await ground.blob("whole")).profile == ErasureProfile(3, 3)
             await ground.rebalance().run()

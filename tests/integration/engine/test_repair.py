@@ -13,7 +13,7 @@ import psycopg
 
 from dataplane.contracts.seals import CustomerKey
 from dataplane.contracts.values import BlobRecord, BucketRecord, DeleteItem, ObjectAttributes, RepairReason
-from dataplane.jobs.redundancy.repair_blob import RepairBlob
+from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.metadata.database.pool import MetadataPool
@@ -22,8 +22,8 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.runtime.failpoints import armed, failing, on_hit
 from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.tasks.registry import Registry
-from dataplane.tasks.rules import Pacing
+from dataplane.tasks.registry import TaskRegistry
+from dataplane.tasks.rules import PollInterval
 from dataplane.tasks.worker import TaskWorker
 from tests.support.crashes.damage import DAMAGE, shard_file
 from tests.support.engine import Engine, MemoryBody, running_engine
@@ -64,11 +64,11 @@ class World:
     @asynccontextmanager
     async def steward(self) -> AsyncIterator[None]:
         stop = asyncio.Event()
-        job = RepairBlob(self.repairs, self.engine.stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
+        job = RepairHandler(self.repairs, self.engine.stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
         worker = TaskWorker(
             TaskRows(self.pool, "steward"),
-            Registry([job.task_kind()]),
-            pacing=lambda: Pacing(0.01, 0.05),
+            TaskRegistry([job.task_kind()]),
+            pacing=lambda: PollInterval(0.01, 0.05),
         )
         working = asyncio.create_task(worker.run(stop))
         try:

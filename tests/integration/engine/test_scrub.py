@@ -14,7 +14,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from dataplane.contracts.values import DeleteItem, RepairReason
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.scans import passes as passes_module
 from dataplane.jobs.scans import scrub as scrub_module
 from dataplane.jobs.scans.passes import request_pass
@@ -43,7 +43,7 @@ async def test_clean_stores_give_no_findings(bench: PassBench) -> None:
     before = metric("anvil_scrub_read_bytes_total", store="1")
     assert await bench.scrub_all() == []
     for number in range(1, 7):
-        whole = sum(Stripes.of(blob).shard_bytes for blob in blobs)
+        whole = sum(StripeLayout.of(blob).shard_bytes for blob in blobs)
         assert await bench.counts(f"scrub/{number}") == {"good": 5, "bytes": whole}
         assert metric("anvil_scrub_progress_ratio", store=str(number)) == 1
         assert metric("anvil_scrub_damaged_shards", store=str(number)) == 0
@@ -141,7 +141,7 @@ async def test_a_pass_goes_on_where_another_process_was_killed(
     bench: PassBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(passes_module, "SAVE_SECONDS", 0.0)
-    monkeypatch.setattr(scrub_module, "NAMES_AT_ONCE", 5)
+    monkeypatch.setattr(scrub_module, "NAMES_PER_BATCH", 5)
     for number in range(12):
         await bench.put(f"key-{number}", 70_000)
     seen: list[str] = []

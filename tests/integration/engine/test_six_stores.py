@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, CompletedPart, DeleteItem, ObjectAttributes, Profile
+from dataplane.contracts.values import BucketRecord, CompletedPart, DeleteItem, ErasureProfile, ObjectAttributes
 from dataplane.errors import ObjectDamaged
-from dataplane.jobs.cleanup.delete_object import DeleteObject
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.settings import ObjectSettings
 from tests.support.engine import Engine, MemoryBody, open_stores, running_engine
@@ -121,7 +121,11 @@ async def test_writes_go_on_while_stores_are_lost(databases: Databases, tmp_path
     data = data_of(3 * MIB + 1)
     try:
         async with running_engine(tmp_path, metadata) as engine:
-            for lost, profile in [((0,), Profile(2, 2)), ((0, 5), Profile(2, 2)), ((1, 2, 3), Profile(2, 1))]:
+            for lost, profile in [
+                ((0,), ErasureProfile(2, 2)),
+                ((0, 5), ErasureProfile(2, 2)),
+                ((1, 2, 3), ErasureProfile(2, 1)),
+            ]:
                 with away(engine.stores.paths, lost):
                     await engine.objects.put(bucket, f"lost-{lost}", MemoryBody(data), PLAIN)
                     version = await engine.objects.open(bucket, f"lost-{lost}")
@@ -147,7 +151,7 @@ async def test_deleted_objects_give_their_space_back(databases: Databases, tmp_p
             tasks = rows(databases.regional_url, "SELECT payload FROM task WHERE kind = 'DeleteObject'")
             large = [size for size in SIZES if size > INLINE]
             assert len(tasks) == len(large) + len(PART_SIZES)
-            job = DeleteObject(metadata, engine.stores.transport)
+            job = DeleteObjectHandler(metadata, engine.stores.transport)
             for (payload,) in tasks:
                 await job.run(payload)
             assert engine.stores.shard_files() == []

@@ -11,13 +11,13 @@ from pathlib import Path
 import psycopg
 
 from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes
-from dataplane.jobs.redundancy.repair_blob import RepairBlob
+from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.jobs.steward_jobs import node_periodic, steward_tasks
+from dataplane.jobs.steward_jobs import node_periodic_jobs, steward_tasks
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.tasks.worker import run_tasks
 from tests.support.engine import Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket, rows
@@ -52,11 +52,11 @@ async def steward(engine: Engine, metadata: MetadataStore, *, grace_seconds: flo
             steward_tasks(
                 metadata,
                 transport,
-                UploadUpkeep(metadata.pool),
-                RepairBlob(RepairRows(metadata.pool), transport, dict, Throttle(1 << 40), bytes_per_second=1 << 40),
+                UploadCleanup(metadata.pool),
+                RepairHandler(RepairRows(metadata.pool), transport, dict, Throttle(1 << 40), bytes_per_second=1 << 40),
                 delete_grace_seconds=grace_seconds,
             ),
-            node_periodic(transport, engine.stores.paths),
+            node_periodic_jobs(transport, engine.stores.paths),
             stop,
         )
     )
@@ -119,7 +119,7 @@ async def test_a_read_that_outlasts_the_grace_keeps_its_shards(databases: Databa
         await engine.objects.delete(bucket, [DeleteItem("read"), DeleteItem("unread")])
         execute(databases.regional_url, "UPDATE task SET due = due - interval '2 hours'", [])
         for _ in range(2):
-            await engine.objects.keep_what_is_read()
+            await engine.objects.protect_active_reads()
         async with steward(engine, metadata, grace_seconds=3600.0):
             await until_shards(engine, 6)
             pieces += [bytes(piece) async for piece in reading]

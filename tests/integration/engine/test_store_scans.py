@@ -10,9 +10,9 @@ import pytest
 from dataplane.contracts.values import RepairReason
 from dataplane.jobs.scans.losses import LossSearch
 from dataplane.jobs.scans.pass_names import store_losses_name
-from dataplane.jobs.scans.passes import EndedPass, PassKeeper, PassState, Progress
-from dataplane.jobs.scans.store_scans import MIN_REST_SECONDS, StoreScans, rest_seconds_left
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.jobs.scans.passes import PassProgress, PassResult, PassRunner, PassState
+from dataplane.jobs.scans.store_scans import MIN_COOLDOWN_SECONDS, StoreScanScheduler, cooldown_seconds_left
+from dataplane.tasks.leased import LeaseManager
 from tests.support.crashes.damage import shard_file
 from tests.support.postgres import Databases
 from tests.support.store_passes import PassBench, indexes_on, pass_bench
@@ -26,10 +26,10 @@ class Scanner:
         self._bench = bench
         self.scanned: list[int] = []
         self.failures = 0
-        passes = PassKeeper(bench.leases, LeaseKeeper(bench.leases, holder), clock=bench.clock)
-        self.scans = StoreScans(self._scan, passes, retry_seconds=0.05)
+        passes = PassRunner(bench.leases, LeaseManager(bench.leases, holder), clock=bench.clock)
+        self.scans = StoreScanScheduler(self._scan, passes, retry_seconds=0.05)
 
-    async def _scan(self, store: int, progress: Progress) -> None:
+    async def _scan(self, store: int, progress: PassProgress) -> None:
         if self.failures:
             self.failures -= 1
             raise ConnectionError("the database is down")
@@ -90,12 +90,12 @@ async def test_the_rate_limit_holds_across_nodes_but_not_for_a_new_drive(bench: 
 async def test_a_request_during_the_rest_is_served_after_it(bench: PassBench, scanner: Scanner) -> None:
     scanner.scans.request(1)
     await scanner.until_scanned(1)
-    bench.clock.ahead_seconds += MIN_REST_SECONDS - 1
+    bench.clock.ahead_seconds += MIN_COOLDOWN_SECONDS - 1
     scanner.scans.request(1)
     await scanner.until_scanned(1, 1)
 
 
 @pytest.mark.parametrize(("took_seconds", "rest_seconds"), [(1, 60), (30, 300), (7200, 3600)])
 def test_a_long_scan_is_followed_by_a_long_rest(took_seconds: float, rest_seconds: float) -> None:
-    state = PassState(last=EndedPass(began=0, ended=took_seconds, counts={}))
-    assert rest_seconds_left(state, now=took_seconds) == rest_seconds
+    state = PassState(last=PassResult(began=0, ended=took_seconds, counts={}))
+    assert cooldown_seconds_left(state, now=took_seconds) == rest_seconds

@@ -27,13 +27,13 @@ from dataplane.contracts.values import (
 )
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
-from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
-from dataplane.jobs.verify.blob_check import BlobProver
-from dataplane.jobs.verify.verdicts import Depth, Finding, Redundancy, Totals
-from dataplane.jobs.verify.verify import OBJECTS_AT_ONCE, VerifiedBucket, Verifier
-from dataplane.metadata.listings.inventory import Inventory, Place
+from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
+from dataplane.jobs.verify.blob_check import BlobVerifier
+from dataplane.jobs.verify.verdicts import Redundancy, VerifyDepth, VerifyFinding, VerifyTotals
+from dataplane.jobs.verify.verify import OBJECT_CONCURRENCY, BucketVerifier, VerifiedBucket
+from dataplane.metadata.listings.inventory import Inventory, InventoryCursor
 from dataplane.metadata.store import MetadataStore
-from dataplane.objects.checksums import result_of
+from dataplane.objects.checksums import finish_checksum
 from dataplane.objects.settings import ObjectSettings
 from dataplane.shards.frames import frame_head, shard_seed
 from dataplane.shards.inspect import ShardFinding, ShardState
@@ -67,7 +67,7 @@ class Ground:
             data = data_of(f"{key}/{number}", size)
             running = new_digest(ChecksumAlgorithm.CRC32C)
             running.update(data)
-            body = MemoryBody(data, checksum=result_of(ChecksumAlgorithm.CRC32C, running))
+            body = MemoryBody(data, checksum=finish_checksum(ChecksumAlgorithm.CRC32C, running))
             await objects.upload_part(self.bucket, key, upload.upload_id, number, body)
         if complete:
             parts = (await objects.list_parts(self.bucket, upload.upload_id)).parts
@@ -80,14 +80,19 @@ class Ground:
         return shard_file(self.engine.stores, version.blob, index)
 
     async def verify(
-        self, depth: Depth = Depth.FRAMES, *, prefix: str = "", inventory: Inventory | None = None, ring: KeyRing = RING
-    ) -> tuple[list[Finding], Totals]:
-        totals = Totals()
+        self,
+        depth: VerifyDepth = VerifyDepth.FRAMES,
+        *,
+        prefix: str = "",
+        inventory: Inventory | None = None,
+        ring: KeyRing = RING,
+    ) -> tuple[list[VerifyFinding], VerifyTotals]:
+        totals = VerifyTotals()
         held = inventory or Inventory(self.metadata.pool)
         envelope = Envelope(ring)
         with ThreadPoolExecutor(2) as pool:
-            prover = BlobProver(held, self.engine.stores.transport, envelope, pool, totals, depth=depth)
-            verifier = Verifier(held, prover, envelope, totals, depth=depth)
+            prover = BlobVerifier(held, self.engine.stores.transport, envelope, pool, totals, depth=depth)
+            verifier = BucketVerifier(held, prover, envelope, totals, depth=depth)
             bucket = VerifiedBucket(self.bucket.id, self.bucket.name)
             found = [finding async for finding in verifier.run(bucket, prefix)]
         return found, totals
@@ -111,7 +116,7 @@ async def ground(databases: Databases, tmp_path: Path) -> AsyncIterator[Ground]:
         await metadata.close()
 
 
-def states(found: list[Finding]) -> dict[str, Redundancy]:
+def states(found: list[VerifyFinding]) -> dict[str, Redundancy]:
     return {finding.key: finding.verdict.state for finding in found}
 
 
@@ -126,7 +131,7 @@ async def test_everything_that_is_whole_counts_as_full(ground: Ground) -> None:
     await ground.engine.objects.copy(ground.bucket, source, ground.bucket, "copy", PLAIN)
     await ground.put("marked")
     await ground.engine.objects.delete(ground.bucket, [DeleteItem("marked")])
-    for depth in Depth:
+    for depth in VerifyDepth:
         found, totals = await ground.verify(depth)
         assert found == []
         assert (totals.objects, totals.uploads, totals.full, totals.short, totals.lost) == (7, 1, 8, 0, 0)
@@ -142,19 +147,19 @@ async def test_sealed_objects_are_proved_without_their_key(ground: Ground) -> No
     for key, size in (("inline", 1000), ("sharded", BIG)):
         running = new_digest(ChecksumAlgorithm.CRC32C)
         running.update(data_of(key, size))
-        body = MemoryBody(data_of(key, size), checksum=result_of(ChecksumAlgorithm.CRC32C, running))
+        body = MemoryBody(data_of(key, size), checksum=finish_checksum(ChecksumAlgorithm.CRC32C, running))
         await objects.put(bucket, key, body, ObjectAttributes(seal=objects.seals.make(holder, bucket, key)))
     seal = objects.seals.make(holder, bucket, "parts")
     upload = await objects.create_upload(bucket, "parts", ObjectAttributes(seal=seal), ChecksumAlgorithm.CRC32C)
     running = new_digest(ChecksumAlgorithm.CRC32C)
     running.update(data_of("part", PART))
-    body = MemoryBody(data_of("part", PART), checksum=result_of(ChecksumAlgorithm.CRC32C, running))
+    body = MemoryBody(data_of("part", PART), checksum=finish_checksum(ChecksumAlgorithm.CRC32C, running))
     part = await objects.upload_part(bucket, "parts", upload.upload_id, 1, body, seal)
-    found, totals = await ground.verify(Depth.READ)
+    found, totals = await ground.verify(VerifyDepth.READ)
     assert (found, totals.objects, totals.uploads, totals.full) == ([], 2, 1, 3)
     named = [CompletedPart(1, part.etag)]
     await objects.complete_upload(bucket, "parts", upload.upload_id, named, seal=seal)
-    found, totals = await ground.verify(Depth.READ)
+    found, totals = await ground.verify(VerifyDepth.READ)
     assert (found, totals.full) == ([], 3)
     for index in range(3):
         flip(ground.file(await objects.open(bucket, "sharded"), index), 5_000)
@@ -162,7 +167,7 @@ async def test_sealed_objects_are_proved_without_their_key(ground: Ground) -> No
         connection.execute(
             "UPDATE object_version SET body = set_byte(body, 9, 255 - get_byte(body, 9)) WHERE key = 'inline'"
         )
-    found, _ = await ground.verify(Depth.READ)
+    found, _ = await ground.verify(VerifyDepth.READ)
     assert states(found) == {"inline": Redundancy.LOST, "sharded": Redundancy.LOST}
 
 
@@ -170,10 +175,10 @@ async def test_a_blob_that_many_share_is_not_read_for_each(ground: Ground) -> No
     source = await ground.put("source")
     for number in range(50):
         await ground.engine.objects.copy(ground.bucket, source, ground.bucket, f"copy-{number}", PLAIN)
-    found, totals = await ground.verify(Depth.QUICK)
+    found, totals = await ground.verify(VerifyDepth.QUICK)
     assert found == []
     assert totals.full == 51
-    assert totals.profiles["4+2"] <= OBJECTS_AT_ONCE
+    assert totals.profiles["4+2"] <= OBJECT_CONCURRENCY
     assert totals.bytes_read == SHARD_HEADER_BYTES * totals.shards[ShardState.GOOD]
 
 
@@ -193,13 +198,13 @@ async def test_missing_and_wrong_shards_are_named_with_their_stores(ground: Grou
     assert (totals.full, totals.short, totals.lost) == (1, 1, 0)
     assert not totals.all_full
 
-    [quick], _ = await ground.verify(Depth.QUICK)
+    [quick], _ = await ground.verify(VerifyDepth.QUICK)
     assert [bad.index for bad in quick.verdict.shards] == [1], "a flipped bit keeps the length and the header"
 
     truncate(ground.file(version, 0), 100)
-    [finding], totals = await ground.verify(Depth.QUICK)
+    [finding], totals = await ground.verify(VerifyDepth.QUICK)
     assert finding.verdict.state is Redundancy.SHORT
-    [finding], totals = await ground.verify(Depth.READ)
+    [finding], totals = await ground.verify(VerifyDepth.READ)
     assert finding.verdict.state is Redundancy.LOST
     assert (totals.full, totals.short, totals.lost) == (1, 0, 1)
 
@@ -245,13 +250,13 @@ async def test_reading_finds_what_checksums_of_frames_cannot(ground: Ground) -> 
     for index, state in ((5, Redundancy.SHORT), (0, Redundancy.LOST)):
         version = await ground.put(f"shard-{index}")
         assert version.blob is not None
-        stripes = Stripes.of(version.blob)
+        stripes = StripeLayout.of(version.blob)
         fragment = bytes(stripes.fragment_bytes(1))
         head = frame_head(shard_seed(version.blob.id, index), 1, fragment)
         overwrite(ground.file(version, index), stripes.frame_offset(1), head + fragment)
         found, _ = await ground.verify(prefix=f"shard-{index}")
         assert found == []
-        [finding], _ = await ground.verify(Depth.READ, prefix=f"shard-{index}")
+        [finding], _ = await ground.verify(VerifyDepth.READ, prefix=f"shard-{index}")
         assert finding.verdict.state is state, finding
 
 
@@ -286,10 +291,10 @@ async def test_rows_that_do_not_fit_the_bytes_are_lost(ground: Ground, change: s
         await ground.put_parts("parts", [PART, 77])
     else:
         await ground.put(kind, 100 if kind == "inline" else BIG)
-    assert (await ground.verify(Depth.READ))[0] == []
+    assert (await ground.verify(VerifyDepth.READ))[0] == []
     with psycopg.connect(ground.regional_url, autocommit=True) as connection:
         connection.execute(query)
-    [finding], totals = await ground.verify(Depth.READ)
+    [finding], totals = await ground.verify(VerifyDepth.READ)
     assert finding.verdict.state is Redundancy.LOST
     assert finding.verdict.detail
     assert totals.lost == 1
@@ -303,7 +308,7 @@ class Meddling(Inventory):
         self._meddle: Callable[[], object] | None = meddle
 
     async def versions(
-        self, bucket_id: int, *, prefix: str = "", place: Place | None = None, limit: int = 64
+        self, bucket_id: int, *, prefix: str = "", place: InventoryCursor | None = None, limit: int = 64
     ) -> list[ObjectVersion]:
         page = await super().versions(bucket_id, prefix=prefix, place=place, limit=limit)
         if self._meddle is not None:
@@ -353,8 +358,8 @@ async def test_shards_moved_meanwhile_are_found_where_they_are_now(ground: Groun
     assert totals.full == 1
 
 
-@pytest.mark.parametrize("depth", list(Depth))
-async def test_an_upload_that_ends_while_it_is_looked_at_is_not_called_lost(ground: Ground, depth: Depth) -> None:
+@pytest.mark.parametrize("depth", list(VerifyDepth))
+async def test_an_upload_that_ends_while_it_is_looked_at_is_not_called_lost(ground: Ground, depth: VerifyDepth) -> None:
     upload_id = await ground.put_parts("pending", [PART], complete=False)
 
     class Aborting(Inventory):
@@ -371,13 +376,13 @@ async def test_an_upload_that_ends_while_it_is_looked_at_is_not_called_lost(grou
     assert totals.all_full
 
 
-class VanishingReads(BlobProver):
+class VanishingReads(BlobVerifier):
     """A blob is deleted between the look at its shards and the reading of its bytes."""
 
     meddle: Callable[[], Awaitable[None]]
 
-    async def _look_at_shards(self, blob: BlobRecord) -> dict[int, ShardFinding]:
-        bad = await super()._look_at_shards(blob)
+    async def _inspect_shards(self, blob: BlobRecord) -> dict[int, ShardFinding]:
+        bad = await super()._inspect_shards(blob)
         await self.meddle()
         return bad
 
@@ -394,11 +399,11 @@ async def test_bytes_that_go_while_they_are_read_are_not_called_lost(ground: Gro
             for file in ground.engine.stores.shard_files():
                 file.unlink()
 
-    totals, held, envelope = Totals(), Inventory(ground.metadata.pool), Envelope(RING)
+    totals, held, envelope = VerifyTotals(), Inventory(ground.metadata.pool), Envelope(RING)
     with ThreadPoolExecutor(2) as pool:
-        prover = VanishingReads(held, ground.engine.stores.transport, envelope, pool, totals, depth=Depth.READ)
+        prover = VanishingReads(held, ground.engine.stores.transport, envelope, pool, totals, depth=VerifyDepth.READ)
         prover.meddle = delete
-        verifier = Verifier(held, prover, envelope, totals, depth=Depth.READ)
+        verifier = BucketVerifier(held, prover, envelope, totals, depth=VerifyDepth.READ)
         bucket = VerifiedBucket(ground.bucket.id, ground.bucket.name)
         assert [finding async for finding in verifier.run(bucket)] == []
     assert totals.all_full

@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator
 import pytest
 
 from gossip.addresses import ClusterAddress
-from gossip.core.metadata import Metadata
-from gossip.view import SeenMember
+from gossip.core.metadata import MemberMetadata
+from gossip.view import MemberView
 from tests.support.gossip_agents import SECRET, AgentProcess
 from tests.support.node_process import free_ports
 from tests.support.waiting import until
@@ -47,12 +47,12 @@ async def test_nodes_that_know_one_of_them_find_all(agents: list[AgentProcess]) 
 async def test_what_a_node_says_of_itself_reaches_the_others(agents: list[AgentProcess]) -> None:
     first, second = await cluster(agents, 2)
 
-    def shown() -> SeenMember:
+    def shown() -> MemberView:
         assert second.view is not None
         return second.view.members[1]
 
     before = shown()
-    first.agent.set_metadata(Metadata((str(first.address),), "eu", stores=1, capacity_bytes=100, free_bytes=40))
+    first.agent.set_metadata(MemberMetadata((str(first.address),), "eu", stores=1, capacity_bytes=100, free_bytes=40))
     await until(lambda: shown().free_bytes == 40, "it is known")
     assert shown().since == before.since, "it has been alive for as long as before"
 

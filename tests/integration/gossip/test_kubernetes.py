@@ -18,8 +18,8 @@ from control.services.topology.stateful_sets import is_scaled_down
 from dataplane.errors import InvalidArgument
 from gossip.addresses import ClusterAddress
 from gossip.discovery import kubernetes
-from gossip.discovery.kubernetes import EndpointSlices
-from gossip.discovery.kubernetes_api import MAX_ANSWER_BYTES, CannotAsk, KubernetesApi
+from gossip.discovery.kubernetes import KubernetesDiscovery
+from gossip.discovery.kubernetes_api import MAX_RESPONSE_BYTES, KubernetesApi, KubernetesApiError
 from tests.support.programs.certificates import make_certificate
 from tests.support.waiting import until
 
@@ -58,8 +58,8 @@ class Api:
     async def answer_stateful_set(self, _: web.Request) -> web.Response:
         return web.json_response(self.stateful_set, status=self.status)
 
-    def source(self) -> EndpointSlices:
-        return EndpointSlices(SELECTOR, 7443, self.environment, self.account)
+    def source(self) -> KubernetesDiscovery:
+        return KubernetesDiscovery(SELECTOR, 7443, self.environment, self.account)
 
 
 @pytest.fixture(params=["127.0.0.1", "::1"])
@@ -109,8 +109,8 @@ async def test_a_list_of_many_slices_is_read_to_its_end(api: Api) -> None:
 async def test_what_changes_is_noticed_with_a_token_that_changes_too(
     api: Api, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(kubernetes, "FIRST_WAIT_SECONDS", 0.01)
-    monkeypatch.setattr(kubernetes, "LONGEST_WAIT_SECONDS", 0.01)
+    monkeypatch.setattr(kubernetes, "INITIAL_POLL_SECONDS", 0.01)
+    monkeypatch.setattr(kubernetes, "MAX_POLL_SECONDS", 0.01)
     source, woken = api.source(), []
     running = asyncio.create_task(source.run(lambda: woken.append(source())))
     try:
@@ -139,7 +139,7 @@ def forbidden(api: Api) -> None:
 
 
 def too_much(api: Api) -> None:
-    api.slices = ["x" * (MAX_ANSWER_BYTES + 1)]
+    api.slices = ["x" * (MAX_RESPONSE_BYTES + 1)]
 
 
 def nothing_matches(api: Api) -> None:
@@ -173,7 +173,7 @@ def no_pod(api: Api) -> None:
 )
 async def test_it_says_why_it_cannot_ask(api: Api, spoil: Callable[[Api], None], reason: str) -> None:
     spoil(api)
-    with pytest.raises(CannotAsk, match=reason):
+    with pytest.raises(KubernetesApiError, match=reason):
         await api.source().look()
 
 
@@ -203,5 +203,5 @@ async def test_only_pods_of_the_set_are_asked_about(api: Api) -> None:
     with pytest.raises(InvalidArgument, match="pods of the StatefulSet anvil are called anvil-0"):
         await asyncio.to_thread(is_scaled_down, asked, "anvil", "other-1")
     api.status = 403
-    with pytest.raises(CannotAsk, match="has no permission to get statefulsets in the namespace 'storage'"):
+    with pytest.raises(KubernetesApiError, match="has no permission to get statefulsets in the namespace 'storage'"):
         await asyncio.to_thread(is_scaled_down, asked, "anvil", "anvil-1")

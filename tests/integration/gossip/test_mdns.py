@@ -10,14 +10,14 @@ from contextlib import asynccontextmanager
 from zeroconf.asyncio import AsyncZeroconf
 
 from gossip.addresses import ClusterAddress
-from gossip.discovery.mdns import LocalNetwork
+from gossip.discovery.mdns import MdnsDiscovery
 from tests.support.waiting import until
 
 
 @asynccontextmanager
-async def announced(name: str, cluster: str, port: int) -> AsyncIterator[LocalNetwork]:
+async def announced(name: str, cluster: str, port: int) -> AsyncIterator[MdnsDiscovery]:
     address = ClusterAddress("ip4", "127.0.0.1", port)
-    network = LocalNetwork(name, [cluster], [address], address)
+    network = MdnsDiscovery(name, [cluster], [address], address)
     running = asyncio.create_task(network.run(lambda: None))
     yield network
     running.cancel()
@@ -36,7 +36,7 @@ async def test_nodes_of_one_cluster_are_found_and_forgotten() -> None:
 
 async def test_odd_announcements_end_nothing() -> None:
     """Anybody on the network can make them."""
-    network = LocalNetwork("node-a", ["ours"], [], ClusterAddress("ip4", "127.0.0.1", 7001))
+    network = MdnsDiscovery("node-a", ["ours"], [], ClusterAddress("ip4", "127.0.0.1", 7001))
     found: list[str] = []
     async with AsyncZeroconf(interfaces=["127.0.0.1"]) as zeroconf:
         for name in (

@@ -14,7 +14,7 @@ from gossip.cluster_secret import derive
 from gossip.core.messages import NodeId
 from gossip.identity import NodeKey
 from gossip.transport import connection
-from gossip.transport.quic import QuicPort
+from gossip.transport.quic import QuicEndpoint
 from tests.support.gossip_agents import SECRET
 from tests.support.waiting import until
 
@@ -22,24 +22,26 @@ Heard = Callable[[bytes, NodeId], None]
 
 
 @pytest.fixture
-async def opened() -> AsyncIterator[list[QuicPort]]:
-    ports: list[QuicPort] = []
+async def opened() -> AsyncIterator[list[QuicEndpoint]]:
+    ports: list[QuicEndpoint] = []
     yield ports
     for port in ports:
         port.close()
 
 
-async def open_port(opened: list[QuicPort], heard: Heard, host: str = "127.0.0.1") -> tuple[QuicPort, tuple[str, int]]:
+async def open_port(
+    opened: list[QuicEndpoint], heard: Heard, host: str = "127.0.0.1"
+) -> tuple[QuicEndpoint, tuple[str, int]]:
     udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     udp.bind((host, 0))
-    port = QuicPort(NodeKey(Ed25519PrivateKey.generate()), [derive(SECRET)], heard=heard, asked=lambda *_: None)
+    port = QuicEndpoint(NodeKey(Ed25519PrivateKey.generate()), [derive(SECRET)], heard=heard, asked=lambda *_: None)
     address = udp.getsockname()
     await port.open(udp)
     opened.append(port)
     return port, address
 
 
-async def test_a_dropped_connection_says_nothing_more(opened: list[QuicPort]) -> None:
+async def test_a_dropped_connection_says_nothing_more(opened: list[QuicEndpoint]) -> None:
     """Not what was to be sent in the same moment either."""
     heard: list[bytes] = []
     _, there = await open_port(opened, lambda data, _: heard.append(data))
@@ -54,7 +56,7 @@ async def test_a_dropped_connection_says_nothing_more(opened: list[QuicPort]) ->
     assert heard == [b"before", b"after"]
 
 
-async def test_a_node_is_reached_at_another_address_than_it_answers_from(opened: list[QuicPort]) -> None:
+async def test_a_node_is_reached_at_another_address_than_it_answers_from(opened: list[QuicEndpoint]) -> None:
     heard: list[bytes] = []
     _, (_, port) = await open_port(opened, lambda data, _: heard.append(data), "0.0.0.0")
     here, _ = await open_port(opened, lambda *_: None)
@@ -63,7 +65,7 @@ async def test_a_node_is_reached_at_another_address_than_it_answers_from(opened:
     await until(lambda: heard == [b"hello"], "it is heard")
 
 
-async def test_keys_are_renewed_again_and_again(opened: list[QuicPort], monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_keys_are_renewed_again_and_again(opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch) -> None:
     renewed: list[QuicConnection] = []
     ask = QuicConnection.request_key_update
     monkeypatch.setattr(connection, "KEY_PACKETS", 20)
@@ -80,27 +82,29 @@ async def test_keys_are_renewed_again_and_again(opened: list[QuicPort], monkeypa
     assert not link.closed
 
 
-async def test_a_peer_that_is_far_away_is_not_silent(opened: list[QuicPort], monkeypatch: pytest.MonkeyPatch) -> None:
-    send = QuicPort.send
+async def test_a_peer_that_is_far_away_is_not_silent(
+    opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    send = QuicEndpoint.send
 
-    def slowly(port: QuicPort, packet: bytes, address: tuple[str, int]) -> None:
+    def slowly(port: QuicEndpoint, packet: bytes, address: tuple[str, int]) -> None:
         asyncio.get_running_loop().call_later(0.25, send, port, packet, address)
 
-    monkeypatch.setattr(QuicPort, "send", slowly)
+    monkeypatch.setattr(QuicEndpoint, "send", slowly)
     heard: list[bytes] = []
     _, there = await open_port(opened, lambda data, _: heard.append(data))
     here, _ = await open_port(opened, lambda *_: None)
     link = await here.dial(there)
     link.send(b"hello")
     was_silent = False
-    while not heard or link._unheard:
+    while not heard or link._unacked:
         was_silent = was_silent or link.is_silent()
         await asyncio.sleep(0.01)
     assert not was_silent
 
 
 async def test_a_packet_that_breaks_quic_ends_its_connection_only(
-    opened: list[QuicPort], monkeypatch: pytest.MonkeyPatch
+    opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     heard: list[bytes] = []
     other, there = await open_port(opened, lambda data, _: heard.append(data))

@@ -12,7 +12,7 @@ from functools import partial
 import grpc
 import pytest
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.listener import Running, listening, pattern
 from tests.support.programs.caddy import caddy
 from tests.support.requests.grpc_service import NAME, EchoService
@@ -150,7 +150,7 @@ def test_clients_that_leave_do_not_disturb_the_others(server: Running, port: int
 def test_a_low_stream_limit_spreads_over_connections_without_a_failure() -> None:
     """What makes several workers share the work behind one proxy. The first requests meet a fresh connection, where a
     low limit would cost some of them."""
-    limits = Limits(settled_streams=4, settling_seconds=0.2)
+    limits = ListenerLimits(settled_streams=4, settling_seconds=0.2)
     with listening(limits=limits) as server, caddy(server.port) as port, ThreadPoolExecutor(32) as pool:
 
         def one(number: int) -> bool:

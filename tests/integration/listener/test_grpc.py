@@ -15,7 +15,7 @@ from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from anvil_http.grpc.calls import DirectCall
 from anvil_http.http2.grpc_wire import decode_status_message, frame_message
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.listener import Running, listening, pattern
 from tests.support.requests.grpc_service import NAME, EchoService
 from tests.support.requests.raw_http2 import (
@@ -274,7 +274,7 @@ def test_bodies_that_nobody_asked_for_stay_small(server: Running, why: str) -> N
         headers = [("x-forwarded-for", "192.0.2.1")] if why == "proxied" else []
         method, status = ("FailLate", "15") if why == "refused" else ("Upload", "0")
         assert upload(client, method, 60_000 if why == "small" else 100_000, *headers) == status
-        assert client.settings[INITIAL_WINDOW_SIZE] == Limits().unasked_bytes
+        assert client.settings[INITIAL_WINDOW_SIZE] == ListenerLimits().initial_buffer_bytes
 
 
 def test_a_long_last_message_waits_in_its_servicer(server: Running, echo: EchoService) -> None:
@@ -422,7 +422,7 @@ def test_health_says_not_serving_while_a_call_drains() -> None:
 
 
 def test_messages_beyond_the_limit_are_refused_both_ways() -> None:
-    with listening(services=[EchoService()], limits=Limits(grpc_message_bytes=MIB)) as server:
+    with listening(services=[EchoService()], limits=ListenerLimits(grpc_message_bytes=MIB)) as server:
         with grpc.insecure_channel(server.address, options=[*BIG, ("grpc.use_local_subchannel_pool", 1)]) as channel:
             assert len(unary(channel, "Unary", bytes(MIB))) == MIB
             for method, request in (("Unary", bytes(MIB + 1)), ("Download", b"1 1048800")):
@@ -433,7 +433,7 @@ def test_messages_beyond_the_limit_are_refused_both_ways() -> None:
 
 def test_more_calls_than_allowed_are_refused() -> None:
     echo = EchoService()
-    with listening(services=[echo], limits=Limits(grpc_calls=2)) as server:
+    with listening(services=[echo], limits=ListenerLimits(grpc_calls=2)) as server:
         with grpc.insecure_channel(server.address, options=[("grpc.use_local_subchannel_pool", 1)]) as channel:
             hanging = [channel.unary_unary(f"/{NAME}/Hang").future(b"", timeout=60) for _ in range(2)]
             wait_until(lambda: echo.running == 2, "two calls to be in progress")
@@ -448,7 +448,7 @@ def test_more_calls_than_allowed_are_refused() -> None:
 
 def test_watches_take_no_place_of_other_calls() -> None:
     """Neither of the worker's, nor of those that the connection may have: clients of gRPC wait for a free one."""
-    limits = Limits(max_streams=8, settled_streams=2, settling_seconds=0.1, grpc_calls=1, grpc_watches=3)
+    limits = ListenerLimits(max_streams=8, settled_streams=2, settling_seconds=0.1, grpc_calls=1, grpc_watches=3)
     with listening(services=[EchoService()], limits=limits) as server, RawHttp2(server.port) as client:
         client.wait(lambda: client.settings.get(MAX_CONCURRENT_STREAMS) == 2, "the lowered limit")
         for allowed in (3, 4, 5):
@@ -464,7 +464,7 @@ def test_watches_take_no_place_of_other_calls() -> None:
 
 
 def test_large_messages_without_their_end_are_bounded_together() -> None:
-    with listening(services=[EchoService()], limits=Limits(grpc_partial_bytes=3 * MIB)) as server:
+    with listening(services=[EchoService()], limits=ListenerLimits(grpc_partial_bytes=3 * MIB)) as server:
         most = b"\0" + struct.pack(">I", 2 * MIB) + bytes(2 * MIB - 1)
         with RawHttp2(server.port) as client:
             client.wait(lambda: client.settings, "SETTINGS")
@@ -501,7 +501,7 @@ def test_oversized_metadata_fails_its_call_alone(server: Running) -> None:
 
 def test_a_message_that_waits_for_the_end_of_its_stream_counts_as_unfinished() -> None:
     with (
-        listening(services=[EchoService()], limits=Limits(grpc_partial_bytes=1000)) as server,
+        listening(services=[EchoService()], limits=ListenerLimits(grpc_partial_bytes=1000)) as server,
         RawHttp2(server.port) as client,
     ):
         call = client.request("POST", f"/{NAME}/Unary", GRPC_HEADERS, end=False)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.listener import Running, listening, pattern, reply
 from tests.support.requests.raw_http1 import RawHttp1
 from tests.support.waiting import wait_until
@@ -352,7 +352,10 @@ def test_complete_requests_are_answered_after_a_half_close(client: RawHttp1, res
 
 @pytest.mark.parametrize("loop", ["uvloop", "asyncio"])
 def test_a_slow_response_tells_a_half_close_from_a_close(loop: str) -> None:
-    with listening(limits=Limits(half_close_seconds=0.02), loop=loop) as server, RawHttp1(server.port) as waiting:
+    with (
+        listening(limits=ListenerLimits(half_close_seconds=0.02), loop=loop) as server,
+        RawHttp1(server.port) as waiting,
+    ):
         waiting.request("GET", "/gate/waiting")
         waiting.socket.shutdown(socket.SHUT_WR)
         with RawHttp1(server.port) as gone:

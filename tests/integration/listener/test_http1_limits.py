@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.listener import listening
 from tests.support.requests.raw_http1 import RawHttp1
 from tests.support.requests.raw_http2 import PREFACE, RawHttp2
@@ -18,14 +18,14 @@ from tests.support.waiting import wait_until
 
 @pytest.mark.parametrize("start", [b"", b"P", PREFACE[:20]])
 def test_a_connection_that_does_not_say_what_it_is_is_closed(start: bytes) -> None:
-    with listening(limits=Limits(first_bytes_seconds=0.3)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(first_bytes_seconds=0.3)) as server, RawHttp1(server.port) as client:
         client.send(start)
         assert client.wait_closed() == b""
 
 
 def test_a_head_that_trickles_in_is_refused() -> None:
     """Slow loris: bytes keep coming, the head does not end."""
-    with listening(limits=Limits(header_seconds=0.5)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(header_seconds=0.5)) as server, RawHttp1(server.port) as client:
         client.send(b"GET / HTTP/1.1\r\nHost: test\r\n")
         began = time.monotonic()
         stop = threading.Event()
@@ -46,7 +46,7 @@ def test_a_head_that_trickles_in_is_refused() -> None:
 
 
 def test_the_second_head_is_timed_too() -> None:
-    with listening(limits=Limits(header_seconds=0.3)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(header_seconds=0.3)) as server, RawHttp1(server.port) as client:
         client.request("GET", "/bytes/1")
         client.reply()
         client.send(b"GET / HTTP/1.1\r\n")
@@ -54,14 +54,14 @@ def test_the_second_head_is_timed_too() -> None:
 
 
 def test_an_idle_connection_is_closed() -> None:
-    with listening(limits=Limits(idle_seconds=0.3)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(idle_seconds=0.3)) as server, RawHttp1(server.port) as client:
         client.request("GET", "/bytes/1")
         client.reply()
         assert client.wait_closed() == b""
 
 
 def test_a_slow_application_is_not_an_idle_client() -> None:
-    limits = Limits(idle_seconds=0.3, stall_seconds=0.3, body_stall_seconds=0.3, header_seconds=0.3)
+    limits = ListenerLimits(idle_seconds=0.3, stall_seconds=0.3, body_stall_seconds=0.3, header_seconds=0.3)
     with listening(limits=limits) as server, RawHttp1(server.port) as client:
         client.request("PUT", "/gate/slow", "Content-Length: 4\r\n", b"body")
         wait_until(lambda: "/gate/slow" in server.probe.scopes, "the request to arrive")
@@ -76,14 +76,14 @@ def test_a_slow_application_is_not_an_idle_client() -> None:
 
 
 def test_a_body_that_stops_coming_is_given_up() -> None:
-    with listening(limits=Limits(body_stall_seconds=0.3)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(body_stall_seconds=0.3)) as server, RawHttp1(server.port) as client:
         client.request("PUT", "/count/stalled", "Content-Length: 100\r\n", b"some")
         assert client.wait_closed() == b""
         wait_until(lambda: server.probe.ended.get("/count/stalled#body") == "disconnected", "the application is told")
 
 
 def test_a_slow_but_steady_body_is_waited_for() -> None:
-    with listening(limits=Limits(body_stall_seconds=1.2)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(body_stall_seconds=1.2)) as server, RawHttp1(server.port) as client:
         client.request("PUT", "/count/steady", "Content-Length: 5\r\n")
         for _ in range(5):
             time.sleep(0.3)  # the slowness is what is tested
@@ -93,7 +93,7 @@ def test_a_slow_but_steady_body_is_waited_for() -> None:
 
 def test_a_reply_that_is_not_taken_is_given_up() -> None:
     path = "/bytes/200000000/1000000"
-    with listening(limits=Limits(stall_seconds=0.4)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(stall_seconds=0.4)) as server, RawHttp1(server.port) as client:
         client.request("GET", path)
         wait_until(lambda: server.probe.ended.get(path) == "ClientGone", "the application to be stopped")
         assert server.probe.sent[path] < 100_000_000
@@ -103,7 +103,7 @@ def test_a_reply_that_is_not_taken_is_given_up() -> None:
 
 
 def test_a_body_nobody_reads_is_not_read_ahead_without_bound() -> None:
-    limits = Limits(request_buffer_bytes=256 * 1024)
+    limits = ListenerLimits(request_buffer_bytes=256 * 1024)
     with listening(limits=limits) as server, RawHttp1(server.port) as client:
         client.request("PUT", "/slow/held", "Content-Length: 100000000\r\n")
         client.socket.settimeout(0.5)
@@ -120,7 +120,7 @@ def test_a_body_nobody_reads_is_not_read_ahead_without_bound() -> None:
 
 
 def test_a_body_nobody_has_asked_for_is_hardly_read() -> None:
-    with listening(limits=Limits(unasked_bytes=1000)) as server, RawHttp1(server.port) as client:
+    with listening(limits=ListenerLimits(initial_buffer_bytes=1000)) as server, RawHttp1(server.port) as client:
         client.request("PUT", "/slow/unasked", "Content-Length: 100000000\r\n")
         wait_until(lambda: "/slow/unasked" in server.probe.scopes, "the request to arrive")
         client.socket.settimeout(0.5)
@@ -145,7 +145,7 @@ async def busy(_scope: object, _receive: object, send: Callable[[dict[str, objec
 
 
 def test_one_connection_too_many_is_told_so_and_closed() -> None:
-    with listening(limits=Limits(max_connections=2, max_refused=2), refusal=busy) as server:
+    with listening(limits=ListenerLimits(max_connections=2, max_refused=2), refusal=busy) as server:
         with RawHttp1(server.port) as first, RawHttp1(server.port) as second:
             for client in (first, second):
                 client.request("GET", "/bytes/1")
@@ -172,7 +172,7 @@ def test_one_connection_too_many_is_told_so_and_closed() -> None:
 
 def test_a_refused_connection_that_says_nothing_is_dropped_soon() -> None:
     with (
-        listening(limits=Limits(max_connections=1, refused_seconds=0.3), refusal=busy) as server,
+        listening(limits=ListenerLimits(max_connections=1, refused_seconds=0.3), refusal=busy) as server,
         RawHttp1(server.port) as first,
     ):
         first.request("GET", "/bytes/1")
@@ -182,7 +182,7 @@ def test_a_refused_connection_that_says_nothing_is_dropped_soon() -> None:
 
 
 def test_more_connections_than_can_be_told_are_closed_at_once() -> None:
-    with listening(limits=Limits(max_connections=1, max_refused=1), refusal=busy) as server:
+    with listening(limits=ListenerLimits(max_connections=1, max_refused=1), refusal=busy) as server:
         with RawHttp1(server.port) as first, RawHttp1(server.port) as second, RawHttp1(server.port) as third:
             first.request("GET", "/bytes/1")
             assert first.reply().status == 200
@@ -192,7 +192,7 @@ def test_more_connections_than_can_be_told_are_closed_at_once() -> None:
 
 
 def test_more_connections_than_allowed_are_closed_at_once() -> None:
-    with listening(limits=Limits(max_connections=3)) as server:
+    with listening(limits=ListenerLimits(max_connections=3)) as server:
         clients = [RawHttp1(server.port) for _ in range(3)]
         for client in clients:
             client.request("GET", "/bytes/1")

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.listener import listening
 from tests.support.requests.raw_http2 import (
     ACK,
@@ -51,7 +51,9 @@ FLOODS = {
 
 @pytest.mark.parametrize("kind", FLOODS)
 def test_a_flood_ends_the_connection(kind: str) -> None:
-    limits = Limits(control_burst=100, control_per_second=1, window_update_burst=100, window_update_per_second=1)
+    limits = ListenerLimits(
+        control_burst=100, control_per_second=1, window_update_burst=100, window_update_per_second=1
+    )
     with listening(limits=limits) as server:
         with RawHttp2(server.port) as client:
             client.request("PUT", "/count", end=False)
@@ -66,7 +68,7 @@ def test_a_flood_ends_the_connection(kind: str) -> None:
 
 
 def test_useful_window_updates_are_no_flood() -> None:
-    limits = Limits(window_update_burst=20, window_update_per_second=0.001)
+    limits = ListenerLimits(window_update_burst=20, window_update_per_second=0.001)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         assert len(client.reply(client.request("GET", "/bytes/20000000")).body) == 20_000_000
 
@@ -74,7 +76,7 @@ def test_useful_window_updates_are_no_flood() -> None:
 def test_bodies_that_come_late_are_no_flood() -> None:
     """What was on its way when an upload was refused; behind a proxy it belongs to one client of many."""
     with (
-        listening(limits=Limits(control_burst=20, control_per_second=0.001)) as server,
+        listening(limits=ListenerLimits(control_burst=20, control_per_second=0.001)) as server,
         RawHttp2(server.port) as client,
     ):
         refused = client.request("PUT", "/count/late", end=False)
@@ -87,7 +89,10 @@ def test_bodies_that_come_late_are_no_flood() -> None:
 
 
 def test_uploads_that_are_given_up_after_their_answer_are_no_flood() -> None:
-    with listening(limits=Limits(reset_burst=5, reset_per_second=0.001)) as server, RawHttp2(server.port) as client:
+    with (
+        listening(limits=ListenerLimits(reset_burst=5, reset_per_second=0.001)) as server,
+        RawHttp2(server.port) as client,
+    ):
         for _ in range(20):
             refused = client.request("PUT", "/refuse", end=False)
             assert client.reply(refused).status == 403
@@ -97,7 +102,7 @@ def test_uploads_that_are_given_up_after_their_answer_are_no_flood() -> None:
 
 
 def test_rapid_reset_ends_the_connection() -> None:
-    limits = Limits(reset_burst=50, reset_per_second=1)
+    limits = ListenerLimits(reset_burst=50, reset_per_second=1)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         burst = b""
         for _ in range(200):
@@ -108,13 +113,13 @@ def test_rapid_reset_ends_the_connection() -> None:
         client.send(burst)
         client.wait_closed()
         assert client.goaways[-1][1] == ENHANCE_YOUR_CALM
-        assert server.probe.most_running <= limits.max_streams
+        assert server.probe.max_running <= limits.max_streams
         server.probe.gate("/gate/rapid").set()
         wait_until(lambda: server.probe.running == 0, "the handlers to end")
 
 
 def test_ignoring_the_stream_limit_ends_the_connection() -> None:
-    limits = Limits(max_streams=2, reset_burst=50, reset_per_second=1)
+    limits = ListenerLimits(max_streams=2, reset_burst=50, reset_per_second=1)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         for _ in range(limits.max_streams):
             client.request("GET", "/gate/limit")
@@ -129,7 +134,7 @@ def test_ignoring_the_stream_limit_ends_the_connection() -> None:
                 break
         client.wait_closed()
         assert client.goaways[-1][1] == ENHANCE_YOUR_CALM
-        assert server.probe.most_running == limits.max_streams
+        assert server.probe.max_running == limits.max_streams
 
 
 def test_a_continuation_flood_ends_the_connection() -> None:
@@ -218,7 +223,7 @@ def test_an_unasked_settings_acknowledgement_is_harmless() -> None:
 
 
 def test_an_idle_connection_is_closed_in_peace() -> None:
-    with listening(limits=Limits(idle_seconds=0.3)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(idle_seconds=0.3)) as server, RawHttp2(server.port) as client:
         client.reply(client.request("GET", "/bytes/1"))
         client.wait(lambda: client.goaways, "GOAWAY")
         assert client.goaways[0][1] == 0
@@ -227,7 +232,7 @@ def test_an_idle_connection_is_closed_in_peace() -> None:
 
 
 def test_a_silent_peer_is_asked_and_then_given_up() -> None:
-    with listening(limits=Limits(ping_seconds=0.3)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(ping_seconds=0.3)) as server, RawHttp2(server.port) as client:
         client.request("GET", "/gate/silent")
         began = time.monotonic()
         client.wait(lambda: client.pings, "PING")
@@ -237,7 +242,7 @@ def test_a_silent_peer_is_asked_and_then_given_up() -> None:
 
 
 def test_a_peer_that_answers_pings_is_kept() -> None:
-    with listening(limits=Limits(ping_seconds=0.2)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(ping_seconds=0.2)) as server, RawHttp2(server.port) as client:
         stream = client.request("GET", "/gate/alive")
         for count in range(1, 4):
             client.wait(lambda: len(client.pings) >= count, "PING")  # noqa: B023 - called at once
@@ -247,7 +252,7 @@ def test_a_peer_that_answers_pings_is_kept() -> None:
 
 
 def test_a_peer_that_does_not_read_is_cut_off() -> None:
-    limits = Limits(stall_seconds=0.4, ping_seconds=60)
+    limits = ListenerLimits(stall_seconds=0.4, ping_seconds=60)
     with listening(limits=limits) as server:
         with RawHttp2(server.port, {4: 2**31 - 1}) as client:
             path = "/bytes/200000000/1000000"
@@ -267,14 +272,14 @@ def test_a_peer_that_does_not_read_is_cut_off() -> None:
 )
 def test_a_frame_that_does_not_end_is_not_waited_for(start: bytes) -> None:
     """Slow loris on HTTP/2."""
-    with listening(limits=Limits(header_seconds=0.4)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(header_seconds=0.4)) as server, RawHttp2(server.port) as client:
         client.wait(lambda: client.settings_acks, "the start")
         client.send(start)
         client.wait_closed()
 
 
 def test_a_body_whose_frames_come_in_parts_is_no_such_frame() -> None:
-    limits = Limits(header_seconds=0.2)
+    limits = ListenerLimits(header_seconds=0.2)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         client.wait(lambda: client.settings_acks, "the start")
         stream = client.request("PUT", "/count/steps", end=False)

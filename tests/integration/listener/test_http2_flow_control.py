@@ -6,7 +6,7 @@ import resource
 
 import pytest
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.listener import listening, pattern
 from tests.support.requests.raw_http2 import (
     DATA,
@@ -98,7 +98,7 @@ def test_large_replies_share_the_connection() -> None:
 
 
 def test_an_upload_nobody_reads_is_held_within_its_window() -> None:
-    limits = Limits(stream_window_bytes=256 * 1024, unasked_bytes=256 * 1024)
+    limits = ListenerLimits(stream_window_bytes=256 * 1024, initial_buffer_bytes=256 * 1024)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         path = "/slow/upload"
         client.wait(lambda: client.settings, "SETTINGS")
@@ -116,7 +116,7 @@ def test_an_upload_nobody_reads_is_held_within_its_window() -> None:
 
 
 def test_a_body_may_be_sent_ahead_only_once_it_is_asked_for() -> None:
-    limits = Limits(stream_window_bytes=MIB, unasked_bytes=20_000)
+    limits = ListenerLimits(stream_window_bytes=MIB, initial_buffer_bytes=20_000)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         client.wait(lambda: client.settings, "SETTINGS")
         small = client.request("PUT", "/count/small", [("content-length", "20000")], end=False)
@@ -132,7 +132,7 @@ def test_a_body_may_be_sent_ahead_only_once_it_is_asked_for() -> None:
 
 
 def test_more_than_the_streams_window_resets_the_stream() -> None:
-    limits = Limits(stream_window_bytes=65535)
+    limits = ListenerLimits(stream_window_bytes=65535)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         stream = client.request("PUT", "/slow/overrun", end=False)
         client.data(stream, bytes(70_000))
@@ -142,7 +142,7 @@ def test_more_than_the_streams_window_resets_the_stream() -> None:
 
 def test_tiny_pieces_of_an_upload_do_not_cost_much() -> None:
     """One-byte frames: what is held is near what was sent, not a read buffer for each."""
-    with listening(limits=Limits(unasked_bytes=MIB)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(initial_buffer_bytes=MIB)) as server, RawHttp2(server.port) as client:
         path = "/slow/tiny"
         client.wait(lambda: client.settings, "SETTINGS")
         stream = client.request("PUT", path, end=False)
@@ -178,7 +178,7 @@ def test_a_wrong_stream_window_update_resets_the_stream(increment: int, code: in
 
 
 def test_a_stream_stalled_for_too_long_is_reset() -> None:
-    limits = Limits(stall_seconds=0.3, body_stall_seconds=0.3)
+    limits = ListenerLimits(stall_seconds=0.3, body_stall_seconds=0.3)
     with listening(limits=limits) as server:
         with RawHttp2(server.port, {INITIAL_WINDOW_SIZE: 1000}, windows=False) as client:
             path = "/bytes/100000/50000"
@@ -191,7 +191,7 @@ def test_a_stream_stalled_for_too_long_is_reset() -> None:
 
 
 def test_a_slow_application_is_not_a_stalled_client() -> None:
-    limits = Limits(stall_seconds=0.2, body_stall_seconds=0.2)
+    limits = ListenerLimits(stall_seconds=0.2, body_stall_seconds=0.2)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         path = "/gate/slow-application"
         stream = client.request("GET", path)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 import threading
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.listener import Running, listening, pattern
 from tests.support.requests.raw_http2 import GOAWAY, MAX_CONCURRENT_STREAMS, PING, RawHttp2, frame
 from tests.support.waiting import wait_until
@@ -83,7 +83,7 @@ def test_a_request_that_crosses_our_goaway_is_served() -> None:
 
 
 def test_a_client_that_ignores_our_ping_is_told_in_the_end() -> None:
-    with listening(limits=Limits(drain_ping_seconds=0.2)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(drain_ping_seconds=0.2)) as server, RawHttp2(server.port) as client:
         client.ping()
         stopping = _stop_in_thread(server)
         client.wait(lambda: len(client.goaways) == 2, "the final GOAWAY")
@@ -92,7 +92,7 @@ def test_a_client_that_ignores_our_ping_is_told_in_the_end() -> None:
 
 
 def test_more_streams_than_advertised_are_refused_one_by_one() -> None:
-    with listening(limits=Limits(max_streams=4)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(max_streams=4)) as server, RawHttp2(server.port) as client:
         client.wait(lambda: client.settings, "SETTINGS")
         client.ping()
         held = [client.request("GET", f"/gate/{number}") for number in range(4)]
@@ -108,7 +108,7 @@ def test_more_streams_than_advertised_are_refused_one_by_one() -> None:
 
 
 def test_a_quiet_connection_is_told_to_take_fewer_streams() -> None:
-    limits = Limits(max_streams=8, settled_streams=2, settling_seconds=0.1)
+    limits = ListenerLimits(max_streams=8, settled_streams=2, settling_seconds=0.1)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         client.wait(lambda: client.settings.get(MAX_CONCURRENT_STREAMS) == 8, "the first SETTINGS")
         client.wait(lambda: client.settings.get(MAX_CONCURRENT_STREAMS) == 2, "the lowered limit")
@@ -121,7 +121,7 @@ def test_a_quiet_connection_is_told_to_take_fewer_streams() -> None:
 
 
 def test_a_busy_connection_is_left_alone() -> None:
-    limits = Limits(max_streams=8, settled_streams=2, settling_seconds=0.1)
+    limits = ListenerLimits(max_streams=8, settled_streams=2, settling_seconds=0.1)
     with listening(limits=limits) as server, RawHttp2(server.port) as client:
         held = [client.request("GET", f"/gate/busy{number}") for number in range(4)]
         client.drain(0.5)
@@ -135,14 +135,14 @@ def test_a_busy_connection_is_left_alone() -> None:
 
 def test_a_cancelled_stream_counts_while_its_handler_runs() -> None:
     """What makes opening and cancelling in a loop (rapid reset) harmless: the work is bounded all the same."""
-    with listening(limits=Limits(max_streams=4)) as server, RawHttp2(server.port) as client:
+    with listening(limits=ListenerLimits(max_streams=4)) as server, RawHttp2(server.port) as client:
         client.wait(lambda: client.settings, "SETTINGS")
         client.ping()
         for number in range(4):
             client.reset(client.request("GET", f"/gate/reset{number}"))
         client.ping()
         assert client.reply(client.request("GET", "/bytes/1")).reset == REFUSED_STREAM
-        assert server.probe.most_running == 4
+        assert server.probe.max_running == 4
         for number in range(4):
             server.probe.gate(f"/gate/reset{number}").set()
         wait_until(lambda: server.probe.running == 0, "the handlers to end")

@@ -7,7 +7,7 @@ from prometheus_client import REGISTRY
 
 from dataplane.contracts.values import DeleteItem, Versioning, WriteConditions
 from dataplane.errors import MetadataUnavailable
-from dataplane.metadata.database.slow_queries import Threshold
+from dataplane.metadata.database.slow_queries import SlowQueryThreshold
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_bucket, make_inline
 from tests.support.waiting import until
@@ -87,7 +87,7 @@ async def test_use_of_the_connections_is_sampled(store: MetadataStore) -> None:
 async def test_slow_queries_are_logged_without_their_values(
     store: MetadataStore, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Threshold, "seconds", 0.01)
+    monkeypatch.setattr(SlowQueryThreshold, "seconds", 0.01)
     await store.pool.read(b"SELECT pg_sleep(0.02),   %(name)s::text", {"name": "a secret"})
     [record] = [record for record in caplog.records if "pg_sleep" in getattr(record, "query", "")]
     assert (record.message, record.query) == ("Slow database query", "SELECT pg_sleep(0.02), %(name)s::text")  # type: ignore[attr-defined]

@@ -6,7 +6,14 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import NULL_VERSION, BucketRecord, Deleted, DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.values import (
+    NULL_VERSION,
+    BucketRecord,
+    DeleteItem,
+    DeleteResult,
+    ObjectAttributes,
+    Versioning,
+)
 from dataplane.errors import (
     InvalidArgument,
     MarkerNotAllowed,
@@ -50,9 +57,9 @@ async def test_object_lock(
         attributes.legal_hold,
     )
     [outcome] = await store.delete(bucket, [DeleteItem("k", committed.version_id, bypass_governance=bypass)])
-    assert isinstance(outcome, Deleted if deletable else ObjectLocked)
+    assert isinstance(outcome, DeleteResult if deletable else ObjectLocked)
     [marker] = await store.delete(bucket, [DeleteItem("k")])
-    assert isinstance(marker, Deleted) and marker.delete_marker, "a marker hides even a locked version"
+    assert isinstance(marker, DeleteResult) and marker.delete_marker, "a marker hides even a locked version"
 
 
 @pytest.mark.parametrize("page_size", [1, 3])
@@ -79,7 +86,7 @@ async def test_emptying_a_bucket_page_by_page(
             bucket, delimiter=delimiter, after_key=key, after_version_id=version_id, limit=page_size
         )
         outcomes = await store.delete(bucket, [DeleteItem(each.key, each.version_id) for each in page.versions])
-        assert all(isinstance(outcome, Deleted) and outcome.existed for outcome in outcomes)
+        assert all(isinstance(outcome, DeleteResult) and outcome.existed for outcome in outcomes)
         deleted += len(outcomes)
         if page.next_key is None:
             break
@@ -114,7 +121,7 @@ async def test_versions_that_are_not_there(store: MetadataStore, bucket: BucketR
     committed = await store.put(bucket, make_inline(bucket, "k"))
     for existed in (True, False):
         [outcome] = await store.delete(bucket, [DeleteItem("k", committed.version_id)])
-        assert isinstance(outcome, Deleted) and outcome.existed is existed
+        assert isinstance(outcome, DeleteResult) and outcome.existed is existed
     [foreign] = await store.delete(bucket, [DeleteItem("k", "HPniJFCxqTsMuIH9KX8K8wEjNUgmABCD")])
     assert isinstance(foreign, NoSuchVersion)
     plain = make_bucket(regional_url)
@@ -131,7 +138,7 @@ async def test_tags_of_what_is_not_an_object(store: MetadataStore, bucket: Bucke
         await store.put_tags(bucket, "k", NULL_VERSION, {"a": "b"})
     first = await store.put(bucket, make_inline(bucket, "k"))
     [marker] = await store.delete(bucket, [DeleteItem("k")])
-    assert isinstance(marker, Deleted) and marker.version_id is not None
+    assert isinstance(marker, DeleteResult) and marker.version_id is not None
     with pytest.raises(NoSuchKey) as refusal:
         await store.put_tags(bucket, "k", None, {"a": "b"})
     assert refusal.value.delete_marker_version_id == marker.version_id

@@ -9,7 +9,7 @@ import pytest
 
 from dataplane.errors import InvalidArgument, MetadataUnavailable
 from dataplane.metadata.database import direct_statements
-from dataplane.metadata.database.direct_statements import numbered
+from dataplane.metadata.database.direct_statements import number_placeholders
 from dataplane.metadata.database.pool import MetadataPool
 
 ECHO = b"SELECT %(text)s::text, %(number)s::bigint, %(text)s::text || '%%'"
@@ -25,7 +25,7 @@ async def pool(regional_url: str) -> AsyncIterator[MetadataPool]:
 
 
 def test_placeholders_are_numbered_by_name() -> None:
-    assert numbered(ECHO) == (b"SELECT $1::text, $2::bigint, $1::text || '%'", ("text", "number"))
+    assert number_placeholders(ECHO) == (b"SELECT $1::text, $2::bigint, $1::text || '%'", ("text", "number"))
 
 
 async def test_values_come_back(pool: MetadataPool) -> None:

@@ -13,19 +13,19 @@ from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.search.backend import DatabaseWords, WordStore
-from dataplane.search.document_vectors import FIRST_TENANT, DocumentVectors
-from dataplane.search.embeddings import Embeddings, EmbeddingServer
-from dataplane.search.indexer.embed_documents import EmbedDocuments
-from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.backend import PostgresSearchBackend, SearchBackend
+from dataplane.search.document_vectors import SYNTHETIC_TENANT_BASE, DocumentVectors
+from dataplane.search.embeddings import EmbeddingServer, RemoteEmbedder
+from dataplane.search.indexer.embed_documents import EmbeddingJob
+from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer
 from dataplane.search.model.definition import IndexDefinition
-from dataplane.search.opensearch.client import OpenSearch
-from dataplane.search.opensearch.index import OpenSearchWords
-from dataplane.search.paging import Reader
+from dataplane.search.opensearch.client import OpenSearchClient
+from dataplane.search.opensearch.index import OpenSearchBackend
+from dataplane.search.paging import SearchCaller
 from dataplane.search.query import parse_query
-from dataplane.search.semantic import SemanticSearches
-from dataplane.search.service import Searches
-from dataplane.tasks.registry import Postponed
+from dataplane.search.semantic import SemanticSearchService
+from dataplane.search.service import SearchService
+from dataplane.tasks.registry import TaskPostponed
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 from tests.support.programs import embedding_server as program
@@ -50,26 +50,26 @@ class Region:
         self.store, self.url, self.server = store, url, server
         self.bucket = make_bucket(url)
         self.clock = ManualClock()
-        self.look_for_words_in(DatabaseWords(store.pool))
+        self.look_for_words_in(PostgresSearchBackend(store.pool))
         self.tasks = TaskRows(store.pool, "test")
         self.use("small")
 
-    def look_for_words_in(self, words: WordStore) -> None:
+    def look_for_words_in(self, words: SearchBackend) -> None:
         self.words = words
-        self.searches = Searches(self.store.pool, "s", words=words)
+        self.searches = SearchService(self.store.pool, "s", words=words)
 
     def use(self, model: str) -> None:
         """As after a restart with this model."""
-        self.embeddings = Embeddings(EmbeddingServer(self.server.url, model, program.KEY, 10, 100))
-        self.embed = EmbedDocuments(self.store.pool, self.embeddings, clock=self.clock)
-        self.semantic = SemanticSearches(self.store.pool, self.embeddings)
+        self.embeddings = RemoteEmbedder(EmbeddingServer(self.server.url, model, program.KEY, 10, 100))
+        self.embed = EmbeddingJob(self.store.pool, self.embeddings, clock=self.clock)
+        self.semantic = SemanticSearchService(self.store.pool, self.embeddings)
 
     async def put(self, *keys: str) -> None:
         for key in keys:
             await self.store.put(self.bucket, make_inline(self.bucket, key))
 
     async def build(self) -> None:
-        builder: Any = IndexDocuments(self.store.pool, Objects(), self.words, embeds=True)  # type: ignore[arg-type]
+        builder: Any = DocumentIndexer(self.store.pool, Objects(), self.words, embeds=True)  # type: ignore[arg-type]
         await builder.run(take_lease(self.url, LEASE))
 
     async def work(self) -> None:
@@ -83,7 +83,7 @@ class Region:
 
     async def found(self, text: str) -> list[str]:
         search = await self.semantic.search(self.searches, self.bucket, text)
-        reader = Reader("ann", ALL_KEYS, all_of_them, KeyScope(ALL_KEYS))
+        reader = SearchCaller("ann", ALL_KEYS, all_of_them, KeyScope(ALL_KEYS))
         return [hit.key for hit in (await search.page(self.bucket, parse_query({"text": text}), reader)).hits]
 
     async def failures(self) -> dict[str, str]:
@@ -123,15 +123,15 @@ async def test_documents_are_found_by_what_they_mean(region: Region) -> None:
     assert rows(region.url, "SELECT count(*) FROM vector_item WHERE index_id = %s", [vectors.id]) == [(3,)]
 
     with open_search() as server:
-        cluster = OpenSearch(server.url, "anvil", CREDENTIALS)
-        region.look_for_words_in(OpenSearchWords(region.store.pool, cluster))
+        cluster = OpenSearchClient(server.url, "anvil", CREDENTIALS)
+        region.look_for_words_in(OpenSearchBackend(region.store.pool, cluster))
         await region.build()
         await region.work()
         assert set(await region.found("payment")) == {"a/car.txt", "b/automobile.txt", "b/storm.txt"}
         cluster.close()
 
     await region.searches.indexes.remove(region.bucket.id)
-    await DocumentVectors(region.store.pool, "small").remove_remains()
+    await DocumentVectors(region.store.pool, "small").remove_obsolete()
     assert await DocumentVectors(region.store.pool, "small").of(index) is None
 
 
@@ -142,7 +142,7 @@ async def test_a_server_that_is_away_loses_nothing(region: Region) -> None:
     kind = region.embed.task_kind()
     await region.embed.look()
     [task] = await region.tasks.claim(kind.name, 10, 60)
-    with pytest.raises(Postponed) as waits:
+    with pytest.raises(TaskPostponed) as waits:
         await kind.run(task.payload)
     assert "503" in str(waits.value)
     assert program.KEY not in str(waits.value)
@@ -182,4 +182,4 @@ async def test_another_model_begins_anew(region: Region) -> None:
         assert await region.found("bill") == ["invoice.txt", "car.txt", "storm.txt"]
     index = await region.searches.index(region.bucket)
     query = "SELECT i.name FROM vector_index i JOIN vector_bucket b ON b.id = i.bucket_id WHERE b.tenant_id = %s"
-    assert rows(region.url, query, [FIRST_TENANT + index.id]) == [("large",)], "others are removed"
+    assert rows(region.url, query, [SYNTHETIC_TENANT_BASE + index.id]) == [("large",)], "others are removed"

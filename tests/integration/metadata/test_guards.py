@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts.guards import FormerPut, Guards, PutBefore, PutToken
+from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
 from dataplane.contracts.values import NULL_VERSION, BucketRecord, DeleteItem, NewVersion, Versioning
 from dataplane.errors import PreconditionFailed, TokenReused
 from dataplane.metadata.store import MetadataStore
@@ -26,12 +26,12 @@ async def test_guards_on_version_and_metadata(store: MetadataStore, regional_url
     bucket = make_bucket(regional_url)
     await store.set_versioning(bucket.id, Versioning.ENABLED)
     first = await store.put(bucket, described(bucket, "a", {"lease": "1", "by": "ann"}))
-    holds = Guards(version_id=first.version_id, user_metadata={"lease": "1"})
+    holds = WriteGuards(version_id=first.version_id, user_metadata={"lease": "1"})
     fails: list[Any] = [{"version_id": NULL_VERSION}, {"user_metadata": {"lease": "2"}}, {"user_metadata": {"x": ""}}]
     for guard in fails:
         with pytest.raises(PreconditionFailed):
-            await store.put(bucket, make_inline(bucket, "a"), Guards(**guard))
-        [refused] = await store.delete(bucket, [DeleteItem("a", conditions=Guards(**guard))])
+            await store.put(bucket, make_inline(bucket, "a"), WriteGuards(**guard))
+        [refused] = await store.delete(bucket, [DeleteItem("a", conditions=WriteGuards(**guard))])
         assert isinstance(refused, PreconditionFailed)
     await store.put(bucket, make_inline(bucket, "a"), holds)
     for key in ("a", "none"):
@@ -42,27 +42,28 @@ async def test_guards_on_version_and_metadata(store: MetadataStore, regional_url
 
 async def test_of_many_tries_one_puts(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
-    once = Guards(if_none_match=True, token=PutToken("t", b"request"))
+    once = WriteGuards(if_none_match=True, token=PutToken("t", b"request"))
     tries = [store.put(bucket, make_inline(bucket, "a"), once) for _ in range(8)]
     outcomes = await asyncio.gather(*tries, return_exceptions=True)
     [committed] = [each for each in outcomes if not isinstance(each, BaseException)]
     former = {each.former for each in outcomes if isinstance(each, PutBefore)}
     assert len(former) == 1
     assert former.pop().last_modified == committed.last_modified
-    found = await store.former_put(bucket, PutToken("t", b"request"))
-    assert isinstance(found, FormerPut)
+    found = await store.previous_put(bucket, PutToken("t", b"request"))
+    assert isinstance(found, RecordedPut)
     with pytest.raises(TokenReused):
-        await store.former_put(bucket, PutToken("t", b"another"))
+        await store.previous_put(bucket, PutToken("t", b"another"))
     for key in ("a", "b"):
         with pytest.raises(TokenReused):
-            await store.put(bucket, make_inline(bucket, key), Guards(token=PutToken("t", b"another")))
+            await store.put(bucket, make_inline(bucket, key), WriteGuards(token=PutToken("t", b"another")))
     assert_consistent(regional_url)
 
 
 async def test_a_token_with_two_keys_at_once_is_refused(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
     tries = [
-        store.put(bucket, make_inline(bucket, key), Guards(token=PutToken("t", key.encode()))) for key in ("a", "b")
+        store.put(bucket, make_inline(bucket, key), WriteGuards(token=PutToken("t", key.encode())))
+        for key in ("a", "b")
     ]
     outcomes = await asyncio.gather(*tries, return_exceptions=True)
     assert sum(isinstance(each, TokenReused) for each in outcomes) == 1
@@ -75,6 +76,6 @@ async def test_old_tokens_go_with_later_puts(
     monkeypatch.setattr(guards, "TOKEN_SECONDS", 0.0)
     bucket = make_bucket(regional_url)
     for number in range(12):
-        await store.put(bucket, make_inline(bucket, "a"), Guards(token=PutToken(str(number), b"")))
+        await store.put(bucket, make_inline(bucket, "a"), WriteGuards(token=PutToken(str(number), b"")))
     [(kept,)] = rows(regional_url, "SELECT count(*) FROM put_token WHERE bucket_id = %s", [bucket.id])
     assert kept <= 2

@@ -15,15 +15,15 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.search import fence, index_report
 from dataplane.search.indexer import index_documents
 from dataplane.search.indexer.document_texts import SMALL_BYTES
-from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer
 from dataplane.search.model.definition import FieldKind, IndexDefinition
-from dataplane.search.model.filters import EVERYTHING
-from dataplane.search.paging import Reader
-from dataplane.search.postgres.document_search import BOUNDS, Bounds
+from dataplane.search.model.filters import MATCH_ALL
+from dataplane.search.paging import SearchCaller
+from dataplane.search.postgres.document_search import BOUNDS, SearchBounds
 from dataplane.search.postgres.object_search import RowSearch
-from dataplane.search.postgres.retry_rows import TRIES
+from dataplane.search.postgres.retry_rows import MAX_ATTEMPTS
 from dataplane.search.query import parse_query
-from dataplane.search.service import Page, Searches
+from dataplane.search.service import SearchPage, SearchService
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 
 JOB = "text-indexes"
@@ -50,12 +50,12 @@ class Objects:
         return version.key.encode()
 
 
-async def page(store: MetadataStore, bucket: BucketRecord, bounds: Bounds = BOUNDS, **query: Any) -> Page:
+async def page(store: MetadataStore, bucket: BucketRecord, bounds: SearchBounds = BOUNDS, **query: Any) -> SearchPage:
     async def all_of_them(versions: Any, _with_tags: bool) -> list[bool]:
         return [True] * len(versions)
 
-    reader = Reader("ann", ALL_KEYS, all_of_them, KeyScope(ALL_KEYS))
-    return await Searches(store.pool, "s", bounds=bounds).page(bucket, parse_query(query), reader)
+    reader = SearchCaller("ann", ALL_KEYS, all_of_them, KeyScope(ALL_KEYS))
+    return await SearchService(store.pool, "s", bounds=bounds).page(bucket, parse_query(query), reader)
 
 
 async def found(store: MetadataStore, bucket: BucketRecord, text: str) -> list[str]:
@@ -63,7 +63,7 @@ async def found(store: MetadataStore, bucket: BucketRecord, text: str) -> list[s
 
 
 async def build(store: MetadataStore, url: str, objects: Objects) -> None:
-    builder: Any = IndexDocuments(store.pool, objects)  # type: ignore[arg-type]
+    builder: Any = DocumentIndexer(store.pool, objects)  # type: ignore[arg-type]
     await builder.run(take_lease(url, LEASE))
 
 
@@ -71,7 +71,7 @@ async def test_what_could_not_be_read_is_tried_again(store: MetadataStore, regio
     bucket = make_bucket(regional_url)
     for key in ("one.txt", "two.txt"):
         await store.put(bucket, make_inline(bucket, key))
-    searches = Searches(store.pool, "s")
+    searches = SearchService(store.pool, "s")
     await searches.indexes.put(bucket, IndexDefinition())
     objects = Objects("two.txt")
     await build(store, regional_url, objects)
@@ -88,24 +88,24 @@ async def test_what_could_not_be_read_is_tried_again(store: MetadataStore, regio
 async def test_what_never_can_be_read_is_given_up(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
     await store.put(bucket, make_inline(bucket, "one.txt"))
-    await Searches(store.pool, "s").indexes.put(bucket, IndexDefinition())
+    await SearchService(store.pool, "s").indexes.put(bucket, IndexDefinition())
     objects = Objects("one.txt")
-    for _ in range(TRIES + 2):
+    for _ in range(MAX_ATTEMPTS + 2):
         await build(store, regional_url, objects)
         rows(regional_url, "UPDATE index_retry SET due = now() WHERE due IS NOT NULL RETURNING key")
-    assert len(objects.asked) == TRIES
+    assert len(objects.asked) == MAX_ATTEMPTS
 
 
 async def test_a_build_goes_on_where_a_killed_one_was(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index_documents, "AT_ONCE", 5)
-    monkeypatch.setattr(index_documents, "WALKED_AT_ONCE", 10)
+    monkeypatch.setattr(index_documents, "BATCH_SIZE", 5)
+    monkeypatch.setattr(index_documents, "SCAN_PAGE_SIZE", 10)
     bucket = make_bucket(regional_url)
     keys = [f"{number:03}.txt" for number in range(20)]
     for key in keys:
         await store.put(bucket, make_inline(bucket, key))
-    await Searches(store.pool, "s").indexes.put(bucket, IndexDefinition())
+    await SearchService(store.pool, "s").indexes.put(bucket, IndexDefinition())
     with pytest.raises(Killed):
         await build(store, regional_url, Objects(stops_at=keys[-1]))
     await store.delete(bucket, [DeleteItem(keys[10])])
@@ -120,15 +120,15 @@ async def test_a_build_goes_on_where_a_killed_one_was(
 async def test_a_long_build_does_not_hold_up_other_indexes(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index_documents, "TURN_SECONDS", 0)
+    monkeypatch.setattr(index_documents, "TIME_SLICE_SECONDS", 0)
     monkeypatch.setattr(index_documents, "PORTION_BYTES", 1)
-    monkeypatch.setattr(index_documents, "WALKED_AT_ONCE", 4)
+    monkeypatch.setattr(index_documents, "SCAN_PAGE_SIZE", 4)
     large, small = make_bucket(regional_url), make_bucket(regional_url)
     keys = [f"{number}.txt" for number in range(7)]
     for bucket, names in ((large, keys), (small, ["a.txt"])):
         for key in names:
             await store.put(bucket, make_inline(bucket, key, b"text"))
-        await Searches(store.pool, "s").indexes.put(bucket, IndexDefinition(fields={"size": FieldKind.NUMBER}))
+        await SearchService(store.pool, "s").indexes.put(bucket, IndexDefinition(fields={"size": FieldKind.NUMBER}))
     with pytest.raises(Killed):
         await build(store, regional_url, Objects(stops_at=keys[3]))
     assert await found(store, small, "txt") == ["a.txt"]
@@ -140,15 +140,15 @@ async def test_a_long_build_does_not_hold_up_other_indexes(
 async def test_a_build_reads_what_does_not_fit_in_memory_at_once(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index_documents, "BYTES_AT_ONCE", 2 * SMALL_BYTES)
+    monkeypatch.setattr(index_documents, "SCAN_PAGE_BYTES", 2 * SMALL_BYTES)
     bucket = make_bucket(regional_url)
     sizes = {"0.txt": 10, "1.txt": SMALL_BYTES + 1, "2.txt": SMALL_BYTES, "3.txt": 10}
     for key, size in sizes.items():
         await store.put(bucket, make_inline(bucket, key, bytes(size)))
-    search = RowSearch(store.pool, bucket.id, EVERYTHING)
+    search = RowSearch(store.pool, bucket.id, MATCH_ALL)
     stretch = await search.stretch(ALL_KEYS[0], limit=10, content_bytes=2 * SMALL_BYTES)
     assert [each.inline is not None for each in stretch.found] == [True, True, False, False]
-    await Searches(store.pool, "s").indexes.put(bucket, IndexDefinition())
+    await SearchService(store.pool, "s").indexes.put(bucket, IndexDefinition())
     await build(store, regional_url, Objects())
     assert await found(store, bucket, "txt") == [*sizes]
 
@@ -158,7 +158,7 @@ async def indexed(store: MetadataStore, url: str, teams: dict[str, str], objects
     bucket = make_bucket(url)
     for key, team in teams.items():
         await store.put(bucket, make_inline(bucket, key, attributes=ObjectAttributes(tags={"team": team})))
-    await Searches(store.pool, "s").indexes.put(bucket, IndexDefinition())
+    await SearchService(store.pool, "s").indexes.put(bucket, IndexDefinition())
     await build(store, url, objects)
     return bucket
 
@@ -166,7 +166,7 @@ async def indexed(store: MetadataStore, url: str, teams: dict[str, str], objects
 async def test_filters_come_before_the_bound_of_hits(store: MetadataStore, regional_url: str) -> None:
     teams = {"late/a.txt": "blue", "late/b.md": "red"} | {f"late/{number}.txt": "red" for number in range(6)}
     bucket = await indexed(store, regional_url, teams, Objects())
-    for bounds in (Bounds(ranked=3), Bounds(ranked=3, sampled=4, common=2)):
+    for bounds in (SearchBounds(ranked=3), SearchBounds(ranked=3, sampled=4, common=2)):
         blue = await page(store, bucket, bounds, text="late", filter={"team": "blue"})
         assert ([hit.key for hit in blue.hits], blue.incomplete) == (["late/a.txt"], False)
         assert [hit.key for hit in (await page(store, bucket, bounds, text="late", suffix=".md")).hits] == ["late/b.md"]
@@ -180,21 +180,21 @@ async def test_a_phrase_of_frequent_words(store: MetadataStore, regional_url: st
     bucket = await indexed(store, regional_url, dict.fromkeys(keys, ""), Objects())
     whole = await page(store, bucket, text='"late invoice"')
     assert (sorted(hit.key for hit in whole.hits), whole.incomplete) == (["late/invoice.txt", keys[-1]], False)
-    newest = await page(store, bucket, Bounds(judged=4, sampled=2, common=2), text='"late invoice"')
+    newest = await page(store, bucket, SearchBounds(judged=4, sampled=2, common=2), text='"late invoice"')
     assert ([hit.key for hit in newest.hits], newest.incomplete) == ([keys[-1]], True)
 
 
 async def test_failures_of_others_hide_none(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index_report, "AT_ONCE", 2)
+    monkeypatch.setattr(index_report, "BATCH_SIZE", 2)
     keys = [f"{number}.txt" for number in range(7)]
     bucket = await indexed(store, regional_url, dict.fromkeys(keys, ""), Objects(*keys))
 
     async def last_ones(versions: Any, _with_tags: bool) -> list[bool]:
         return [version.key in keys[-2:] for version in versions]
 
-    searches = Searches(store.pool, "s")
+    searches = SearchService(store.pool, "s")
     assert [*(await searches.report(await searches.index(bucket), last_ones).page()).files] == keys[-2:]
 
 
@@ -217,7 +217,7 @@ async def test_a_fresh_search_waits_until_lost_changes_are_indexed(
 
 async def test_an_index_of_fields_reads_no_object(store: MetadataStore, regional_url: str) -> None:
     bucket, objects, fields = make_bucket(regional_url), Objects(), {"modified": FieldKind.DATE}
-    indexes = Searches(store.pool, "s").indexes
+    indexes = SearchService(store.pool, "s").indexes
     await store.put(bucket, make_inline(bucket, "one.txt"))
     await indexes.put(bucket, IndexDefinition(fields=fields, fields_only=True))
     await build(store, regional_url, objects)
@@ -244,12 +244,12 @@ async def test_an_index_of_fields_reads_no_object(store: MetadataStore, regional
 async def test_the_last_index_leaves_nothing(store: MetadataStore, regional_url: str, key: str) -> None:
     bucket = make_bucket(regional_url)
     await store.put(bucket, make_inline(bucket, key))
-    indexes = Searches(store.pool, "s").indexes
+    indexes = SearchService(store.pool, "s").indexes
     await indexes.put(bucket, IndexDefinition(fields={"size": FieldKind.NUMBER}))
     await build(store, regional_url, Objects())
     await indexes.remove(bucket.id)
     rows(regional_url, "DELETE FROM text_index RETURNING id")  # those of other tests
-    builder: Any = IndexDocuments(store.pool, Objects())  # type: ignore[arg-type]
+    builder: Any = DocumentIndexer(store.pool, Objects())  # type: ignore[arg-type]
     assert await builder._is_due()
     await build(store, regional_url, Objects())
     assert rows(regional_url, "SELECT key FROM index_document UNION SELECT key FROM index_entry") == []

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion, Versioning
-from dataplane.metadata.listings.inventory import Inventory, Place
+from dataplane.metadata.listings.inventory import Inventory, InventoryCursor
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_bucket, make_inline, make_joined, make_part, make_sharded, rows
 
@@ -18,7 +18,7 @@ async def walked(
     place = None
     while page := await inventory.versions(bucket.id, prefix=prefix, place=place, limit=limit):
         found += page
-        place = Place(page[-1].key, page[-1].row_id)
+        place = InventoryCursor(page[-1].key, page[-1].row_id)
     return found
 
 

@@ -9,17 +9,17 @@ from datetime import UTC, datetime, timedelta
 import psycopg
 import pytest
 
-from dataplane.contracts.values import BucketRecord, Deleted, DeleteItem, ObjectAttributes, Versioning
-from dataplane.jobs.cleanup.lifecycle import NAME, Lifecycle, Reach
-from dataplane.jobs.scans.passes import PassKeeper, request_pass
+from dataplane.contracts.values import BucketRecord, DeleteItem, DeleteResult, ObjectAttributes, Versioning
+from dataplane.jobs.cleanup.lifecycle import NAME, LifecycleDependencies, LifecycleJob
+from dataplane.jobs.scans.passes import PassRunner, request_pass
 from dataplane.lifecycle.document import write_configuration
 from dataplane.lifecycle.rules import (
     Calendar,
-    Configuration,
     Expiration,
-    Filter,
+    LifecycleConfig,
+    LifecycleRule,
     NoncurrentExpiration,
-    Rule,
+    RuleFilter,
     Transition,
 )
 from dataplane.metadata.listings.inventory import Inventory
@@ -27,12 +27,12 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
-from dataplane.metadata.versions.expiry import Change, ExpiryRows
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
+from dataplane.metadata.versions.expiry import ExpiryRows, LifecycleChange
 from dataplane.replication.job import key_task
-from dataplane.replication.rules import Replication, ReplicationRule
+from dataplane.replication.rules import ReplicationConfig, ReplicationRule
 from dataplane.runtime import failpoints
-from dataplane.tasks.leased import LeaseKeeper, LeaseLostError
+from dataplane.tasks.leased import LeaseLostError, LeaseManager
 from tests.support.metadata import (
     assert_consistent,
     make_bucket,
@@ -44,11 +44,11 @@ from tests.support.metadata import (
 )
 from tests.support.postgres import Databases, django_connected_to
 
-ALL = Filter()
+ALL = RuleFilter()
 PLAIN = ObjectAttributes()
 AT_ONCE = Expiration(date=datetime(2020, 1, 1, tzinfo=UTC))
-EXPIRE_ALL = Rule("all", True, ALL, expiration=AT_ONCE)
-PAST_ONES = Rule("past", True, ALL, noncurrent_expiration=NoncurrentExpiration(1))
+EXPIRE_ALL = LifecycleRule("all", True, ALL, expiration=AT_ONCE)
+PAST_ONES = LifecycleRule("past", True, ALL, noncurrent_expiration=NoncurrentExpiration(1))
 
 
 class Rules:
@@ -56,12 +56,12 @@ class Rules:
 
     def __init__(self) -> None:
         self.buckets: dict[int, tuple[BucketRecord, str]] = {}
-        self.replications: dict[int, Replication] = {}
+        self.replications: dict[int, ReplicationConfig] = {}
         self.looks = 0
         self.meanwhile: Callable[[], Awaitable[object]] | None = None
 
-    def put(self, bucket: BucketRecord, *rules: Rule) -> None:
-        self.buckets[bucket.id] = bucket, write_configuration(Configuration(rules))
+    def put(self, bucket: BucketRecord, *rules: LifecycleRule) -> None:
+        self.buckets[bucket.id] = bucket, write_configuration(LifecycleConfig(rules))
 
     async def first_from(
         self, bucket_id: int, changed_since: datetime | None = None
@@ -71,7 +71,7 @@ class Rules:
             await self.meanwhile()
         return next((self.buckets[number] for number in sorted(self.buckets) if number >= bucket_id), None)
 
-    async def replication(self, bucket_id: int) -> Replication | None:
+    async def replication(self, bucket_id: int) -> ReplicationConfig | None:
         return self.replications.get(bucket_id)
 
 
@@ -80,10 +80,10 @@ class Bench:
         self.store, self.leases, self.url = store, leases, regional_url
         self.rules = Rules()
         pool = store.pool
-        reach = Reach(self.rules, ExpiryRows(pool), Inventory(pool), UploadUpkeep(pool), Calendar())
-        self.job = Lifecycle(reach, PassKeeper(leases, LeaseKeeper(leases, "test")))
+        reach = LifecycleDependencies(self.rules, ExpiryRows(pool), Inventory(pool), UploadCleanup(pool), Calendar())
+        self.job = LifecycleJob(reach, PassRunner(leases, LeaseManager(leases, "test")))
 
-    async def carry_out(self, bucket: BucketRecord, *rules: Rule) -> dict[str, int]:
+    async def carry_out(self, bucket: BucketRecord, *rules: LifecycleRule) -> dict[str, int]:
         """One pass; what it counted."""
         self.rules.put(bucket, *rules)
         assert await request_pass(self.leases, NAME, "test")
@@ -131,7 +131,7 @@ async def test_objects_expire_and_their_space_comes_back(bench: Bench) -> None:
     bench.age(bucket)
     await bench.put(bucket, "logs/young")
     before = rows(bench.url, "SELECT count(*) FROM task WHERE kind = 'DeleteObject'")[0][0]
-    rule = Rule("r", True, Filter("logs/"), expiration=Expiration(days=5))
+    rule = LifecycleRule("r", True, RuleFilter("logs/"), expiration=Expiration(days=5))
     assert await bench.carry_out(bucket, rule) == {"object": 2}
     assert await bench.versions(bucket) == [("logs/young", "logs/young"), ("other", "other")]
     assert rows(bench.url, "SELECT count(*) FROM task WHERE kind = 'DeleteObject'") == [(before + 1,)]
@@ -145,8 +145,8 @@ async def test_what_does_not_match_by_tag_or_size_survives(bench: Bench) -> None
     await bench.put(bucket, "tagged otherwise", tags={"keep": "yes"})
     await bench.put(bucket, "untagged")
     await bench.store.put(bucket, make_inline(bucket, "long", b"x" * 100, etag="long"))
-    by_tag = Rule("tag", True, Filter(tags=(("keep", "no"),)), expiration=AT_ONCE)
-    by_size = Rule("size", True, Filter(larger_than=99), expiration=AT_ONCE)
+    by_tag = LifecycleRule("tag", True, RuleFilter(tags=(("keep", "no"),)), expiration=AT_ONCE)
+    by_size = LifecycleRule("size", True, RuleFilter(larger_than=99), expiration=AT_ONCE)
     assert await bench.carry_out(bucket, by_tag, by_size) == {"object": 2}
     assert [key for key, _ in await bench.versions(bucket)] == ["tagged otherwise", "untagged"]
 
@@ -174,7 +174,7 @@ async def test_past_versions_go_but_the_newest_and_the_protected(bench: Bench) -
     for etag in ("fourth", "third", "second", "current"):
         await bench.put(bucket, "k", etag)
     bench.age(bucket)
-    keep_two = Rule("r", True, ALL, noncurrent_expiration=NoncurrentExpiration(5, 2))
+    keep_two = LifecycleRule("r", True, ALL, noncurrent_expiration=NoncurrentExpiration(5, 2))
     assert await bench.carry_out(bucket, keep_two) == {"version": 2, "locked": 2}
     left = ["current", "second", "third", "retained", "held"]
     assert [etag for _, etag in await bench.versions(bucket)] == left
@@ -187,10 +187,10 @@ async def test_objects_move_to_colder_classes_and_never_back(bench: Bench) -> No
     await bench.put(bucket, "k", "current")
     await bench.put(bucket, "cold", storage_class="GLACIER_IR")
     bench.age(bucket)
-    rule = Rule(
+    rule = LifecycleRule(
         "r",
         True,
-        Filter(larger_than=1),
+        RuleFilter(larger_than=1),
         transitions=(Transition("INTELLIGENT_TIERING", 5), Transition("GLACIER_IR", 50)),
         noncurrent_transitions=(Transition("GLACIER_IR", 1),),
     )
@@ -226,8 +226,8 @@ async def test_an_object_that_is_replaced_meanwhile_survives(bench: Bench, versi
         await bench.store.put_tags(bucket, "tagged", None, {})
 
     bench.rules.meanwhile = replace
-    by_tag = Rule("tag", True, Filter(tags=(("a", "1"),)), expiration=AT_ONCE)
-    everything = Rule("k", True, Filter("k"), expiration=AT_ONCE)
+    by_tag = LifecycleRule("tag", True, RuleFilter(tags=(("a", "1"),)), expiration=AT_ONCE)
+    everything = LifecycleRule("k", True, RuleFilter("k"), expiration=AT_ONCE)
     assert await bench.carry_out(bucket, everything, by_tag) == {"changed": 2}
     for key, etag in (("k", "new"), ("tagged", "tagged")):
         found = await bench.store.lookup(bucket, key)
@@ -240,7 +240,7 @@ async def test_a_put_beside_the_delete_is_never_lost(
     bench: Bench, other_store: MetadataStore, versioning: Versioning
 ) -> None:
     bucket = make_bucket(bench.url, versioning)
-    temporary = Rule("r", True, Filter(tags=(("a", "1"),)), expiration=AT_ONCE)
+    temporary = LifecycleRule("r", True, RuleFilter(tags=(("a", "1"),)), expiration=AT_ONCE)
     for turn in range(20):
         key = f"k{turn}"
         await bench.put(bucket, key, "old", tags={"a": "1"})
@@ -257,11 +257,11 @@ async def test_an_object_that_is_restored_meanwhile_survives(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, at_once: int
 ) -> None:
     """Its version was a past one below a marker; without the marker it is the object again."""
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.VERSIONS_AT_ONCE", at_once)
+    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", at_once)
     bucket = make_bucket(bench.url, Versioning.ENABLED)
     await bench.put(bucket, "k")
     [marker] = await bench.store.delete(bucket, [DeleteItem("k")])
-    assert isinstance(marker, Deleted)
+    assert isinstance(marker, DeleteResult)
     bench.age(bucket)
 
     async def restore() -> None:
@@ -279,7 +279,7 @@ async def test_markers_that_hide_nothing_go(bench: Bench) -> None:
             await bench.put(bucket, key)
         await bench.store.delete(bucket, [DeleteItem(key)])
     bench.rules.meanwhile = lambda: bench.put(bucket, "covered")
-    rule = Rule("r", True, ALL, expiration=Expiration(expired_marker=True))
+    rule = LifecycleRule("r", True, ALL, expiration=Expiration(expired_marker=True))
     assert await bench.carry_out(bucket, rule) == {"marker": 1, "changed": 1}
     left = [("covered", "covered"), ("covered", "marker"), ("hiding", "marker"), ("hiding", "hiding")]
     assert await bench.versions(bucket) == left
@@ -287,20 +287,20 @@ async def test_markers_that_hide_nothing_go(bench: Bench) -> None:
 
 
 async def test_pages_change_nothing(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.VERSIONS_AT_ONCE", 2)
+    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", 2)
     bucket = make_bucket(bench.url, Versioning.ENABLED)
     for key in ("a", "b", "c"):
         for number in range(7):
             await bench.put(bucket, key, f"{key}{number}")
     bench.age(bucket)
-    rule = Rule("r", True, ALL, noncurrent_expiration=NoncurrentExpiration(1, 3))
+    rule = LifecycleRule("r", True, ALL, noncurrent_expiration=NoncurrentExpiration(1, 3))
     assert await bench.carry_out(bucket, rule) == {"version": 9}
     assert [etag for _, etag in await bench.versions(bucket)] == [f"{key}{n}" for key in "abc" for n in (6, 5, 4, 3)]
 
 
 async def test_a_pass_goes_on_after_a_failure(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.VERSIONS_AT_ONCE", 3)
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.CHANGES_AT_ONCE", 1)
+    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", 3)
+    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.BATCH_SIZE", 1)
     monkeypatch.setattr("dataplane.jobs.scans.passes.SAVE_SECONDS", 0.0)
     first, second = make_bucket(bench.url), make_bucket(bench.url)
     for number in range(10):
@@ -339,7 +339,7 @@ async def test_without_the_lease_nothing_is_deleted(bench: Bench) -> None:
     lost = take_lease(bench.url, "lost")
     take_lease(bench.url, "lost")
     with pytest.raises(LeaseLostError):
-        await versions.change(lost, bucket, [Change(seen)])
+        await versions.change(lost, bucket, [LifecycleChange(seen)])
     assert await bench.versions(bucket) == [("k", "k")]
 
 
@@ -352,7 +352,7 @@ async def test_uploads_are_aborted_also_while_parts_come(bench: Bench) -> None:
     uploads = (await bench.store.list_uploads(bucket)).uploads
     for upload in uploads:
         await bench.store.put_part(bucket, upload.upload_id, make_part(1))
-    rule = Rule("r", True, Filter("tmp/"), abort_upload_days=7)
+    rule = LifecycleRule("r", True, RuleFilter("tmp/"), abort_upload_days=7)
     assert await bench.carry_out(bucket, rule) == {"upload": 1}
     left = [(upload.key, upload.upload_id) for upload in (await bench.store.list_uploads(bucket)).uploads]
     assert left == [("old", uploads[0].upload_id), ("tmp/young", young.upload_id)]
@@ -369,8 +369,8 @@ async def test_a_bucket_that_is_gone_does_not_stop_the_pass(bench: Bench) -> Non
 
 
 def replicating(bench: Bench, bucket: BucketRecord, prefix: str) -> None:
-    rule = ReplicationRule("r", True, Filter(prefix), "copies", datetime(2020, 1, 1, tzinfo=UTC), markers=True)
-    bench.rules.replications[bucket.id] = Replication((rule,), "")
+    rule = ReplicationRule("r", True, RuleFilter(prefix), "copies", datetime(2020, 1, 1, tzinfo=UTC), markers=True)
+    bench.rules.replications[bucket.id] = ReplicationConfig((rule,), "")
 
 
 def set_status(bench: Bench, bucket: BucketRecord, key: str, status: str) -> None:
@@ -383,10 +383,10 @@ def set_status(bench: Bench, bucket: BucketRecord, key: str, status: str) -> Non
     [
         (EXPIRE_ALL, "object"),
         (PAST_ONES, "version"),
-        (Rule("cold", True, ALL, transitions=(Transition("GLACIER_IR", days=1),)), "moved"),
+        (LifecycleRule("cold", True, ALL, transitions=(Transition("GLACIER_IR", days=1),)), "moved"),
     ],
 )
-async def test_rules_wait_for_replication(bench: Bench, rule: Rule, outcome: str) -> None:
+async def test_rules_wait_for_replication(bench: Bench, rule: LifecycleRule, outcome: str) -> None:
     bucket = make_bucket(bench.url, Versioning.ENABLED)
     replicating(bench, bucket, "r/")
     for key in ("r/new", "r/failed", "r/changed", "r/completed", "r/replica", "uncovered") * 2:
@@ -417,8 +417,8 @@ async def test_a_delete_marker_stays_until_it_is_replicated_unless_a_rule_wrote_
     set_status(bench, bucket, "expired", "COMPLETED")
     bench.age(bucket)
     await bench.store.delete(bucket, [DeleteItem("new")])
-    await bench.carry_out(bucket, Rule("r", True, Filter("expired"), expiration=AT_ONCE))
+    await bench.carry_out(bucket, LifecycleRule("r", True, RuleFilter("expired"), expiration=AT_ONCE))
     await bench.store.delete(bucket, [DeleteItem("expired", expired)])
-    markers = Rule("markers", True, ALL, expiration=Expiration(expired_marker=True))
+    markers = LifecycleRule("markers", True, ALL, expiration=Expiration(expired_marker=True))
     assert await bench.carry_out(bucket, markers) == {"marker": 2, "unreplicated": 3}
     assert [key for key, _ in await bench.versions(bucket)] == ["failed", "new", "queued"]

@@ -10,7 +10,7 @@ from unittest.mock import DEFAULT, AsyncMock
 
 import pytest
 
-from anvil_site.node.features.log_delivery import AT_ONCE, LogDelivery
+from anvil_site.node.features.log_delivery import BATCH_SIZE, NodeLogShipper
 from anvil_site.observability.log_files import LogFile
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.statistics import log_rows
@@ -27,7 +27,7 @@ def logged(path: Path, message: str, **more: object) -> None:
 
 
 async def test_lines_arrive_once_with_their_fields(store: MetadataStore, regional_url: str, tmp_path: Path) -> None:
-    delivery = LogDelivery(LogRows(store.pool), "node-1", tmp_path)
+    delivery = NodeLogShipper(LogRows(store.pool), "node-1", tmp_path)
     logged(tmp_path / "steward.jsonl", "Store \x00 away", store=3, key="a\x00b")
     for _ in range(3):
         await delivery.run()
@@ -39,10 +39,10 @@ async def test_lines_arrive_once_with_their_fields(store: MetadataStore, regiona
 async def test_the_newest_of_each_node_stay(
     store: MetadataStore, regional_url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    few = log_rows.FORGET.replace(str(log_rows.KEPT_LINES).encode(), b"5")
-    monkeypatch.setattr(log_rows, "FORGET", type(log_rows.FORGET)(few))
+    few = log_rows.PRUNE.replace(str(log_rows.RETAINED_LINES).encode(), b"5")
+    monkeypatch.setattr(log_rows, "PRUNE", type(log_rows.PRUNE)(few))
     for node in ("node-2", "node-3"):
-        delivery = LogDelivery(LogRows(store.pool), node, tmp_path)
+        delivery = NodeLogShipper(LogRows(store.pool), node, tmp_path)
         for number in range(8):
             logged(tmp_path / "worker-1.jsonl", str(number))
         await delivery.run()
@@ -55,11 +55,11 @@ async def test_a_retry_does_not_repeat_stored_lines(store: MetadataStore, region
     failure = MetadataUnavailable("The database is restarting")
     outcomes = [DEFAULT, failure, DEFAULT, failure, *[DEFAULT] * 6]  # The second batch fails, and then the pruning.
     pool = AsyncMock(execute=AsyncMock(wraps=store.pool.execute, side_effect=outcomes))
-    delivery = LogDelivery(LogRows(pool), "node-4", tmp_path)
-    for number in range(AT_ONCE + 1):
+    delivery = NodeLogShipper(LogRows(pool), "node-4", tmp_path)
+    for number in range(BATCH_SIZE + 1):
         logged(tmp_path / "steward.jsonl", str(number))
     await delivery.run()
-    logged(tmp_path / "steward.jsonl", str(AT_ONCE + 1))
+    logged(tmp_path / "steward.jsonl", str(BATCH_SIZE + 1))
     for _ in range(4):
         await delivery.run()
-    assert [int(message) for _, _, message, _ in rows(regional_url, SHOWN, ["node-4"])] == list(range(AT_ONCE + 2))
+    assert [int(message) for _, _, message, _ in rows(regional_url, SHOWN, ["node-4"])] == list(range(BATCH_SIZE + 2))

@@ -13,7 +13,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database import timeout_connection
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.database.timeout_connection import HOPELESS_AFTER
+from dataplane.metadata.database.timeout_connection import OUTAGE_THRESHOLD
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import assert_consistent, make_bucket, make_inline
 from tests.support.programs.silent_relay import silent_relay
@@ -53,7 +53,7 @@ async def test_lookups_go_on_after_every_connection_went_silent(
     regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The server's host is gone without a word and another one answers: no lookup waits for the dead."""
-    monkeypatch.setattr(timeout_connection, "SILENT_SECONDS", 0.5)
+    monkeypatch.setattr(timeout_connection, "RESPONSE_TIMEOUT_SECONDS", 0.5)
     bucket = make_bucket(regional_url)
     async with silent_relay(regional_url) as relay:
         store = MetadataStore(relay.url)
@@ -106,7 +106,7 @@ async def test_who_waits_in_line_is_served_when_the_database_is_back(
     sockets.unlink()
     await cut_all_connections(regional_url)
     reading = asyncio.create_task(pool.read(b"SELECT 1", {}))
-    await until(lambda: caplog.text.count("reconnection attempt") >= HOPELESS_AFTER, "the pool has given up")
+    await until(lambda: caplog.text.count("reconnection attempt") >= OUTAGE_THRESHOLD, "the pool has given up")
     async with asyncio.timeout(60):
         with pytest.raises(MetadataUnavailable):
             await pool.read(b"SELECT 1", {})

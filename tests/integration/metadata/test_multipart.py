@@ -21,8 +21,8 @@ from dataplane.contracts.values import (
 from dataplane.errors import ChangedSince, InvalidPart, NoSuchUpload, OperationAborted, PreconditionFailed
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
-from dataplane.ports import FAR, Portion
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
+from dataplane.ports import MAX_OFFSET, Portion
 from tests.support.metadata import (
     assert_consistent,
     make_blob,
@@ -111,7 +111,7 @@ async def test_a_repeated_completion_answers_the_same(
         with pytest.raises(NoSuchUpload):
             await late
     lease = take_lease(regional_url, "forget-uploads")
-    assert await UploadUpkeep(store.pool).forget_finished(lease, older_than_seconds=0, limit=10)
+    assert await UploadCleanup(store.pool).prune_completed(lease, older_than_seconds=0, limit=10)
     with pytest.raises(NoSuchUpload):
         await store.complete_upload(bucket, upload.upload_id, new)
     assert_consistent(regional_url)
@@ -212,7 +212,7 @@ async def test_a_range_or_a_place_has_the_parts_that_it_touches(store: MetadataS
         3: parts[2:3],
         5: [],
         (-(1 << 63), None): parts,
-        ((1 << 63) - 1, FAR): [],
+        ((1 << 63) - 1, MAX_OFFSET): [],
         (0, 1): parts[:1],
         (9, 11): parts[:2],
         (10, 11): parts[1:2],

@@ -10,8 +10,8 @@ from dataplane.contracts.values import (
     NULL_VERSION,
     BucketRecord,
     DefaultRetention,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     LockMode,
     NewVersion,
     ObjectAttributes,
@@ -112,7 +112,7 @@ async def test_a_legal_hold_stands_beside_the_retention(
     [outcome] = await store.delete(bucket, [DeleteItem("k", committed.version_id)])
     assert isinstance(outcome, ObjectLocked)
     [outcome] = await store.delete(bucket, [item])
-    assert isinstance(outcome, Deleted)
+    assert isinstance(outcome, DeleteResult)
     kinds = rows(regional_url, "SELECT kind FROM journal WHERE bucket_id = %s ORDER BY id", [bucket.id])
     assert [JournalKind(kind) for (kind,) in kinds] == [
         JournalKind.PUT, JournalKind.LOCK, JournalKind.LOCK, JournalKind.LOCK, JournalKind.DELETE,
@@ -128,7 +128,7 @@ async def test_locks_of_what_cannot_have_one(store: MetadataStore, bucket: Bucke
         await store.put_legal_hold(bucket, "k", NULL_VERSION, on=True)
     await store.put(bucket, make_inline(bucket, "k"))
     [marker] = await store.delete(bucket, [DeleteItem("k")])
-    assert isinstance(marker, Deleted)
+    assert isinstance(marker, DeleteResult)
     with pytest.raises(MarkerNotAllowed):
         await store.put_legal_hold(bucket, "k", marker.version_id, on=True)
     plain = make_bucket(regional_url, Versioning.ENABLED)
@@ -168,9 +168,9 @@ async def test_every_way_to_write_gives_the_default_retention(
         [outcome] = await store.delete(bucket, [DeleteItem("k", version_id, bypass_governance=True)])
         assert isinstance(outcome, ObjectLocked)
     [marker] = await store.delete(bucket, [DeleteItem("k")])
-    assert isinstance(marker, Deleted)
+    assert isinstance(marker, DeleteResult)
     [outcome] = await store.delete(bucket, [DeleteItem("k", marker.version_id)])
-    assert isinstance(outcome, Deleted)
+    assert isinstance(outcome, DeleteResult)
     assert_consistent(regional_url)
 
 

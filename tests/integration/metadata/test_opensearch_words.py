@@ -12,16 +12,16 @@ import pytest
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts.values import DeleteItem, ObjectAttributes
 from dataplane.errors import IndexNotReady
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, Ranges
+from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, KeyRanges
 from dataplane.metadata.store import MetadataStore
-from dataplane.search.backend import WordStore
-from dataplane.search.indexer.index_documents import LEASE, IndexDocuments
+from dataplane.search.backend import SearchBackend
+from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer
 from dataplane.search.model.definition import IndexDefinition
-from dataplane.search.opensearch.client import OpenSearch, OpenSearchFailed
-from dataplane.search.opensearch.index import OpenSearchWords
-from dataplane.search.paging import Reader
+from dataplane.search.opensearch.client import OpenSearchClient, OpenSearchFailed
+from dataplane.search.opensearch.index import OpenSearchBackend
+from dataplane.search.paging import SearchCaller
 from dataplane.search.query import parse_query
-from dataplane.search.service import Searches
+from dataplane.search.service import SearchService
 from tests.support.indexed_bucket import InlineObjects
 from tests.support.metadata import make_bucket, make_inline, take_lease
 from tests.support.programs.open_search import CREDENTIALS, OpenSearchServer, open_search
@@ -34,27 +34,31 @@ class Region:
     def __init__(self, store: MetadataStore, url: str, server: OpenSearchServer) -> None:
         self.store, self.url, self.server = store, url, server
         self.bucket = make_bucket(url)
-        self.cluster = OpenSearch(server.url, "anvil", CREDENTIALS)
+        self.cluster = OpenSearchClient(server.url, "anvil", CREDENTIALS)
 
-    def words(self) -> WordStore:
-        return OpenSearchWords(self.store.pool, self.cluster)
+    def words(self) -> SearchBackend:
+        return OpenSearchBackend(self.store.pool, self.cluster)
 
     async def put(self, key: str, text: str, **attributes: Any) -> None:
         made = make_inline(self.bucket, key, text.encode(), attributes=ObjectAttributes(**attributes))
         await self.store.put(self.bucket, made)
 
-    async def build(self, words: WordStore | None) -> None:
-        builder: Any = IndexDocuments(self.store.pool, InlineObjects(), words)  # type: ignore[arg-type]
+    async def build(self, words: SearchBackend | None) -> None:
+        builder: Any = DocumentIndexer(self.store.pool, InlineObjects(), words)  # type: ignore[arg-type]
         await builder.run(take_lease(self.url, LEASE))
 
-    async def found(self, words: WordStore | None, text: str, sure: Ranges = ALL_KEYS, **query: Any) -> list[str]:
+    async def found(
+        self, words: SearchBackend | None, text: str, sure: KeyRanges = ALL_KEYS, **query: Any
+    ) -> list[str]:
         """By somebody who may read the keys in `sure`, and all that end with 7."""
 
         async def may_read(versions: Any, _with_tags: bool) -> list[bool]:
             return [any(a <= each.key < b for a, b in sure) or each.key.endswith("7.txt") for each in versions]
 
-        reader = Reader("ann", ALL_KEYS, may_read, KeyScope(sure, ALL_KEYS) if sure != ALL_KEYS else KeyScope(ALL_KEYS))
-        page = await Searches(self.store.pool, "s", words=words).page(
+        reader = SearchCaller(
+            "ann", ALL_KEYS, may_read, KeyScope(sure, ALL_KEYS) if sure != ALL_KEYS else KeyScope(ALL_KEYS)
+        )
+        page = await SearchService(self.store.pool, "s", words=words).page(
             self.bucket, parse_query({"text": text, **query}), reader
         )
         assert not page.incomplete
@@ -65,10 +69,10 @@ class Region:
 async def region(store: MetadataStore, regional_url: str) -> AsyncIterator[Region]:
     with open_search() as server:
         region = Region(store, regional_url, server)
-        await Searches(store.pool, "s").indexes.put(region.bucket, IndexDefinition())
+        await SearchService(store.pool, "s").indexes.put(region.bucket, IndexDefinition())
         yield region
         region.cluster.close()
-        await Searches(store.pool, "s").indexes.remove(region.bucket.id)
+        await SearchService(store.pool, "s").indexes.remove(region.bucket.id)
 
 
 async def test_the_same_is_found_as_in_the_database(region: Region) -> None:
@@ -124,7 +128,7 @@ async def test_what_is_lost_is_built_anew(region: Region) -> None:
     await region.build(words)
     assert await region.found(words, "late") == ["1.txt", "2.txt"]
     kept = region.server.document_ids("anvil")
-    await Searches(region.store.pool, "s").indexes.put(region.bucket, IndexDefinition())
+    await SearchService(region.store.pool, "s").indexes.put(region.bucket, IndexDefinition())
     await region.build(words)
     assert await region.found(words, "late") == ["1.txt", "2.txt"]
     new = region.server.document_ids("anvil")
@@ -135,7 +139,7 @@ async def test_a_builder_that_comes_late_changes_nothing(region: Region) -> None
     await region.put("1.txt", "late")
     late = region.words()
     await region.build(late)
-    [index] = [each for each in await Searches(region.store.pool, "s").indexes.all() if each.generation]
+    [index] = [each for each in await SearchService(region.store.pool, "s").indexes.all() if each.generation]
     await region.put("1.txt", "new")
     await region.build(region.words())
     with pytest.raises(OpenSearchFailed, match="version_conflict"):

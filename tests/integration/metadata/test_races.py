@@ -10,13 +10,13 @@ from typing import Any
 import psycopg
 import pytest
 
-from dataplane.contracts.values import Deleted, DeleteItem, Versioning, WriteConditions
+from dataplane.contracts.values import DeleteItem, DeleteResult, Versioning, WriteConditions
 from dataplane.errors import NoSuchBucket, NoSuchKey, OperationAborted, PreconditionFailed
-from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
+from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.metadata.versions import commit
 from tests.support.metadata import (
     assert_consistent,
@@ -103,7 +103,7 @@ async def test_a_delete_takes_what_came_while_it_waited(
         await until(
             lambda: rows(regional_url, "SELECT FROM pg_locks WHERE NOT granted"), "the delete waits for the put"
         )
-    assert [isinstance(each, Deleted) and each.existed for each in await deleting] == [True, False]
+    assert [isinstance(each, DeleteResult) and each.existed for each in await deleting] == [True, False]
     assert await store.lookup(bucket, "k") is None
     assert_consistent(regional_url)
 
@@ -193,7 +193,7 @@ async def test_a_bucket_is_not_retired_under_a_writer(module_databases: Database
             assert bool(there.versions) != gone
             if gone:
                 [[task]] = [await tasks.claim("DeleteBucket", 9, 60)]
-                await DeleteBucket(UploadUpkeep(store.pool)).run(task.payload)
+                await DeleteBucketHandler(UploadCleanup(store.pool)).run(task.payload)
                 assert await tasks.complete(task)
                 assert not (await store.list_uploads(bucket)).uploads
                 with pytest.raises(NoSuchBucket):
@@ -276,7 +276,7 @@ async def test_a_plain_put_survives_a_deadlock(store: MetadataStore, regional_ur
 async def test_copies_that_replace_each_other_do_not_wait_for_each_other(
     store: MetadataStore, other_store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    bucket, blobs, tries, hold_key = make_bucket(regional_url), [make_blob(), make_blob()], [], commit.hold_key
+    bucket, blobs, tries, hold_key = make_bucket(regional_url), [make_blob(), make_blob()], [], commit.lock_key
 
     async def counted(*arguments: Any) -> Any:
         tries.append(arguments)
@@ -284,7 +284,7 @@ async def test_copies_that_replace_each_other_do_not_wait_for_each_other(
 
     for key, blob in zip(("a", "b", "c", "d"), blobs * 2, strict=True):
         await store.put(bucket, make_sharded(bucket, key, blob, shared=key in "cd"))
-    monkeypatch.setattr(commit, "hold_key", counted)
+    monkeypatch.setattr(commit, "lock_key", counted)
     for _ in range(30):
         blobs.reverse()
         await asyncio.gather(

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, DeleteItem, ReadConditions, Rename, Versioning
+from dataplane.contracts.values import BucketRecord, DeleteItem, ReadConditions, RenameRequest, Versioning
 from dataplane.errors import (
     DomainError,
     NoSuchKey,
@@ -29,11 +29,11 @@ from tests.support.metadata import (
 )
 
 
-async def order(store: MetadataStore, bucket: BucketRecord, old: str, new: str, **more: object) -> Rename:
+async def order(store: MetadataStore, bucket: BucketRecord, old: str, new: str, **more: object) -> RenameRequest:
     source = await store.lookup(bucket, old, content=False)
     if source is None:
         raise NoSuchKey(old)
-    return Rename(source, new, **more)  # type: ignore[arg-type]
+    return RenameRequest(source, new, **more)  # type: ignore[arg-type]
 
 
 async def test_all_that_belongs_to_an_object_goes_along(store: MetadataStore, regional_url: str) -> None:

@@ -118,7 +118,7 @@ async def test_a_replica_that_restarts_between_the_look_and_the_listing_is_not_b
 
     def restart_after_the_look(timed_as: Histogram, seconds: float, query: str | bytes) -> None:
         measure(timed_as, seconds, query)
-        if query == replica._HAS_IT and not restarts:
+        if query == replica._CHECK_REPLICA and not restarts:
             restarts.append(query)
             pair.standby.kill()
             pair.standby.start()
@@ -144,7 +144,7 @@ async def test_a_replica_that_hangs_is_not_waited_for(
     with psycopg.connect(pair.standby.local_url("postgres")) as standby:
         found = standby.execute("SELECT pid FROM pg_stat_activity WHERE datname = %s", [REGIONAL_DATABASE])
         stopped = [pair.standby.pid, *(pid for (pid,) in found)]
-    monkeypatch.setattr(pool, "OBJECTION_SECONDS", 0.2)
+    monkeypatch.setattr(pool, "PRECHECK_TIMEOUT_SECONDS", 0.2)
     for pid in stopped:
         os.kill(pid, signal.SIGSTOP)
     try:
@@ -167,7 +167,7 @@ async def test_listings_that_fail_together_let_it_rest_as_long_as_one(
         assert await asyncio.gather(*(listed(store, bucket) for _ in range(8))) == [[]] * 8
     finally:
         pair.standby.start()
-    assert store.reads._rests_until == now + replica.SHORTEST_REST_SECONDS  # type: ignore[attr-defined]
+    assert store.reads._rests_until == now + replica.MIN_BACKOFF_SECONDS  # type: ignore[attr-defined]
 
 
 async def test_a_replica_behind_a_pooler_answers(bucket: BucketRecord, pair: ServerPair, tmp_path: Path) -> None:

@@ -10,15 +10,15 @@ import pytest
 from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.store import MetadataStore
-from dataplane.telemetry.traffic import REGION, Tally, bucket_subject, percentile, tenant_subject
+from dataplane.telemetry.traffic import REGION, RequestTotals, bucket_subject, percentile, tenant_subject
 from tests.support.metadata import make_bucket, rows, take_lease
 
 SUMS = "SELECT sum(requests)::int, sum(client_errors)::int, sum(received_bytes)::int FROM statistics WHERE subject = %s"
 LATENCIES = "SELECT latencies FROM statistics WHERE subject = %s"
 
 
-def tally(requests: int, latency_class: int = 3) -> Tally:
-    made = Tally()
+def tally(requests: int, latency_class: int = 3) -> RequestTotals:
+    made = RequestTotals()
     made.requests = made.latencies[latency_class] = requests
     made.client_errors, made.received_bytes = 1, 100
     return made
@@ -53,8 +53,8 @@ async def test_years_of_requests_leave_few_rows_and_lose_none(statistics: Statis
     hours = 24 * 364
     await statistics.add({(now - timedelta(hours=hour), subject): tally(1, hour % 7) for hour in range(hours)})
     lease = take_lease(regional_url, "statistics")
-    await statistics.thin(lease, now)
-    assert not await statistics.has_old(now)
+    await statistics.downsample(lease, now)
+    assert not await statistics.needs_downsampling(now)
     assert rows(regional_url, SUMS, [subject]) == [(hours, hours, hours * 100)]
     assert rows(regional_url, "SELECT count(*) FROM statistics WHERE subject = %s", [subject])[0][0] < 600
     merged = [0.0] * 7
@@ -63,7 +63,7 @@ async def test_years_of_requests_leave_few_rows_and_lose_none(statistics: Statis
             merged[place] += count
     assert sum(merged) == hours
     assert percentile(merged, 0.5) == pytest.approx(0.0012, rel=0.05)
-    await statistics.thin(lease, now + timedelta(days=400))
+    await statistics.downsample(lease, now + timedelta(days=400))
     assert rows(regional_url, SUMS, [subject]) == [(None, None, None)]
 
 
@@ -77,7 +77,7 @@ async def test_last_size_of_a_period_stays_when_its_rows_are_joined(
         "'2026-01-05 00:00+00'::timestamptz + interval '10 minutes' * n, 10, nullif(n, 20) "
         "FROM generate_series(0, 20) AS n RETURNING 1",
     )
-    await statistics.thin(take_lease(regional_url, "statistics"), max(now, datetime(2026, 1, 20, tzinfo=UTC)))
+    await statistics.downsample(take_lease(regional_url, "statistics"), max(now, datetime(2026, 1, 20, tzinfo=UTC)))
     assert rows(regional_url, "SELECT stored_bytes FROM statistics WHERE subject = 'bucket/602'") == [(19,)]
 
 

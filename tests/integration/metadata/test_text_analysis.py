@@ -10,7 +10,7 @@ from dataplane.contracts.values import DeleteItem, ObjectVersion
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model.languages import LANGUAGES
-from dataplane.search.model.texts import Reason
+from dataplane.search.model.texts import MissingTextReason
 from dataplane.search.postgres.stemmer import Stemmer
 from tests.support.indexed_bucket import IndexedBucket, read_all
 from tests.support.metadata import rows
@@ -123,5 +123,5 @@ async def test_files_without_text_are_found_by_their_keys_and_reported(bucket: I
     index = await bucket.searches.index(bucket.record)
     assert (await bucket.searches.report(index, read_all).page()).files == {}
     report = bucket.searches.report(index, all_but_own)
-    assert await report.counts() == ({Reason.BINARY: 2}, True)
+    assert await report.counts() == ({MissingTextReason.BINARY: 2}, True)
     assert [*(await report.page("binary")).files] == ["cats.bin", "dog.bin"]

@@ -15,14 +15,21 @@ from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model.filters import parse_filter
 from dataplane.search.vectors.store import VectorStore
-from dataplane.search.vectors.upkeep import GRAPH_FROM, VectorUpkeep
+from dataplane.search.vectors.upkeep import GRAPH_THRESHOLD, VectorUpkeep
 from dataplane.search.vectors.upkeep_job import VectorJob
-from dataplane.search.vectors.values import IndexDefinition, Metric, Mode, Nearest, NewVector, VectorIndex
+from dataplane.search.vectors.values import (
+    DistanceMetric,
+    NearestQuery,
+    NewVector,
+    VectorIndex,
+    VectorIndexDefinition,
+    VectorIndexMode,
+)
 from dataplane.tasks.lease_state import HeldLease
 from tests.support.waiting import until
 
 DIMENSION = 16
-COUNT = GRAPH_FROM + 2_000
+COUNT = GRAPH_THRESHOLD + 2_000
 LEASE = HeldLease("vectors", "test", 1, 3600.0, 0.0)
 
 
@@ -40,7 +47,7 @@ async def large(vectors: VectorStore) -> AsyncIterator[VectorIndex]:
     """One vector in a thousand is `rare`."""
     chance = random.Random(7)
     bucket = await vectors.buckets.add_bucket(1, f"b{chance.random()}", {})
-    definition = IndexDefinition("large", DIMENSION, Metric.COSINE, Mode.CLASSIC)
+    definition = VectorIndexDefinition("large", DIMENSION, DistanceMetric.COSINE, VectorIndexMode.CLASSIC)
     await vectors.buckets.add_index(bucket, definition)
     index = await vectors.buckets.index(1, bucket.name, "large")
     for start in range(0, COUNT, 2_000):
@@ -58,7 +65,7 @@ async def test_a_graph_finds_what_comparing_all_finds(
     store: MetadataStore, vectors: VectorStore, large: VectorIndex, regional_url: str
 ) -> None:
     chance = random.Random(8)
-    questions = [Nearest(embedding(chance), 10) for _ in range(20)]
+    questions = [NearestQuery(embedding(chance), 10) for _ in range(20)]
     rare = [replace(question, wanted=parse_filter({"rare": True})) for question in questions]
     exact = [await vectors.nearest(large, question) for question in (*questions, *rare)]
     job = VectorJob(VectorUpkeep(store.pool))
@@ -96,7 +103,7 @@ async def test_what_a_deleted_index_held_goes(
 async def test_the_nearest_within_ranges_of_keys(
     store: MetadataStore, vectors: VectorStore, large: VectorIndex
 ) -> None:
-    question = Nearest(embedding(random.Random(9)), 100)
+    question = NearestQuery(embedding(random.Random(9)), 100)
     ranges = (KeyRange.below("0001"), KeyRange("0035", "003600"))
     ordered = await vectors.nearest(large, replace(question, count=COUNT))
     among = [one for one in ordered if one.key[:4] in ("0001", "0035")]

@@ -17,8 +17,8 @@ from dataplane.contracts.values import (
     NO_CONDITIONS,
     NULL_VERSION,
     BucketRecord,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     NewVersion,
     ObjectAttributes,
     Versioning,
@@ -153,14 +153,14 @@ class VersionsMachine(RuleBasedStateMachine):
         elif current is None and condition != "none":
             assert isinstance(outcome, NoSuchKey)
         elif self.versioning is Versioning.UNVERSIONED:
-            assert outcome == Deleted(None, existed=current is not None)
+            assert outcome == DeleteResult(None, existed=current is not None)
             self.kept[key] = []
         elif self.versioning is Versioning.SUSPENDED and any(
             kept.locked and kept.version_id == NULL_VERSION for kept in self.kept[key]
         ):
             assert isinstance(outcome, ObjectLocked)
         else:
-            assert isinstance(outcome, Deleted) and outcome.delete_marker and outcome.version_id is not None
+            assert isinstance(outcome, DeleteResult) and outcome.delete_marker and outcome.version_id is not None
             assert (outcome.version_id == NULL_VERSION) == (self.versioning is Versioning.SUSPENDED)
             assert outcome.existed == (current is not None)
             self.push(key, Kept(outcome.version_id, marker=True))
@@ -174,11 +174,11 @@ class VersionsMachine(RuleBasedStateMachine):
         if kept is None and self.versioning is Versioning.UNVERSIONED:
             assert isinstance(outcome, NoSuchVersion)
         elif kept is None:
-            assert outcome == Deleted(version_id, existed=False)
+            assert outcome == DeleteResult(version_id, existed=False)
         elif kept.locked:
             assert isinstance(outcome, ObjectLocked)
         else:
-            assert outcome == Deleted(version_id, delete_marker=kept.marker)
+            assert outcome == DeleteResult(version_id, delete_marker=kept.marker)
             versions.remove(kept)
 
     @rule(key=st.sampled_from(KEYS), tags=st.dictionaries(st.sampled_from("xy"), st.text("ab", max_size=2), max_size=2))

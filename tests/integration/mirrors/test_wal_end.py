@@ -13,7 +13,7 @@ import psycopg
 import pytest
 
 from anvil_site.databases.mirrors import wal
-from anvil_site.databases.mirrors.programs import output_of
+from anvil_site.databases.mirrors.programs import capture_output
 from anvil_site.databases.postgres import EmbeddedPostgres
 from tests.support.crashes.drive_node import flip_byte
 
@@ -71,7 +71,7 @@ def received(written: tuple[Path, int, int], tmp_path: Path) -> Received:
     segments = cut(
         {number: Path(shutil.copy(directory / wal.segment_name(number), tmp_path)) for number in numbers}, end
     )
-    dump = output_of("pg_waldump", "--path", tmp_path, "--start", wal.format_position(start))
+    dump = capture_output("pg_waldump", "--path", tmp_path, "--start", wal.format_position(start))
     found = re.findall(r"len \(rec/tot\): +\d+/ *(\d+), tx: +\d+, lsn: (\S+),", dump)
     return Received(segments, start, end, [(wal.parse_position(position), int(length)) for length, position in found])
 

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from anvil_site.node.cluster.cluster_port import open_cluster_port
-from anvil_site.node.processes.sockets import CannotBind
+from anvil_site.node.processes.sockets import BindFailed
 from gossip.addresses import ClusterAddress
 
 ANY_PORT = ClusterAddress("ip4", "127.0.0.1", 0)
@@ -24,7 +24,7 @@ def test_a_number_that_gossip_cannot_have_is_refused_with_the_option() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
         other.bind(("127.0.0.1", 0))
         taken = ClusterAddress("ip4", "127.0.0.1", other.getsockname()[1])
-        with pytest.raises(CannotBind, match=f"CLUSTER_LISTEN_ADDR {taken}.*UDP and TCP"):
+        with pytest.raises(BindFailed, match=f"CLUSTER_LISTEN_ADDR {taken}.*UDP and TCP"):
             open_cluster_port(taken, ())
 
 

@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from anvil_site.databases.external_checks import UnfitDatabase, require_fit
+from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_site.node.start import provisioning
 from tests.support.postgres import Cluster, Databases
 from tests.support.programs.pgbouncer import pgbouncer
@@ -28,12 +28,12 @@ def set_for_database(url: str, setting: str, value: str) -> None:
 
 def test_asynchronous_commits_are_refused(databases: Databases) -> None:
     urls = {"default": databases.global_url, "regional": databases.regional_url}
-    require_fit(urls)
+    check_external_databases(urls)
     set_for_database(databases.regional_url, "synchronous_commit", "off")
-    with pytest.raises(UnfitDatabase, match=r"REGIONAL_DATABASE_URL: .* synchronous_commit = off.*ALTER ROLE"):
-        require_fit(urls)
+    with pytest.raises(UnsuitableDatabase, match=r"REGIONAL_DATABASE_URL: .* synchronous_commit = off.*ALTER ROLE"):
+        check_external_databases(urls)
     set_for_database(databases.regional_url, "synchronous_commit", "local")
-    require_fit(urls)
+    check_external_databases(urls)
 
 
 @pytest.mark.parametrize(
@@ -47,8 +47,8 @@ def test_defaults_that_no_session_can_make_up_for_are_refused(
     databases: Databases, setting: str, value: str, said: str
 ) -> None:
     set_for_database(databases.global_url, setting, value)
-    with pytest.raises(UnfitDatabase, match=f"GLOBAL_DATABASE_URL: .*{said}"):
-        require_fit({"default": databases.global_url})
+    with pytest.raises(UnsuitableDatabase, match=f"GLOBAL_DATABASE_URL: .*{said}"):
+        check_external_databases({"default": databases.global_url})
 
 
 def test_another_encoding_is_refused(postgres_cluster: Cluster) -> None:
@@ -56,11 +56,11 @@ def test_another_encoding_is_refused(postgres_cluster: Cluster) -> None:
     with psycopg.connect(postgres_cluster.url(), autocommit=True) as connection:
         connection.execute("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0 LOCALE 'C'")
     try:
-        with pytest.raises(UnfitDatabase, match="the encoding LATIN1, which cannot store every object key"):
-            require_fit({"default": url})
+        with pytest.raises(UnsuitableDatabase, match="the encoding LATIN1, which cannot store every object key"):
+            check_external_databases({"default": url})
         with psycopg.connect(url, autocommit=True) as connection:
             connection.execute("CREATE TABLE django_migrations ()")
-        require_fit({"default": url})  # what a node has served goes on, with a warning
+        check_external_databases({"default": url})  # what a node has served goes on, with a warning
     finally:
         postgres_cluster.drop("latin")
 
@@ -69,29 +69,31 @@ def test_an_old_server_is_refused_unless_it_is_in_use(
     postgres_cluster: Cluster, databases: Databases, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr("anvil_site.databases.external_checks.MINIMUM_SERVER_VERSION", 990000)
-    with pytest.raises(UnfitDatabase, match=r"GLOBAL_DATABASE_URL: the server runs PostgreSQL \d+. Use version 99 or"):
-        require_fit({"default": postgres_cluster.url()})
-    require_fit({"default": databases.global_url})
+    with pytest.raises(
+        UnsuitableDatabase, match=r"GLOBAL_DATABASE_URL: the server runs PostgreSQL \d+. Use version 99 or"
+    ):
+        check_external_databases({"default": postgres_cluster.url()})
+    check_external_databases({"default": databases.global_url})
     assert "Database server is too old" in caplog.messages
 
 
 def test_another_isolation_is_refused_behind_a_pooler_only(databases: Databases, tmp_path: Path) -> None:
     """Elsewhere each session is set to what it needs."""
     set_for_database(databases.regional_url, "default_transaction_isolation", "repeatable read")
-    require_fit({"regional": databases.regional_url})
+    check_external_databases({"regional": databases.regional_url})
     with (
         pgbouncer(tmp_path, databases.regional_url) as through,
         pytest.raises(
-            UnfitDatabase, match=r"default_transaction_isolation = repeatable read, .*SET .*'read committed'"
+            UnsuitableDatabase, match=r"default_transaction_isolation = repeatable read, .*SET .*'read committed'"
         ),
     ):
-        require_fit({"regional": through(databases.regional_url)})
+        check_external_databases({"regional": through(databases.regional_url)})
 
 
 def test_a_server_that_does_not_sync_is_warned_about(databases: Databases, caplog: pytest.LogCaptureFixture) -> None:
     """The tests' own server is one."""
     with caplog.at_level(logging.WARNING, "anvil_site.databases.external_checks"):
-        require_fit({"default": databases.global_url})
+        check_external_databases({"default": databases.global_url})
     assert [(record.__dict__["database"], record.__dict__["setting"]) for record in caplog.records] == [
         ("default", "fsync"),
         ("default", "full_page_writes"),
@@ -99,28 +101,32 @@ def test_a_server_that_does_not_sync_is_warned_about(databases: Databases, caplo
 
 
 def test_a_server_that_is_not_there_is_named_by_its_option() -> None:
-    with pytest.raises(UnfitDatabase, match=r"REGIONAL_DATABASE_URL: the database is unreachable: .*refused") as raised:
-        require_fit({"regional": "postgresql://anvil:hidden-away@127.0.0.1:1/x"})
+    with pytest.raises(
+        UnsuitableDatabase, match=r"REGIONAL_DATABASE_URL: the database is unreachable: .*refused"
+    ) as raised:
+        check_external_databases({"regional": "postgresql://anvil:hidden-away@127.0.0.1:1/x"})
     assert "hidden-away" not in str(raised.value)
 
 
 def test_one_database_does_not_do_for_both(databases: Databases) -> None:
     """Its migrations would be taken for applied, and no bucket could be made."""
     again = databases.global_url + ("&" if "?" in databases.global_url else "?") + "application_name=other"
-    with pytest.raises(UnfitDatabase, match="GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL name the same database"):
-        require_fit({"default": databases.global_url, "regional": again})
+    with pytest.raises(
+        UnsuitableDatabase, match="GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL name the same database"
+    ):
+        check_external_databases({"default": databases.global_url, "regional": again})
 
 
 def test_a_pooler_is_noticed_and_does_not_hide_which_database_it_is(
     databases: Databases, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     with pgbouncer(tmp_path, databases.global_url) as through, caplog.at_level(logging.INFO):
-        require_fit({"default": databases.global_url, "regional": through(databases.regional_url)})
+        check_external_databases({"default": databases.global_url, "regional": through(databases.regional_url)})
         assert [record.__dict__.get("option") for record in caplog.records if "pooler" in record.message] == [
             "REGIONAL_DATABASE_URL"
         ]
-        with pytest.raises(UnfitDatabase, match="name the same database"):
-            require_fit({"default": databases.global_url, "regional": through(databases.global_url)})
+        with pytest.raises(UnsuitableDatabase, match="name the same database"):
+            check_external_databases({"default": databases.global_url, "regional": through(databases.global_url)})
 
 
 def test_nodes_that_wait_for_anothers_migrations_leave_it_the_pooler(

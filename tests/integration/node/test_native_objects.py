@@ -17,7 +17,7 @@ from dataplane.native.v1 import (
     uploads_pb2,
     uploads_pb2_grpc,
 )
-from s3gateway.operations.extensions.links import LINK
+from s3gateway.operations.extensions.links import LINK_METADATA
 from tests.integration.node.conftest import Node, StartNode
 
 MIB = 1 << 20
@@ -135,7 +135,7 @@ def _in_parts(native: Native, s3: Any) -> None:
 
 def _some_of_the_parts(native: Native, s3: Any) -> None:
     """Each way to ask for less than all, of the object and of a link to it."""
-    s3.put_object(Bucket="photos", Key="link", Metadata={LINK: "parts"})
+    s3.put_object(Bucket="photos", Key="link", Metadata={LINK_METADATA: "parts"})
     for key in ("parts", "link"):
         assert native.get(key, offset=len(LARGE) - 3, length=5) == b"endta"
         assert native.get(key, offset=len(LARGE) + 1, length=2**63 - 1) == native.get(key, offset=-3) == b"ail"

@@ -24,7 +24,7 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.slow
 
 MIB = 1 << 20
-MOST_MIB = 300
+MAX_MIB = 300
 UNSIGNED = "UNSIGNED-PAYLOAD"
 
 
@@ -61,7 +61,7 @@ def test_large_transfers_keep_every_process_small(start_node: StartNode, tmp_pat
     transfers.run([*puts, *gets])
     peaks = memory.peaks_mib()
     assert {"supervisor", "anvil-worker-1", "anvil-steward"} <= peaks.keys()
-    assert max(peaks.values()) < MOST_MIB, peaks
+    assert max(peaks.values()) < MAX_MIB, peaks
 
 
 def test_idle_and_stalled_connections_are_not_in_the_way(start_node: StartNode) -> None:
@@ -76,7 +76,7 @@ def test_idle_and_stalled_connections_are_not_in_the_way(start_node: StartNode) 
             assert target.call("GET", f"small/{number}") == (200, b"x" * 1000)
         assert target.call("GET", "large")[1] == bytes(32 * MIB)
         assert present.still_open() == (300, 50)
-    assert max(memory.peaks_mib().values()) < MOST_MIB
+    assert max(memory.peaks_mib().values()) < MAX_MIB
 
 
 def test_who_stands_still_is_given_up(start_node: StartNode) -> None:

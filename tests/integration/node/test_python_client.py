@@ -91,7 +91,7 @@ def test_objects_are_those_of_s3(client: Client, node: Node) -> None:
 
 def test_a_large_body_is_one_object(client: Client, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(multipart, "PART_BYTES", 5 << 20)
-    monkeypatch.setattr(multipart, "LARGE_BYTES", 10 << 20)
+    monkeypatch.setattr(multipart, "MULTIPART_THRESHOLD_BYTES", 10 << 20)
     photos, body = client.create_bucket("photos", exist_ok=True), LARGE * 3
     photos.put("large", body, metadata={"by": "ann"}, if_absent=True, sha256=hashlib.sha256(body).digest())
     with pytest.raises(PreconditionFailed):
@@ -139,7 +139,7 @@ def test_a_watch_sees_what_s3_clients_do(client: Client, node: Node) -> None:
 
 
 def test_documents_are_found(client: Client, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(searches, "MOST_HITS", 2)
+    monkeypatch.setattr(searches, "MAX_HITS", 2)
     docs = client.create_bucket("docs", exist_ok=True)
     for number in range(5):
         docs.put(f"open/{number}.txt", b"a late invoice", tags={"team": "blue"}, metadata={"pages": str(number)})

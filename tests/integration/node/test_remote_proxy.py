@@ -8,7 +8,7 @@ import os
 import pytest
 
 from anvil.s3.request_signing import Credential
-from dataplane.replication.remote import Endpoint, RemoteStores, Unreachable
+from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client, RemoteUnreachable
 from tests.support.node_process import free_ports
 
 
@@ -24,11 +24,14 @@ async def test_https_proxy_and_no_proxy(monkeypatch: pytest.MonkeyPatch, is_exem
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
     [port] = free_ports(1)
-    endpoint, stores = Endpoint(f"https://127.0.0.1:{port}", "us-east-1", Credential("key", "secret")), RemoteStores()
+    endpoint, stores = (
+        RemoteEndpoint(f"https://127.0.0.1:{port}", "us-east-1", Credential("key", "secret")),
+        RemoteS3Client(),
+    )
     async with await asyncio.start_server(refuse, "127.0.0.1", 0) as proxy:
         monkeypatch.setenv("https_proxy", f"http://ann:password@127.0.0.1:{proxy.sockets[0].getsockname()[1]}")
         monkeypatch.setenv("no_proxy", "127.0.0.1" if is_exempt else "other.test")
-        with pytest.raises(Unreachable) as caught:
+        with pytest.raises(RemoteUnreachable) as caught:
             await stores.ask(endpoint, "HEAD", "/bucket/private-name")
     await stores.close()
     assert lines == ([] if is_exempt else [f"CONNECT 127.0.0.1:{port} HTTP/1.1".encode()])

@@ -12,7 +12,7 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.sync import SharedFile, SyncReport
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
@@ -27,7 +27,7 @@ class Device:
         with closing(sqlite3.connect(self.path)) as database, database:
             return [row for statement in statements for row in database.execute(statement)]
 
-    def sync(self) -> Report:
+    def sync(self) -> SyncReport:
         return self.file.sync()
 
 

@@ -11,7 +11,7 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.base_copy import BaseCopy, base_copy_path
 from anvil.personaldb.engine.conflict_list import clear_conflicts, list_conflicts
 from anvil.personaldb.engine.conflicts import conflict_fields
 from anvil.personaldb.engine.errors import SyncError
@@ -75,7 +75,7 @@ def test_only_the_named_conflicts_are_cleared_and_ids_are_not_reused(devices: li
 def test_conflicts_of_an_earlier_release_are_listed(devices: list[Device]) -> None:
     _, phone = devices
     document = {"table": "kv", "key": [1], "what": "left out", "column": "", "kept": None, "dropped": {"blob": "x"}}
-    with closing(sqlite3.connect(beside(phone.path))) as base, base:
+    with closing(sqlite3.connect(base_copy_path(phone.path))) as base, base:
         base.execute("DELETE FROM _anvil_state WHERE name = 'conflicts_reported'")
         base.execute("INSERT INTO _anvil_conflict VALUES (1, 2, ?)", (json.dumps(document),))
     assert phone.send().conflicts == []

@@ -19,9 +19,9 @@ from anvil.personaldb.engine import sync
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.sync import SharedFile
 from anvil.personaldb.engine.verify import verify
-from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.entries import EntryKind, read_statement
 from anvil.personaldb.format.errors import NotShareable
-from anvil.personaldb.format.history import derive
+from anvil.personaldb.format.history import build_projection
 from tests.support.doubles.memory_group import MemoryGroup
 
 NOTES = """
@@ -94,7 +94,7 @@ class Device:
     def project(self, wanted: dict[str, Any]) -> Path:
         entries = [(read_statement(entry.statement).kind, entry.payload) for entry in self.group.log]
         path = self.path.with_name("projection.db")
-        path.write_bytes(derive(entries, wanted, {}))
+        path.write_bytes(build_projection(entries, wanted, {}))
         return path
 
 
@@ -154,9 +154,9 @@ def test_the_index_survives_a_schema_change_a_restore_and_a_snapshot(
     monkeypatch.setattr(sync, "SNAPSHOT_ENTRIES", 1)
     laptop.run("ALTER TABLE notes ADD COLUMN colour TEXT; UPDATE notes SET body = 'fig' WHERE id = 1")
     sync_all(laptop, phone)
-    assert Kind.SNAPSHOT in {read_statement(entry.statement).kind for entry in laptop.group.log}
+    assert EntryKind.SNAPSHOT in {read_statement(entry.statement).kind for entry in laptop.group.log}
     assert found(phone.path) == found(laptop.new_device("tablet").path) == {"fig": ["ann"], "banana": ["bob"]}
-    phone.file.write_former(before, tmp_path / "old.db")
+    phone.file.restore_to_file(before, tmp_path / "old.db")
     phone.file.restore(before)
     laptop.file.sync()
     assert [found(path) for path in (tmp_path / "old.db", phone.path, laptop.path)] == [original] * 3
@@ -165,7 +165,9 @@ def test_the_index_survives_a_schema_change_a_restore_and_a_snapshot(
 @each_index
 def test_index_data_is_never_sent(tmp_path: Path, index: str) -> None:
     laptop, _ = shared(tmp_path, NOTES + index)
-    changes = [entry.payload for entry in laptop.group.log if read_statement(entry.statement).kind is Kind.CHANGESET]
+    changes = [
+        entry.payload for entry in laptop.group.log if read_statement(entry.statement).kind is EntryKind.CHANGESET
+    ]
     assert {change.name for change in apsw.Changeset.iter(changes[0])} <= {"notes", "search_content"}
     laptop.run("INSERT INTO search (search) VALUES ('optimize')")
     assert laptop.file.sync().index == len(changes) + 1

@@ -10,8 +10,8 @@ import pytest
 pytest.importorskip("apsw")
 
 from anvil.personaldb.engine.errors import DeclarationNeededError, SyncError
-from anvil.personaldb.format.entries import Kind, read_statement
-from anvil.personaldb.format.history import derive
+from anvil.personaldb.format.entries import EntryKind, read_statement
+from anvil.personaldb.format.history import build_projection
 from tests.support.programs.migrations import LocalDevice, converge, rebuild, share
 
 KEY = "id INTEGER PRIMARY KEY AUTOINCREMENT"
@@ -81,7 +81,7 @@ def test_both_devices_run_the_migration_and_edit_the_new_column(devices: Devices
     converge(*devices[::order])
     assert phone.ask("SELECT id, views FROM n") == [(1, 5), (2, 7), (3, 0)]
     assert laptop.dropped() == phone.dropped() == []
-    assert [read_statement(entry.statement).kind for entry in phone.group.log].count(Kind.SCHEMA) == 2
+    assert [read_statement(entry.statement).kind for entry in phone.group.log].count(EntryKind.SCHEMA) == 2
 
 
 def test_a_later_edit_of_a_computed_column_is_not_undone_by_the_same_migration(devices: Devices) -> None:
@@ -347,7 +347,7 @@ def test_a_restore_follows_renames(devices: Devices, tmp_path: Path) -> None:
     converge(laptop, phone)
     assert laptop.ask("SELECT content, views FROM notes") == [("one", 0), ("two", 0), ("three", 4)]
     former = LocalDevice(tmp_path / "former", laptop.group)
-    laptop.file.write_former(2, former.path)
+    laptop.file.restore_to_file(2, former.path)
     assert former.ask("SELECT body FROM n") == [("one",), ("two",), ("three",)]
 
 
@@ -358,5 +358,5 @@ def test_a_projection_keeps_its_names_across_renames(devices: Devices, tmp_path:
         laptop.sync()
     entries = [(read_statement(entry.statement).kind, entry.payload) for entry in laptop.group.log]
     reader = LocalDevice(tmp_path / "reader", laptop.group)
-    reader.path.write_bytes(derive(entries, {"n": {"columns": ["id", "body"], "where": {"body": "two"}}}, {}))
+    reader.path.write_bytes(build_projection(entries, {"n": {"columns": ["id", "body"], "where": {"body": "two"}}}, {}))
     assert reader.ask("SELECT id, body FROM n") == [(2, "two")]

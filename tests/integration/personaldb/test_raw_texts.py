@@ -17,8 +17,8 @@ import apsw
 
 from anvil.personaldb.engine.verify import verify
 from anvil.personaldb.format.schema import NotShareable
-from anvil.personaldb.format.values import RawText, bound, mark, read_rows, rows_of, selected
-from dataplane.personaldb.decoding import _changes, _rows
+from anvil.personaldb.format.values import RawText, bind_values, placeholder, read_rows, rows_of, select_rows
+from dataplane.personaldb.decoding import _changed_rows, _validate_changeset
 from tests.integration.personaldb.test_conflict_clauses import Device
 from tests.support.doubles.memory_group import MemoryGroup
 
@@ -95,10 +95,14 @@ def test_a_node_takes_them_but_gives_no_rights_by_such_a_key() -> None:
 
         of_value = changeset(f"UPDATE t SET note = {OTHER} WHERE name = 'a'")
         of_key = changeset("UPDATE t SET note = 3 WHERE note = 2")
-    assert _changes(of_value, {"t": [2, [0]]}) == _changes(of_key, {"t": [2, [0]]}) == {"t": {"update": 1}}
-    assert _rows(of_value, ["t"]) == {"t/a": "t"}
+    assert (
+        _validate_changeset(of_value, {"t": [2, [0]]})
+        == _validate_changeset(of_key, {"t": [2, [0]]})
+        == {"t": {"update": 1}}
+    )
+    assert _changed_rows(of_value, ["t"]) == {"t/a": "t"}
     with pytest.raises(NotShareable, match="no UTF-8: it takes rights to the table"):
-        _rows(of_key, ["t"])
+        _changed_rows(of_key, ["t"])
 
 
 VALUES = st.one_of(
@@ -127,11 +131,11 @@ def test_values_come_back_from_tables_and_changesets(values: list[Any], more_col
             assert rows == read
             return rows
 
-        assert changed(f"INSERT INTO t VALUES ({', '.join(map(mark, row))})", bound(row)) == (None, row)
-        assert selected(database, columns, "FROM t") == [row]
+        assert changed(f"INSERT INTO t VALUES ({', '.join(map(placeholder, row))})", bind_values(row)) == (None, row)
+        assert select_rows(database, columns, "FROM t") == [row]
         same = [apsw.no_change] * (len(row) - 2)
         new = RawText(b"\xfe")
-        assert changed(f"UPDATE t SET c1 = {mark(new)}", bound([new])) == (
+        assert changed(f"UPDATE t SET c1 = {placeholder(new)}", bind_values([new])) == (
             (1, row[1], *same),
             (apsw.no_change, new, *same),
         )

@@ -55,15 +55,15 @@ def test_a_former_file_beside_the_present_one(files: list[tuple[Path, SharedFile
         before = path.read_bytes()
         for moment, expected in ((2, [(1, "milk")]), (3, [(1, "milk"), (2, "tea")])):
             new = tmp_path / f"{number}-{moment}.db"
-            assert file.write_former(moment, new) == moment
+            assert file.restore_to_file(moment, new) == moment
             assert rows(new) == expected
         assert path.read_bytes() == before
         with pytest.raises(SyncError, match="name a new file"):
-            file.write_former(2, new)
+            file.restore_to_file(2, new)
         with pytest.raises(SyncError, match="has the entries 1 to"):
-            file.write_former(99, tmp_path / "never.db")
+            file.restore_to_file(99, tmp_path / "never.db")
         assert not (tmp_path / "never.db").exists()
-        now = file.write_former(datetime(2000, 1, 1, tzinfo=UTC), tmp_path / f"{number}-now.db")
+        now = file.restore_to_file(datetime(2000, 1, 1, tzinfo=UTC), tmp_path / f"{number}-now.db")
         assert now == verify(path).entries
 
 

@@ -9,9 +9,9 @@ import pytest
 
 apsw = pytest.importorskip("apsw")
 
-from anvil.personaldb.format.entries import ROWS, Kind  # noqa: E402
-from anvil.personaldb.format.row_names import MAX_ROWS, Shared, row_name  # noqa: E402
-from dataplane.personaldb.decoding import _answer  # noqa: E402
+from anvil.personaldb.format.entries import ROWS, EntryKind  # noqa: E402
+from anvil.personaldb.format.row_names import MAX_ROWS, SharedRows, row_name  # noqa: E402
+from dataplane.personaldb.decoding import _run_task  # noqa: E402
 
 
 def changeset(before: str, change: str) -> bytes:
@@ -24,11 +24,11 @@ def changeset(before: str, change: str) -> bytes:
 
 
 def named(data: bytes, *tables: str) -> Any:
-    return json.loads(_answer({"kind": ROWS, "tables": tables}, data)[1:])
+    return json.loads(_run_task({"kind": ROWS, "tables": tables}, data)[1:])
 
 
 def test_a_slash_in_a_key_does_not_lead_into_the_rows_of_another() -> None:
-    of_ann = Shared(frozenset({"notes/ann/"}), frozenset({"notes/bob/7"}))
+    of_ann = SharedRows(frozenset({"notes/ann/"}), frozenset({"notes/bob/7"}))
     assert row_name("notes", ["ann", "x/1"]) in of_ann
     assert row_name("notes", ["bob", 7]) in of_ann
     assert row_name("notes", ["ann/x", 1]) not in of_ann
@@ -51,14 +51,14 @@ def test_rows_are_named_up_to_a_limit() -> None:
     many = f"WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {2 * MAX_ROWS}) INSERT INTO t SELECT i FROM n"
     assert len(named(changeset("CREATE TABLE t (id PRIMARY KEY)", many), "t")) == MAX_ROWS + 1
     long = changeset("CREATE TABLE t (id PRIMARY KEY)", "INSERT INTO t VALUES (hex(zeroblob(600)))")
-    assert b"it takes rights to the table" in _answer({"kind": ROWS, "tables": ["t"]}, long)
+    assert b"it takes rights to the table" in _run_task({"kind": ROWS, "tables": ["t"]}, long)
 
 
 def test_an_update_that_sets_another_key_is_refused() -> None:
     data = changeset("CREATE TABLE t (id PRIMARY KEY, v); INSERT INTO t VALUES (1, 'a')", "UPDATE t SET v = 'b'")
-    task = {"kind": Kind.CHANGESET, "tables": {"t": [2, [0]]}}
-    assert _answer(task, data) == b'Y{"t": {"update": 1}}'
+    task = {"kind": EntryKind.CHANGESET, "tables": {"t": [2, [0]]}}
+    assert _run_task(task, data) == b'Y{"t": {"update": 1}}'
     unchanged_key, new_value = b"\x00", b"\x03\x01b"
     assert data.endswith(unchanged_key + new_value)
     moving = data[:-4] + b"\x01" + (2).to_bytes(8, "big") + new_value
-    assert _answer(task, moving).startswith(b"Nthe changeset updates a primary key of 't'")
+    assert _run_task(task, moving).startswith(b"Nthe changeset updates a primary key of 't'")

@@ -12,8 +12,8 @@ import pytest
 pytest.importorskip("apsw")
 
 from anvil.personaldb.engine import sync
-from anvil.personaldb.engine.conflicts import Policy
-from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.conflicts import ConflictPolicy
+from anvil.personaldb.engine.sync import SharedFile, SyncReport
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
@@ -39,12 +39,12 @@ def path(tmp_path: Path, group: MemoryGroup) -> Path:
 def test_a_watch_syncs_what_changes_here_and_there(
     path: Path, group: MemoryGroup, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sync, "LOOK_SECONDS", 0.01)
-    watch = SharedFile(path, group).watch(Policy.MINE)
-    assert next(watch) == Report(index=1)
+    monkeypatch.setattr(sync, "POLL_SECONDS", 0.01)
+    watch = SharedFile(path, group).watch(ConflictPolicy.MINE)
+    assert next(watch) == SyncReport(index=1)
     write(path, "INSERT INTO notes VALUES (1, 'milk')")
     sent = next(watch)
-    assert isinstance(sent, Report)
+    assert isinstance(sent, SyncReport)
     assert (sent.index, sent.received) == (2, 0)
 
     (tmp_path / "phone").mkdir()
@@ -53,7 +53,7 @@ def test_a_watch_syncs_what_changes_here_and_there(
     write(phone, "INSERT INTO notes VALUES (2, 'bread')")
     SharedFile(phone, group).sync()
     received = next(watch)
-    assert isinstance(received, Report)
+    assert isinstance(received, SyncReport)
     assert (received.index, received.received) == (3, 1)
 
 
@@ -102,7 +102,7 @@ def test_a_number_that_two_people_give_again_is_no_edit(path: Path, group: Memor
 def test_many_changes_are_sent_in_parts(
     path: Path, group: MemoryGroup, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sync, "MOST_AT_ONCE", 2000)
+    monkeypatch.setattr(sync, "MAX_CHANGESET_BYTES", 2000)
     monkeypatch.setattr(sync, "PART_BYTES", 500)
     numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 90)"
     write(path, "CREATE TABLE lines (id INTEGER PRIMARY KEY, text TEXT UNIQUE)")

@@ -12,12 +12,12 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.base_copy import BaseCopy, base_copy_path
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.local_changes import find_changes
 from anvil.personaldb.engine.pull import open_live
 from anvil.personaldb.engine.sync import SharedFile
-from anvil.personaldb.format.changesets import changes_in, difference
+from anvil.personaldb.format.changesets import changes_in, compute_changeset
 from tests.support.doubles.memory_group import MemoryGroup
 
 SCHEMA = """
@@ -57,10 +57,10 @@ def write(database: sqlite3.Connection, chance: random.Random) -> None:
 
 
 def check(path: Path) -> None:
-    agreed = BaseCopy(beside(path))
+    agreed = BaseCopy(base_copy_path(path))
     live = open_live(path, agreed.path)
     found = find_changes(live, agreed)
-    whole = difference(live, agreed.tables)
+    whole = compute_changeset(live, agreed.tables)
     assert found.pages
     assert sorted(map(repr, changes_in(found.changes))) == sorted(map(repr, changes_in(whole)))
     live.close()

@@ -11,7 +11,7 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.base_copy import BaseCopy, base_copy_path
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.sync import SharedFile
 from anvil.personaldb.engine.verify import verify
@@ -33,7 +33,7 @@ def path(tmp_path: Path) -> Path:
 
 
 def content(path: Path) -> object:
-    with closing(BaseCopy(beside(path))) as agreed:
+    with closing(BaseCopy(base_copy_path(path))) as agreed:
         kinds, rows, table = (
             list(agreed.database.execute(f"SELECT {what}"))
             for what in ("kind FROM _anvil_entry", "* FROM notes", "sql FROM sqlite_schema WHERE name = 'notes'")
@@ -42,12 +42,12 @@ def content(path: Path) -> object:
 
 
 def test_every_changed_byte_is_found(path: Path) -> None:
-    whole, agreed = beside(path).read_bytes(), content(path)
+    whole, agreed = base_copy_path(path).read_bytes(), content(path)
     found = 0
     for place in (place for place, byte in enumerate(whole) if byte):
         changed = bytearray(whole)
         changed[place] ^= 0x01 if place % 3 else 0x80  # another letter, or none of UTF-8
-        beside(path).write_bytes(changed)
+        base_copy_path(path).write_bytes(changed)
         try:
             faults = verify(path).faults
         except SyncError as refusal:
@@ -67,8 +67,8 @@ def test_every_changed_byte_is_found(path: Path) -> None:
     ],
 )
 def test_it_is_named(path: Path, old: bytes, new: bytes, named: str) -> None:
-    whole = beside(path).read_bytes()
-    beside(path).write_bytes(whole.replace(old, new, 1))
+    whole = base_copy_path(path).read_bytes()
+    base_copy_path(path).write_bytes(whole.replace(old, new, 1))
     assert verify(path).faults[-1].startswith(named)
 
 

@@ -9,7 +9,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 import pytest
 
-from dataplane.access.exemptions import Rule, Work, is_exempt
+from dataplane.access.exemptions import AccessRule, ExemptWork, is_exempt
 from tests.support.node_process import running_node
 from tests.support.ways.all_ways import WAYS
 from tests.support.ways.rules import SITUATIONS, Outcome, Situation, play
@@ -51,27 +51,27 @@ def test_the_way_obeys_the_rule(played: Played, situation: Situation, way: Way) 
         case None:
             assert outcome.got_through, "a way that never works would pass every other situation"
             assert outcome.is_public == (way.publishes and situation.name == "public ACLs allowed")
-        case Rule.DENY | Rule.GRANTS | Rule.TENANT | Rule.RESERVED_KEYS:
+        case AccessRule.DENY | AccessRule.GRANTS | AccessRule.TENANT | AccessRule.RESERVED_KEYS:
             assert outcome.got_through == is_exempt(way.work, situation.rule)
-        case Rule.BUCKET_ID:
+        case AccessRule.BUCKET_ID:
             assert not outcome.got_through
-        case Rule.PUBLIC_ACCESS_BLOCK:
+        case AccessRule.PUBLIC_ACCESS_BLOCK:
             assert not outcome.is_public
             assert outcome.got_through or way.publishes
-        case Rule.LOCK:
+        case AccessRule.LOCK:
             _check_lock(way, outcome)
-        case Rule.QUOTA:
+        case AccessRule.QUOTA:
             _check_quota(way, outcome)
-        case Rule.DEFAULT_ENCRYPTION:
+        case AccessRule.DEFAULT_ENCRYPTION:
             _check_encryption(way, outcome)
-        case Rule.ACCESS_LOG:
+        case AccessRule.ACCESS_LOG:
             assert outcome.got_through
-            assert bool(outcome.log_lines) != is_exempt(way.work, Rule.ACCESS_LOG)
+            assert bool(outcome.log_lines) != is_exempt(way.work, AccessRule.ACCESS_LOG)
 
 
 def _check_lock(way: Way, outcome: Outcome) -> None:
     assert outcome.lost_versions == []
-    if way.work is Work.LIFECYCLE:
+    if way.work is ExemptWork.LIFECYCLE:
         assert not outcome.got_through
     if way.effect is Effect.CREATE:
         assert outcome.got_through
@@ -80,13 +80,13 @@ def _check_lock(way: Way, outcome: Outcome) -> None:
 
 def _check_quota(way: Way, outcome: Outcome) -> None:
     if way.effect is Effect.CREATE:
-        assert outcome.got_through == is_exempt(way.work, Rule.QUOTA)
+        assert outcome.got_through == is_exempt(way.work, AccessRule.QUOTA)
     elif not way.stores:
         assert outcome.got_through, "a full quota refuses only what would add to it"
 
 
 def _check_encryption(way: Way, outcome: Outcome) -> None:
     assert outcome.got_through or way.stores
-    expected = "AES256" if is_exempt(way.work, Rule.DEFAULT_ENCRYPTION) else "aws:kms"
+    expected = "AES256" if is_exempt(way.work, AccessRule.DEFAULT_ENCRYPTION) else "aws:kms"
     with_content = [head for head in outcome.new_objects if "x-amz-meta-anvil-link" not in head]
     assert all(head["x-amz-server-side-encryption"] == expected for head in with_content)

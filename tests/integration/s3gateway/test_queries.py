@@ -13,10 +13,10 @@ import duckdb
 import pytest
 
 from dataplane.errors import Overloaded
-from s3gateway.select.channel import FrameKind, Task
+from s3gateway.select.channel import FrameKind, QueryTask
 from s3gateway.select.engine import open_engine
-from s3gateway.select.queries import Queries, QueryLimits, QueryLost
-from s3gateway.select.selection import CsvInput, CsvOutput, ParquetInput, Selection
+from s3gateway.select.queries import QueryLimits, QueryProcessError, QueryRunner
+from s3gateway.select.selection import CsvInput, CsvOutput, ParquetInput, SelectRequest
 from tests.support.waiting import until
 
 ENDLESS = 1 << 40
@@ -29,13 +29,13 @@ async def read(start: int, stop: int) -> AsyncGenerator[bytes, None]:
         yield line * ((1 << 16) // len(line))
 
 
-def selection(expression: str) -> Selection:
-    return Selection(expression, CsvInput(), CsvOutput())
+def selection(expression: str) -> SelectRequest:
+    return SelectRequest(expression, CsvInput(), CsvOutput())
 
 
 @pytest.fixture
-async def queries() -> AsyncIterator[Queries]:
-    queries = Queries(QueryLimits(parallel=1, wait_seconds=0.1, memory_bytes=64 << 20))
+async def queries() -> AsyncIterator[QueryRunner]:
+    queries = QueryRunner(QueryLimits(parallel=1, wait_seconds=0.1, memory_bytes=64 << 20))
     yield queries
     await queries.close()
 
@@ -53,7 +53,7 @@ def environment(of: int) -> set[str]:
     return {line.partition("=")[0] for line in Path(f"/proc/{of}/environ").read_text().split("\0") if line}
 
 
-async def test_a_query_ends_with_its_request(queries: Queries) -> None:
+async def test_a_query_ends_with_its_request(queries: QueryRunner) -> None:
     async with aclosing(queries.run(selection("SELECT * FROM S3Object"), ENDLESS, read)) as frames:
         while (await anext(frames))[0] is not FrameKind.RECORDS:
             pass
@@ -65,9 +65,9 @@ async def test_a_query_ends_with_its_request(queries: Queries) -> None:
     await until(lambda: not children(home), "the query has ended")
 
 
-async def test_a_lost_query_takes_nobody_along(queries: Queries) -> None:
+async def test_a_lost_query_takes_nobody_along(queries: QueryRunner) -> None:
     counting = selection("SELECT COUNT(*) FROM S3Object")
-    with pytest.raises(QueryLost):
+    with pytest.raises(QueryProcessError):
         async for _frame in queries.run(counting, ENDLESS, read):
             os.kill(children(nursery())[0], signal.SIGKILL)
     first = nursery()
@@ -88,21 +88,21 @@ def doubled(first: str, times: int) -> str:
     [doubled("_1", 40), doubled(f"'{'x' * 200_000}'", 11), f"SELECT {' || '.join(['_1'] * 2_000)} FROM S3Object"],
     ids=["terms", "bytes", "depth"],
 )
-async def test_memory_has_a_bound(queries: Queries, expression: str) -> None:
+async def test_memory_has_a_bound(queries: QueryRunner, expression: str) -> None:
     """Refused by us, by the engine, or ended by the kernel; in any case the node is none the worse."""
     last = FrameKind.RECORDS
     try:
         async for kind, told in queries.run(selection(expression), 1 << 16, read):
             assert len(told) <= 1 << 20
             last = kind
-    except QueryLost:
+    except QueryProcessError:
         return
     assert last is FrameKind.REFUSED
 
 
 @pytest.fixture(scope="module")
 def engine() -> Any:
-    task = Task(Selection("", ParquetInput(), CsvOutput()), 0, 64 << 20, 1)
+    task = QueryTask(SelectRequest("", ParquetInput(), CsvOutput()), 0, 64 << 20, 1)
     return open_engine(None, task)  # type: ignore[arg-type]  # nothing reads the object
 
 

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from s3gateway.app import S3Gateway
 from s3gateway.regions import relay as relay_module
-from s3gateway.regions.relay import Relay
+from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
 from tests.support.gateway import Fixture, gateway_over
@@ -25,7 +25,7 @@ async def gateway_to(*ports: int) -> AsyncIterator[S3Gateway]:
     """Whose bucket `abroad` is in a region with nodes at these ports."""
     settings = GatewaySettings(region_endpoints={"eu-central-1": [f"http://127.0.0.1:{port}" for port in ports]})
     keys = RelayKeys.of("the secret of a cluster")
-    relay = Relay(settings, keys)
+    relay = RegionRelay(settings, keys)
     try:
         yield gateway_over(Fixture().directory, None, settings, relay=relay, relay_keys=keys)
     finally:

@@ -12,13 +12,13 @@ import psycopg
 import pytest
 
 from dataplane.contracts.values import BucketRecord, DeleteItem
-from dataplane.metadata.journal.change_order import Look
+from dataplane.metadata.journal.change_order import TransactionSample
 from dataplane.metadata.journal.journal_tail import JournalTail
 from dataplane.metadata.store import MetadataStore
 from dataplane.watch import watches as watches_module
 from dataplane.watch.errors import WatchCursorExpired, WatchTokenInvalid
-from dataplane.watch.filters import Wanted
-from dataplane.watch.watches import Watches
+from dataplane.watch.filters import WatchFilter
+from dataplane.watch.watches import WatchManager
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.gateway import gateway_over
 from tests.support.metadata import make_bucket, make_inline
@@ -36,18 +36,18 @@ async def store(databases: Databases) -> AsyncIterator[MetadataStore]:
     await opened.close()
 
 
-def watches_of(store: MetadataStore, rows_at_once: int = 5000) -> Watches:
+def watches_of(store: MetadataStore, rows_at_once: int = 5000) -> WatchManager:
     tail = JournalTail(store.pool, retention=timedelta(days=7), rows_at_once=rows_at_once)
-    return Watches(tail, "secret", limit=10)
+    return WatchManager(tail, "secret", limit=10)
 
 
 async def allowed() -> bool:
     return True
 
 
-async def keys_after(watches: Watches, bucket: BucketRecord, token: str, count: int) -> tuple[list[str], str]:
+async def keys_after(watches: WatchManager, bucket: BucketRecord, token: str, count: int) -> tuple[list[str], str]:
     keys: list[str] = []
-    async with asyncio.timeout(30), watches.open(Wanted(bucket), token=token, still_allowed=allowed) as watch:
+    async with asyncio.timeout(30), watches.open(WatchFilter(bucket), token=token, still_allowed=allowed) as watch:
         async for events in watch.news(0.1):
             keys += [event.key for event in events]
             if len(keys) >= count:
@@ -58,7 +58,7 @@ async def keys_after(watches: Watches, bucket: BucketRecord, token: str, count: 
 async def test_a_watch_goes_on_with_its_token(store: MetadataStore, databases: Databases) -> None:
     bucket, other = make_bucket(databases.regional_url), make_bucket(databases.regional_url)
     watches = watches_of(store, rows_at_once=3)
-    async with watches.open(Wanted(bucket), still_allowed=allowed) as watch:
+    async with watches.open(WatchFilter(bucket), still_allowed=allowed) as watch:
         token = watch.token
     for number in range(10):
         await store.put(bucket, make_inline(bucket, f"k{number}"))
@@ -82,7 +82,7 @@ async def test_a_watch_goes_on_with_its_token(store: MetadataStore, databases: D
 class CountingTail(JournalTail):
     looks = 0
 
-    async def look(self) -> tuple[Look, str]:
+    async def look(self) -> tuple[TransactionSample, str]:
         found = await super().look()
         self.looks += 1
         return found
@@ -92,7 +92,7 @@ async def test_a_transaction_that_commits_late_is_not_passed_over(store: Metadat
     """Neither while it is the youngest, nor behind younger ones."""
     bucket = make_bucket(databases.regional_url)
     tail = CountingTail(store.pool, retention=timedelta(days=7))
-    async with Watches(tail, "secret", limit=1).open(Wanted(bucket), still_allowed=allowed) as watch:
+    async with WatchManager(tail, "secret", limit=1).open(WatchFilter(bucket), still_allowed=allowed) as watch:
         news = watch.news(30)
         for _ in range(2):
             with psycopg.connect(databases.regional_url) as slow:
@@ -115,7 +115,7 @@ async def test_a_restored_database_ends_watches_with_the_oldest_token(
 ) -> None:
     bucket, watches = make_bucket(databases.regional_url), watches_of(store)
     await store.put(bucket, make_inline(bucket, "before"))
-    async with watches.open(Wanted(bucket), still_allowed=allowed) as watch:
+    async with watches.open(WatchFilter(bucket), still_allowed=allowed) as watch:
         token = watch.token
         with psycopg.connect(databases.regional_url, autocommit=True) as connection:
             connection.execute("CREATE TABLE copy (LIKE journal INCLUDING DEFAULTS) PARTITION BY RANGE (created)")
@@ -135,7 +135,7 @@ async def test_a_restored_database_ends_watches_with_the_oldest_token(
 async def test_clients_of_minio_listen(
     store: MetadataStore, databases: Databases, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watches_module, "PERMISSION_SECONDS", 0)
+    monkeypatch.setattr(watches_module, "REAUTHORIZE_SECONDS", 0)
     directory = MemoryDirectory()
     directory.add_app(ACCESS_KEY, SECRET_KEY)
     directory.add_bucket("bucket")

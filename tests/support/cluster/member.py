@@ -19,8 +19,8 @@ from typing import Any
 
 import pytest
 
-from anvil_site.node.cluster.membership_feed import feed_path, look
-from gossip.view import SeenMember
+from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
+from gossip.view import MemberView
 from tests.integration.node.conftest import Node
 from tests.support.cluster.network import Host
 from tests.support.node_process import PRESENT, free_ports, is_alive
@@ -125,9 +125,9 @@ class Member:
             return self.node.descendants()
         return []
 
-    def sees(self) -> dict[str, SeenMember]:
+    def sees(self) -> dict[str, MemberView]:
         """The members of its cluster as it sees them, by node id."""
-        view = look(feed_path(self.node.description["socket_dir"]), END_SECONDS)
+        view = fetch_view(feed_path(self.node.description["socket_dir"]), END_SECONDS)
         return {member.node_id: member for member in view.members}
 
     # -- who asks it

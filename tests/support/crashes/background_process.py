@@ -103,14 +103,14 @@ async def told_to_go_on() -> None:
 async def write_under_the_lease(work: Work) -> None:
     """Tries for the lease until it has it. Its writer does not look at the lease: only the database stops it."""
     from dataplane.metadata.database.pool import Connection, MetadataPool
-    from dataplane.metadata.tasks.lease_guard import write_under
+    from dataplane.metadata.tasks.lease_guard import write_under_lease
     from dataplane.metadata.tasks.lease_rows import LeaseRows
     from dataplane.tasks.lease_state import HeldLease
-    from dataplane.tasks.leased import LeaseKeeper, LeaseLostError
+    from dataplane.tasks.leased import LeaseLostError, LeaseManager
 
     pool = MetadataPool(work.url, size=2, statement_seconds=2.0)
     await pool.open()
-    keeper = LeaseKeeper(LeaseRows(), work.holder, ttl_seconds=LEASE_SECONDS)
+    keeper = LeaseManager(LeaseRows(), work.holder, ttl_seconds=LEASE_SECONDS)
     writers = []
 
     async def write(connection: Connection, name: str) -> None:
@@ -128,7 +128,7 @@ async def write_under_the_lease(work: Work) -> None:
                 if work.role == "step":
                     await told_to_go_on()
                 row = partial(write, name=f"{lease.token}/{work.holder}/{number:06}")
-                await write_under(pool, lease, row, what="a test")
+                await write_under_lease(pool, lease, row, what="a test")
                 if number == 1:
                     say(written=lease.token)
         except LeaseLostError as error:
@@ -153,13 +153,13 @@ async def write_under_the_lease(work: Work) -> None:
 async def work_off_tasks(work: Work) -> None:
     from dataplane.metadata.database.pool import MetadataPool
     from dataplane.metadata.tasks.task_rows import TaskRows
-    from dataplane.tasks.registry import Payload, Registry, TaskKind
-    from dataplane.tasks.rules import Pacing
+    from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskRegistry
+    from dataplane.tasks.rules import PollInterval
     from dataplane.tasks.worker import TaskWorker
 
     go_on = Path(work.go_on)
 
-    async def run(payload: Payload) -> None:
+    async def run(payload: TaskPayload) -> None:
         say(began=payload["number"])
         try:
             while not go_on.exists():  # noqa: ASYNC110, ASYNC240 - a file tells all processes
@@ -173,8 +173,8 @@ async def work_off_tasks(work: Work) -> None:
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     pool = MetadataPool(work.url, size=2)
     await pool.open()
-    kinds = Registry([TaskKind(KIND, run, concurrency=2, total=3, lease_seconds=LEASE_SECONDS)])
-    worker = TaskWorker(TaskRows(pool, work.holder), kinds, pacing=lambda: Pacing(0.02, 0.05))
+    kinds = TaskRegistry([TaskDefinition(KIND, run, concurrency=2, total=3, lease_seconds=LEASE_SECONDS)])
+    worker = TaskWorker(TaskRows(pool, work.holder), kinds, pacing=lambda: PollInterval(0.02, 0.05))
     await worker.run(stop)
 
 

@@ -20,8 +20,8 @@ from dataplane.contracts.values import (
     BucketRecord,
     CompletedPart,
     DeleteItem,
+    ErasureProfile,
     ObjectAttributes,
-    Profile,
     RepairReason,
     StoreCondition,
     StoreState,
@@ -29,15 +29,15 @@ from dataplane.contracts.values import (
     WriteConditions,
 )
 from dataplane.errors import BucketAlreadyOwnedByYou, NoSuchBucket, NoSuchKey, NoSuchUpload
-from dataplane.jobs.cleanup.delete_object import DeleteObject
-from dataplane.jobs.redundancy.rebalance import Rebalance
-from dataplane.jobs.redundancy.recode import Recode
-from dataplane.jobs.redundancy.repair_blob import RepairBlob
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
+from dataplane.jobs.redundancy.rebalance import RebalanceJob
+from dataplane.jobs.redundancy.recode import BlobRecoder
+from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.jobs.scans.passes import PassKeeper
+from dataplane.jobs.scans.passes import PassRunner
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
-from dataplane.metadata.redundancy.sweep_rows import HealingRows
+from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
@@ -45,7 +45,7 @@ from dataplane.shards.identity import NotAStore, prepare_store, read_identity
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from tests.support.crashes.damage import shard_file
 from tests.support.doubles.memory_tasks import MemoryPassRows
 from tests.support.engine import Engine, MemoryBody
@@ -268,7 +268,7 @@ async def _release(world: World) -> None:
 
 
 async def _remove_blob(world: World) -> None:
-    job = DeleteObject(world.metadata, world.engine.stores.transport)
+    job = DeleteObjectHandler(world.metadata, world.engine.stores.transport)
     await job.run({"blob_id": world.memory["blob"]})
 
 
@@ -284,7 +284,7 @@ async def _blob_is_gone(world: World) -> bool:
 async def _put_narrow(world: World) -> None:
     """An object on three of the six stores, so that its shards have somewhere to go."""
     engine = world.engine
-    writing = WriteSettings(wanted_profile=Profile(2, 1))
+    writing = WriteSettings(wanted_profile=ErasureProfile(2, 1))
     writer = ShardWriter(engine.stores.transport, engine.writer.envelope, writing)
     objects = ObjectStore(world.metadata, writer, engine.reader, engine.reader.envelope, SETTINGS)
     await objects.put(world.bucket, "source", MemoryBody(OLD), PLAIN)
@@ -322,13 +322,13 @@ async def _rebalance(world: World) -> None:
         for record in records
     }
     leases = MemoryPassRows()
-    job = Rebalance(
-        HealingRows(world.metadata.pool),
+    job = RebalanceJob(
+        RepairScanRows(world.metadata.pool),
         RepairRows(world.metadata.pool),
         world.engine.stores.transport,
         lambda: conditions,
         Throttle(1 << 40),
-        passes=PassKeeper(leases, LeaseKeeper(leases, "steward")),
+        passes=PassRunner(leases, LeaseManager(leases, "steward")),
         settle_seconds=0,
     )
     await job.run()
@@ -342,7 +342,7 @@ async def _is_rebalanced(world: World) -> bool:
 
 async def _recode(world: World) -> None:
     """By the profile of six stores."""
-    recode = Recode(
+    recode = BlobRecoder(
         RecodeRows(world.metadata.pool),
         world.engine.stores.transport,
         world.engine.reader.envelope,
@@ -360,12 +360,12 @@ async def _is_recoded(world: World) -> bool:
     findings = [await inspect_shard(transport, blob, index, full=True) for index in range(blob.profile.shards)]
     assert all(finding.state is ShardState.GOOD for finding in findings), "redundancy never falls, not for a moment"
     assert await world.content("source") == OLD
-    assert blob.profile in (Profile(2, 1), Profile(4, 2))
-    return blob.profile == Profile(4, 2)
+    assert blob.profile in (ErasureProfile(2, 1), ErasureProfile(4, 2))
+    return blob.profile == ErasureProfile(4, 2)
 
 
 async def _run_repair(world: World, conditions: Mapping[int, StoreCondition]) -> None:
-    job = RepairBlob(
+    job = RepairHandler(
         RepairRows(world.metadata.pool),
         world.engine.stores.transport,
         lambda: conditions,
@@ -424,27 +424,27 @@ def _control(call: Callable[[World], Any], world: World) -> Any:
 
 def _make_tenant_sync(world: World) -> None:
     from control.services.accounts import tenants
-    from control.services.origin import Origin
+    from control.services.origin import AuditOrigin
     from control.services.topology import regions
 
-    regions.ensure("local", origin=Origin("test"))
-    world.memory["tenant"] = tenants.create("acme", origin=Origin("test")).pk
+    regions.ensure("local", origin=AuditOrigin("test"))
+    world.memory["tenant"] = tenants.create("acme", origin=AuditOrigin("test")).pk
 
 
 def _make_bucket_sync(world: World) -> None:
-    from control.deployment import RegionalSide
+    from control.deployment import RegionalServices
     from control.services.buckets import buckets
-    from control.services.origin import Origin
+    from control.services.origin import AuditOrigin
     from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 
-    regional = RegionalSide("local", RegionalBucketStates())
+    regional = RegionalServices("local", RegionalBucketStates())
     with contextlib.suppress(BucketAlreadyOwnedByYou):
         buckets.create(
             "photos",
             tenant_id=world.memory["tenant"],
             region="local",
             object_lock=False,
-            origin=Origin("test"),
+            origin=AuditOrigin("test"),
             regional=regional,
         )
 
@@ -463,15 +463,15 @@ def _is_ready_sync(world: World) -> bool:
 
 
 def _delete_bucket_sync(world: World) -> None:
-    from control.deployment import RegionalSide
+    from control.deployment import RegionalServices
     from control.services.buckets import buckets
-    from control.services.origin import Origin
+    from control.services.origin import AuditOrigin
     from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 
     row = _bucket_row()
     if row is not None:
         with contextlib.suppress(NoSuchBucket):
-            buckets.delete(row, origin=Origin("test"), regional=RegionalSide("local", RegionalBucketStates()))
+            buckets.delete(row, origin=AuditOrigin("test"), regional=RegionalServices("local", RegionalBucketStates()))
 
 
 def _is_deleted_sync(world: World) -> bool:

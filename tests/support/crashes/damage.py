@@ -8,7 +8,7 @@ from pathlib import Path
 
 from dataplane.contracts.values import BlobRecord
 from dataplane.crypto.envelope import Envelope
-from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stripes
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.layout import shard_path
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
@@ -80,7 +80,7 @@ def into_link(file: Path) -> None:
 
 
 def last_frame(blob: BlobRecord) -> int:
-    stripes = Stripes.of(blob)
+    stripes = StripeLayout.of(blob)
     return stripes.frame_offset(stripes.segments - 1)
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from anvil_site.databases.mirrors.status import DatabaseStatus, read_database_status
 from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 from anvil_site.node.state.primary_store import find_layout
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from tests.integration.node.conftest import Node
 from tests.support.node_process import PRESENT, Software, free_ports, is_alive, read_credentials
 from tests.support.postgres import Databases
@@ -58,7 +58,7 @@ class DriveNode:
         return Databases(socket_url(socket_dir, GLOBAL_DATABASE), socket_url(socket_dir, REGIONAL_DATABASE))
 
     def status(self) -> DatabaseStatus | None:
-        return read_database_status(Layout(self.primary))
+        return read_database_status(StorageLayout(self.primary))
 
     def mirrors(self) -> list[Path]:
         """Return the stores with a current mirror."""
@@ -131,7 +131,7 @@ class DriveNode:
         subprocess.run(["kill", "-KILL", *map(str, family)], check=False, capture_output=True)
         self._life.process.wait()
         wait_until(lambda: not any(map(is_alive, family)), "all processes have ended")
-        (Layout(self.primary).database_status).unlink(missing_ok=True)
+        (StorageLayout(self.primary).database_status).unlink(missing_ok=True)
 
     def replace_drive(self, path: Path) -> None:
         path.mkdir(mode=0o700)

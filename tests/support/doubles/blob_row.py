@@ -17,7 +17,7 @@ class Rows:
     meanwhile: Callable[[], None] | None = None
     """Called once, before the row is changed."""
 
-    async def living_blob(self, blob_id: UUID) -> BlobRecord | None:
+    async def live_blob(self, blob_id: UUID) -> BlobRecord | None:
         return self.blob
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:

@@ -9,7 +9,7 @@ from typing import Any
 import uvicorn
 from uvicorn.server import ServerState
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import mux_protocol
 
 
@@ -64,7 +64,7 @@ class FakeTransport(asyncio.Transport):
         pass
 
 
-def conversation(app: Any, pieces: Sequence[bytes], limits: Limits | None = None) -> tuple[bytes, bool]:
+def conversation(app: Any, pieces: Sequence[bytes], limits: ListenerLimits | None = None) -> tuple[bytes, bool]:
     """Feeds a listener, one piece a turn of the loop; returns what it wrote and whether it ended the connection."""
     config = uvicorn.Config(app, http=mux_protocol(limits), ws="none", lifespan="off", log_config=None)
     config.load()

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from itertools import count
 
 from dataplane.contracts.seals import NamedKey
-from dataplane.contracts.values import NOTHING_SAID, BucketRecord, Credential, DocumentKind, Grant, Principal
+from dataplane.contracts.values import EMPTY_DOCUMENTS, BucketRecord, Credential, DocumentKind, Grant, Principal
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -116,7 +116,7 @@ class MemoryDirectory:
         tenant_id: int,
         region: str,
         object_lock: bool,
-        documents: Mapping[DocumentKind, str] = NOTHING_SAID,
+        documents: Mapping[DocumentKind, str] = EMPTY_DOCUMENTS,
         actor: str,
     ) -> BucketRecord:
         existing = self.buckets.get(name)

@@ -11,9 +11,15 @@ from collections.abc import AsyncIterator, Sequence
 from datetime import UTC, datetime, timedelta
 
 from dataplane.contracts.values import BucketRecord
-from dataplane.metadata.journal.change_order import ChangePlace, ChangesDropped, Chunk, Look, cuts
+from dataplane.metadata.journal.change_order import (
+    ChangePosition,
+    ChangesDropped,
+    JournalChunk,
+    TransactionSample,
+    split_pages,
+)
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
-from dataplane.watch.filters import Wanted
+from dataplane.watch.filters import WatchFilter
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 BUCKETS = [BucketRecord(number, f"bucket-{number}", number, f"tenant-{number}", "local", START) for number in (1, 2)]
@@ -77,7 +83,7 @@ class MemoryJournal:
     def now(self) -> datetime:
         return START + timedelta(seconds=self.next_xid)
 
-    def committed(self, wanted: Wanted) -> list[int]:
+    def committed(self, wanted: WatchFilter) -> list[int]:
         """The numbers of all that a watch must be given."""
         return sorted(
             event.id
@@ -85,25 +91,25 @@ class MemoryJournal:
             if event.bucket_id == wanted.bucket.id and event.key.startswith(wanted.prefix) and wanted.name_of(event)
         )
 
-    # `KeptJournal`, as `JournalTail` answers.
+    # `RetainedJournal`, as `JournalTail` answers.
 
-    async def look(self) -> tuple[Look, str]:
+    async def look(self) -> tuple[TransactionSample, str]:
         await asyncio.sleep(0)
         next_xid, now, horizon = self.next_xid, self.now, min(self.open, default=self.next_xid)
         self.happen(2)  # the number is read a little later
-        look = Look(next_xid, horizon, self.number, now)
+        look = TransactionSample(next_xid, horizon, self.number, now)
         self.happen(6)
         return look, self.epoch
 
     async def changes(
-        self, after: ChangePlace, last: int, bucket_ids: Sequence[int]
+        self, after: ChangePosition, last: int, bucket_ids: Sequence[int]
     ) -> AsyncIterator[tuple[int, list[JournalEvent]]]:
         following = sorted((xid, event.id) for xid, event in self.rows if xid >= after.floor_xid)
         following = [(xid, number) for xid, number in following if after.number < number <= last]
         size = self.chance.choice((1, 3, 50))
         chunks = [following[start : start + size] for start in range(0, len(following), size)]
-        counted = [Chunk(part[0][0], min(n for _, n in part), max(n for _, n in part)) for part in chunks]
-        for cut in cuts(counted, after.number, last):
+        counted = [JournalChunk(part[0][0], min(n for _, n in part), max(n for _, n in part)) for part in chunks]
+        for cut in split_pages(counted, after.number, last):
             self.happen(3)
             await asyncio.sleep(0)
             if after.number < self.kept_after:

@@ -22,10 +22,10 @@ from dataplane.contracts.values import (
     BucketState,
     ChecksumAlgorithm,
     ChecksumType,
-    Committed,
+    CommitResult,
     DefaultRetention,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     NewVersion,
     ObjectAttributes,
     ObjectVersion,
@@ -61,7 +61,7 @@ class MemoryMetadata:
         self.owed: dict[UUID, tuple[int, ...]] = {}
         self.uploads: dict[str, UploadRecord] = {}
         self.parts: dict[str, dict[int, PartRecord]] = {}
-        self.finished: dict[str, tuple[str, Committed]] = {}
+        self.finished: dict[str, tuple[str, CommitResult]] = {}
         self.postponed: list[set[UUID]] = []
         self.fail_with: Exception | None = None
         self.fail_after = False
@@ -85,7 +85,7 @@ class MemoryMetadata:
     async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
         return self.blobs[blob_id] if self.references.get(blob_id) == 0 else None
 
-    async def forget_blob(self, blob_id: UUID) -> None:
+    async def delete_blob_row(self, blob_id: UUID) -> None:
         if self.references.get(blob_id) == 0:
             del self.references[blob_id], self.blobs[blob_id]
 
@@ -113,7 +113,7 @@ class MemoryMetadata:
 
     async def put(
         self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
-    ) -> Committed:
+    ) -> CommitResult:
         state = self._state(bucket)
         current = await self.lookup(bucket, new.key)
         _require(current if current and not current.delete_marker else None, conditions)
@@ -130,24 +130,26 @@ class MemoryMetadata:
         if self.fail_with is not None:
             raise self.fail_with
         shown = None if state.versioning is Versioning.UNVERSIONED else version_id
-        return Committed(shown, version.last_modified)
+        return CommitResult(shown, version.last_modified)
 
-    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
+    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
         state = self._state(bucket)
-        outcomes: list[Deleted | DomainError] = []
+        outcomes: list[DeleteResult | DomainError] = []
         for item in items:
             if item.version_id is not None:
                 gone = self._drop(bucket, item.key, item.version_id)
-                outcomes.append(Deleted(item.version_id, bool(gone and gone.delete_marker), existed=gone is not None))
+                outcomes.append(
+                    DeleteResult(item.version_id, bool(gone and gone.delete_marker), existed=gone is not None)
+                )
             elif state.versioning is Versioning.UNVERSIONED:
                 gone = self._drop(bucket, item.key, NULL_VERSION)
-                outcomes.append(Deleted(existed=gone is not None))
+                outcomes.append(DeleteResult(existed=gone is not None))
             else:
                 marker_id = self._next_id() if state.versioning is Versioning.ENABLED else NULL_VERSION
                 self._drop(bucket, item.key, marker_id)
                 marker = ObjectVersion(bucket.id, item.key, marker_id, 0, "", self._now(), delete_marker=True)
                 self._push(bucket, marker)
-                outcomes.append(Deleted(marker_id, delete_marker=True))
+                outcomes.append(DeleteResult(marker_id, delete_marker=True))
         return outcomes
 
     async def put_tags(
@@ -278,7 +280,7 @@ class MemoryMetadata:
 
     async def complete_upload(
         self, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
-    ) -> Committed:
+    ) -> CommitResult:
         if upload_id in self.finished:
             etag, committed = self.finished[upload_id]
             if etag == new.etag:

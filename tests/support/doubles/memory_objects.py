@@ -15,7 +15,7 @@ from typing import Any
 from uuid import UUID
 
 from dataplane.checksums import new_digest
-from dataplane.contracts.guards import FormerPut, Guards, PutBefore, PutToken
+from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
 from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.contracts.values import (
@@ -29,16 +29,16 @@ from dataplane.contracts.values import (
     ChecksumType,
     CompletedPart,
     DefaultRetention,
-    Deleted,
     DeleteItem,
+    DeleteResult,
     Encryption,
+    ErasureProfile,
     InlineBody,
     LockMode,
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
-    Profile,
-    Rename,
+    RenameRequest,
     Retention,
     UploadRecord,
     Versioning,
@@ -63,7 +63,7 @@ from dataplane.errors import (
     TokenReused,
     VersioningRequired,
 )
-from dataplane.objects.sse import Seals
+from dataplane.objects.sse import SealService
 from dataplane.ports import Body, Portion
 from s3gateway.body.checksums import encode_checksum
 from tests.support.doubles.portions import narrowed
@@ -104,13 +104,13 @@ class MemoryObjects:
         self.inline_limit_bytes = inline_limit_bytes
         self.piece_bytes = 1 << 20
         self.parts_looked_up = 0
-        self.seals = Seals(ObjectKeyRing(KeyRing("test", {"test": b"k" * 32})))
+        self.seals = SealService(ObjectKeyRing(KeyRing("test", {"test": b"k" * 32})))
         """Real ones, over bytes that nothing is done to."""
         self._buckets: dict[int, _Bucket] = {}
         self._uploads: dict[str, _Upload] = {}
         self._blobs: dict[UUID, bytes] = {}
         self._renamed: dict[str, bytes] = {}
-        self._puts: dict[tuple[int, str], tuple[bytes, FormerPut]] = {}
+        self._puts: dict[tuple[int, str], tuple[bytes, RecordedPut]] = {}
         self._serial = count(1)
         self._now = datetime(2026, 11, 20, 7, 0, 0, tzinfo=UTC)
 
@@ -125,7 +125,7 @@ class MemoryObjects:
         return self._now
 
     def _blob(self, data: bytes) -> BlobRecord:
-        record = BlobRecord(UUID(int=next(self._serial)), len(data), Profile(4, 2), 1 << 20, (), _SEALED)
+        record = BlobRecord(UUID(int=next(self._serial)), len(data), ErasureProfile(4, 2), 1 << 20, (), _SEALED)
         self._blobs[record.id] = data
         return record
 
@@ -218,8 +218,8 @@ class MemoryObjects:
         kind: WriteKind = WriteKind.PUT,
     ) -> MemoryPut:
         data, etag, checksum = await self._drain(body)
-        token = conditions.token if isinstance(conditions, Guards) else None
-        if token is not None and (former := await self.former_put(bucket, token)) is not None:
+        token = conditions.token if isinstance(conditions, WriteGuards) else None
+        if token is not None and (former := await self.previous_put(bucket, token)) is not None:
             raise PutBefore(former)
         self._check(bucket, key, conditions)
         version = self._version(bucket, key, size=len(data), etag=etag, attributes=attributes, checksum=checksum)
@@ -229,11 +229,11 @@ class MemoryObjects:
             version = replace(version, blob=self._blob(data))
         result = MemoryPut(etag, self._commit(bucket, version), checksum, len(data), version.last_modified)
         if token is not None:
-            former = FormerPut(result.version_id, etag, result.size, result.last_modified)
+            former = RecordedPut(result.version_id, etag, result.size, result.last_modified)
             self._puts[bucket.id, token.token] = (token.request, former)
         return result
 
-    async def former_put(self, bucket: BucketRecord, token: PutToken) -> FormerPut | None:
+    async def previous_put(self, bucket: BucketRecord, token: PutToken) -> RecordedPut | None:
         request, former = self._puts.get((bucket.id, token.token), (token.request, None))
         if request != token.request:
             raise TokenReused(token.token)
@@ -301,7 +301,7 @@ class MemoryObjects:
         )
         return MemoryPut(source.etag, self._commit(bucket, version), checksum, source.size, version.last_modified)
 
-    async def rename(self, bucket: BucketRecord, wanted: Rename) -> None:
+    async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None:
         versions = self._bucket(bucket).versions
         del versions[wanted.source.key]
         versions[wanted.key] = [replace(wanted.source, key=wanted.key, seal=wanted.seal)]
@@ -310,10 +310,10 @@ class MemoryObjects:
     async def was_renamed(self, bucket: BucketRecord, token: str, request: bytes) -> bool:
         return self._renamed.get(token) == request
 
-    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[Deleted | DomainError]:
+    async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
         return [self._delete(bucket, item) for item in items]
 
-    def _delete(self, bucket: BucketRecord, item: DeleteItem) -> Deleted | DomainError:
+    def _delete(self, bucket: BucketRecord, item: DeleteItem) -> DeleteResult | DomainError:
         state = self._bucket(bucket)
         versions = state.versions.get(item.key, [])
         current = versions[0] if versions else None
@@ -328,7 +328,11 @@ class MemoryObjects:
             named = next((version for version in versions if version.version_id == item.version_id), None)
             if named is None:
                 could_be = item.version_id == NULL_VERSION or item.version_id.startswith("v")
-                return Deleted(item.version_id, existed=False) if could_be else NoSuchVersion(item.key, item.version_id)
+                return (
+                    DeleteResult(item.version_id, existed=False)
+                    if could_be
+                    else NoSuchVersion(item.key, item.version_id)
+                )
             if not self._holds(named, item.conditions):
                 return PreconditionFailed("If-Match")
             if named.legal_hold or _is_retained(named, item.bypass_governance):
@@ -338,14 +342,14 @@ class MemoryObjects:
                 versions[0] = replace(versions[0], is_current=True)
             else:
                 del state.versions[item.key]
-            return Deleted(item.version_id, named.delete_marker)
+            return DeleteResult(item.version_id, named.delete_marker)
         if current is not None and not self._holds(current, item.conditions):
             return PreconditionFailed("If-Match")
         if state.versioning is Versioning.UNVERSIONED:
             state.versions.pop(item.key, None)
-            return Deleted(None, existed=current is not None)
+            return DeleteResult(None, existed=current is not None)
         marker = ObjectVersion(bucket.id, item.key, NULL_VERSION, 0, "", self._tick(), delete_marker=True)
-        return Deleted(self._commit(bucket, marker), True, current is not None)
+        return DeleteResult(self._commit(bucket, marker), True, current is not None)
 
     @staticmethod
     def _holds(version: ObjectVersion, conditions: WriteConditions) -> bool:
@@ -657,7 +661,7 @@ def _common_prefix(key: str, prefix: str, delimiter: str) -> str:
 
 
 def _require_guards(version: ObjectVersion | None, conditions: WriteConditions) -> None:
-    if not isinstance(conditions, Guards) or not conditions.needs_object:
+    if not isinstance(conditions, WriteGuards) or not conditions.needs_object:
         return
     if (
         version is None

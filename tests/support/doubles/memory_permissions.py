@@ -1,13 +1,13 @@
-"""`dataplane.relations.port.HeldPermissions` over relationships in memory, with the schema that Anvil has ready."""
+"""`dataplane.relations.port.PermissionSource` over relationships in memory, with the schema that Anvil has ready."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
 from dataplane.errors import OverLimit
-from dataplane.relations.bucket_schema import READY_SCHEMA
-from dataplane.relations.evaluate import YES, Check, Facts
-from dataplane.relations.relationship import Relationship, Subject, Thing, parse_relationship
+from dataplane.relations.bucket_schema import DEFAULT_SCHEMA
+from dataplane.relations.evaluate import YES, PermissionChecker, RelationshipSet
+from dataplane.relations.relationship import ObjectRef, Relationship, Subject, parse_relationship
 from dataplane.relations.schema_parser import parse_schema
 
 
@@ -16,7 +16,7 @@ class MemoryPermissions:
 
     def __init__(self, *relationships: str) -> None:
         self.questions = 0
-        self._schema = parse_schema(READY_SCHEMA)
+        self._schema = parse_schema(DEFAULT_SCHEMA)
         self._relationships: list[Relationship] = []
         self.add(*relationships)
 
@@ -27,15 +27,17 @@ class MemoryPermissions:
         self._relationships.remove(parse_relationship(text))
 
     async def held(
-        self, tenant_id: int, subject: Subject, things: Sequence[Thing], names: Collection[str]
+        self, tenant_id: int, subject: Subject, things: Sequence[ObjectRef], names: Collection[str]
     ) -> list[frozenset[str]]:
         self.questions += 1
-        check = Check(self._schema, Facts(self._relationships, complete=True), subject, lambda _: YES)
+        check = PermissionChecker(
+            self._schema, RelationshipSet(self._relationships, complete=True), subject, lambda _: YES
+        )
         return [frozenset(name for name in names if check.holds(thing, name).holds) for thing in things]
 
-    async def things_with(
+    async def permitted_objects(
         self, tenant_id: int, subject: Subject, name: str, *, types: Sequence[str], id_prefix: str, limit: int
-    ) -> list[Thing]:
+    ) -> list[ObjectRef]:
         things = {each.resource for each in self._relationships if each.resource.type in types}
         wanted = [thing for thing in sorted(things) if thing.id.startswith(id_prefix)]
         held = await self.held(tenant_id, subject, wanted, [name])

@@ -9,8 +9,8 @@ from dataplane.contracts.values import BucketRecord
 from dataplane.errors import NoTextIndex
 from dataplane.search.model.definition import IndexDefinition
 from dataplane.search.postgres.index_rows import TextIndex
-from dataplane.search.query import Query
-from dataplane.search.service import MayRead, Page, Reader
+from dataplane.search.query import SearchQuery
+from dataplane.search.service import ReadCheck, SearchCaller, SearchPage
 
 
 class MemoryIndexes:
@@ -48,8 +48,8 @@ class MemorySearches:
             raise NoTextIndex(bucket.name)
         return self.indexes.there[bucket.id]
 
-    async def failures(self, _index: TextIndex, _may_read: MayRead) -> Mapping[str, str]:
+    async def failures(self, _index: TextIndex, _may_read: ReadCheck) -> Mapping[str, str]:
         return {}
 
-    async def page(self, _bucket: BucketRecord, _query: Query, _reader: Reader) -> Page:
-        return Page([], None, False, False)
+    async def page(self, _bucket: BucketRecord, _query: SearchQuery, _reader: SearchCaller) -> SearchPage:
+        return SearchPage([], None, False, False)

@@ -100,7 +100,7 @@ class MemoryTaskQueue:
             self.tasks[each].due = self.clock.seconds + lease_seconds
         return held
 
-    async def give_back(self, task: Claimed, reason: str | None = None, seconds: float = 0.0) -> bool:
+    async def release(self, task: Claimed, reason: str | None = None, seconds: float = 0.0) -> bool:
         self._answer()
         if not self._holds(task):
             return False

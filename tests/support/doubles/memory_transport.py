@@ -11,14 +11,14 @@ from dataplane.contracts.values import StoreRecord
 from dataplane.transport.base import (
     Buffer,
     Extent,
-    Failures,
     ReadGroup,
     ShardFailure,
+    ShardFailures,
     ShardMissing,
     ShardName,
     ShardUnreadable,
     StoreFailed,
-    StoreHasNoRoom,
+    StoreFull,
     WriteGroup,
 )
 
@@ -36,7 +36,7 @@ class MemoryStore:
     stalled: asyncio.Event | None = None
     """Every step waits for it."""
     reads: int = 0
-    usual_seconds: float = 0.0
+    latency_seconds: float = 0.0
     """What its readers are told."""
 
 
@@ -80,7 +80,7 @@ class MemoryTransport:
         data = store.shards.get((blob_id, index))
         return ShardMissing("missing") if data is None else len(data)
 
-    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> Failures:
+    async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
         for index, number in stores.items():
             self.stores[number].shards.pop((blob_id, index), None)
         return {}
@@ -102,7 +102,7 @@ class _MemoryWriteGroup:
 
     async def append(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes] | None = None
-    ) -> Failures:
+    ) -> ShardFailures:
         if self._store.stalled is not None:
             await self._store.stalled.wait()
         if self._discarded:
@@ -110,7 +110,7 @@ class _MemoryWriteGroup:
         store = self._store
         if not store.live or (store.fails_from is not None and self._appends >= store.fails_from):
             self._discarded = True
-            if isinstance(store.failure, StoreHasNoRoom):
+            if isinstance(store.failure, StoreFull):
                 store.free_bytes = 0
             else:
                 store.live = False
@@ -147,8 +147,8 @@ class _MemoryReadGroup:
         return False
 
     @property
-    def usual_seconds(self) -> float:
-        return self._store.usual_seconds
+    def latency_seconds(self) -> float:
+        return self._store.latency_seconds
 
     async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, list[bytes] | ShardFailure]:
         assert not self._closed

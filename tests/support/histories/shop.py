@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from anvil.personaldb.engine.conflict_list import list_conflicts
 from anvil.personaldb.engine.declarations import Declarations
-from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.entries import EntryKind, read_statement
 from anvil.personaldb.format.history import replay
 from tests.support.doubles.memory_group import MemoryGroup
 from tests.support.histories.ledger import Ledger, Rows
@@ -100,7 +100,7 @@ class Shop:
                 return replace(known, fills=[*known.fills, f"{old}={COMPUTED}"])
             if option == "--schema":
                 entries = ((read_statement(entry.statement).kind, entry.payload) for entry in group.log)
-                theirs, _ = replay(entry for entry in entries if entry[0] is not Kind.SNAPSHOT)
+                theirs, _ = replay(entry for entry in entries if entry[0] is not EntryKind.SNAPSHOT)
                 with closing(sqlite3.connect(path)) as mine:
                     return replace(known, schema="mine" if self._version(mine) > self._version(theirs) else "theirs")
         raise AssertionError(f"none of these choices is true: {choices}")

@@ -10,14 +10,14 @@ from typing import Any
 
 from anvil.personaldb.engine.conflict_list import list_conflicts
 from anvil.personaldb.engine.declarations import Declarations
-from anvil.personaldb.engine.remote import Group
-from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.remote import RemoteGroup
+from anvil.personaldb.engine.sync import SharedFile, SyncReport
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
 
 class LocalDevice:
-    def __init__(self, folder: Path, group: Group) -> None:
+    def __init__(self, folder: Path, group: RemoteGroup) -> None:
         folder.mkdir()
         self.path, self.group = folder / "notes.db", group
         self.file = SharedFile(self.path, group)
@@ -30,7 +30,7 @@ class LocalDevice:
         with closing(sqlite3.connect(self.path)) as database:
             return database.execute(query).fetchall()
 
-    def sync(self, **declarations: Any) -> Report:
+    def sync(self, **declarations: Any) -> SyncReport:
         return SharedFile(self.path, self.group, Declarations(**declarations)).sync()
 
     def dropped(self) -> list[Any]:

@@ -17,7 +17,7 @@ from urllib.request import urlopen
 
 import psycopg
 
-from anvil_site.child_process import before_exec, unprivileged_account
+from anvil_site.child_process import make_preexec_fn, unprivileged_account
 from anvil_site.databases.postgres import create_databases, find_binaries
 from tests.support.node_process import free_ports
 from tests.support.waiting import wait_until
@@ -74,7 +74,7 @@ class _Member:
         return {"listen": f"127.0.0.1:{port}", "connect_address": f"127.0.0.1:{port}"}
 
     def start(self) -> None:
-        prepare = before_exec(signal.SIGTERM, self.account, search_all_paths=True)
+        prepare = make_preexec_fn(signal.SIGTERM, self.account, search_all_paths=True)
         with (self._folder / "log").open("ab") as log:
             self._process = subprocess.Popen(self._command, stdout=log, stderr=log, preexec_fn=prepare)  # noqa: PLW1509
 
@@ -123,7 +123,7 @@ class PatroniPair:
         self.members = [_Member(patroni, folder / name, name, address, self._passwords) for name in ("db1", "db2")]
 
     def start(self) -> None:
-        self._etcd = subprocess.Popen(self._etcd_command, preexec_fn=before_exec(signal.SIGTERM))  # noqa: PLW1509
+        self._etcd = subprocess.Popen(self._etcd_command, preexec_fn=make_preexec_fn(signal.SIGTERM))  # noqa: PLW1509
         for member in self.members:
             member.start()
         self.wait_for_both()

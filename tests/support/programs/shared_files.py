@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from anvil.personaldb.engine.conflict_list import list_conflicts
-from anvil.personaldb.engine.conflicts import Conflict
+from anvil.personaldb.engine.conflicts import MergeConflict
 from anvil.personaldb.engine.declarations import Declarations
-from anvil.personaldb.engine.sync import Report, SharedFile
+from anvil.personaldb.engine.sync import SharedFile, SyncReport
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
 
@@ -38,11 +38,11 @@ class Device:
         with closing(sqlite3.connect(self.path)) as database:
             return database.execute(query).fetchall()
 
-    def send(self, script: str = "", **declared: Any) -> Report:
+    def send(self, script: str = "", **declared: Any) -> SyncReport:
         self.write(script)
         return SharedFile(self.path, self.group, Declarations(**declared)).sync()
 
-    def conflicts(self) -> list[Conflict]:
+    def conflicts(self) -> list[MergeConflict]:
         return [stored.conflict for stored in list_conflicts(self.path)]
 
 

@@ -10,7 +10,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from dataplane.native.zero_copy import LongMessage
+from dataplane.native.zero_copy import ZeroCopyMessage
 
 NAME = "anvil.test.Echo"
 
@@ -67,7 +67,7 @@ class EchoService:
         with self._running():
             for number in range(1, count + 1):
                 write = context.write if number < count else context.write_last
-                await write(LongMessage(b"h" * head, bytes([number]) * data))
+                await write(ZeroCopyMessage(b"h" * head, bytes([number]) * data))
 
     async def upload(self, requests: AsyncIterator[bytes], context: Any) -> bytes:
         total = 0

@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from dataplane.access.exemptions import Work
+from dataplane.access.exemptions import ExemptWork
 from tests.support.ways.background import BACKGROUND_WAYS
 from tests.support.ways.native import NATIVE_WAYS
 from tests.support.ways.s3 import S3_WAYS
 
 WAYS: Final = (*BACKGROUND_WAYS, *S3_WAYS, *NATIVE_WAYS)
 
-EXEMPT_JOBS: Final[Mapping[str, Work]] = {
-    "lease abandoned-uploads": Work.ABANDONED_UPLOADS,
-    "lease notifications": Work.NOTIFICATIONS,
-    "task NotifyWebhook": Work.NOTIFICATIONS,
-    "lease text-indexes": Work.INDEXING,
-    "lease text-indexes-2": Work.INDEXING,
-    "lease vectors": Work.INDEXING,
-    "task EmbedDocuments": Work.INDEXING,
-    "lease backup": Work.BACKUP,
-    "lease metadata-snapshot": Work.BACKUP,
-    "lease restore": Work.RESTORE,
+EXEMPT_JOBS: Final[Mapping[str, ExemptWork]] = {
+    "lease abandoned-uploads": ExemptWork.ABANDONED_UPLOADS,
+    "lease notifications": ExemptWork.NOTIFICATIONS,
+    "task NotifyWebhook": ExemptWork.NOTIFICATIONS,
+    "lease text-indexes": ExemptWork.INDEXING,
+    "lease text-indexes-2": ExemptWork.INDEXING,
+    "lease vectors": ExemptWork.INDEXING,
+    "task EmbedDocuments": ExemptWork.INDEXING,
+    "lease backup": ExemptWork.BACKUP,
+    "lease metadata-snapshot": ExemptWork.BACKUP,
+    "lease restore": ExemptWork.RESTORE,
 }
 """Jobs that reach objects without a principal, with their rows in the table of exemptions."""
 

@@ -6,7 +6,7 @@ import json
 from dataclasses import replace
 from typing import Any, Final
 
-from dataplane.access.exemptions import Work
+from dataplane.access.exemptions import ExemptWork
 from dataplane.metadata.tasks.kinds import TaskKind
 from tests.support.bucket_logs import log_into
 from tests.support.waiting import wait_until
@@ -261,7 +261,7 @@ BACKGROUND_WAYS: Final = (
         ("lease access-logs",),
         _flush_logs,
         order=_log_into,
-        work=Work.LOG_DELIVERY,
+        work=ExemptWork.LOG_DELIVERY,
     ),
     Way(
         "lifecycle",
@@ -272,6 +272,6 @@ BACKGROUND_WAYS: Final = (
         settled=_lifecycle_is_settled,
         state=_has_expired,
         stores=True,
-        work=Work.LIFECYCLE,
+        work=ExemptWork.LIFECYCLE,
     ),
 )

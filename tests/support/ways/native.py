@@ -8,7 +8,7 @@ from typing import Any, Final
 import grpc
 from google.protobuf.message_factory import GetMessageClass
 
-from dataplane.access.exemptions import Work
+from dataplane.access.exemptions import ExemptWork
 from tests.support.native_requests import METHODS
 from tests.support.ways.s3 import read_through_link
 from tests.support.ways.scene import Identity
@@ -119,7 +119,7 @@ def _version(place: Place) -> dict[str, Any]:
 
 
 _OF_UPLOAD: Final[dict[str, Any]] = {"furnish": an_upload, "state": owner_sees("uploadId={upload}")}
-_OF_GROUP: Final[dict[str, Any]] = {"state": owner_sees("personaldb"), "work": Work.PERSONALDB_ENTRIES}
+_OF_GROUP: Final[dict[str, Any]] = {"state": owner_sees("personaldb"), "work": ExemptWork.PERSONALDB_ENTRIES}
 
 NATIVE_WAYS: Final = (
     _way(
@@ -188,7 +188,7 @@ NATIVE_WAYS: Final = (
         Effect.CREATE,
         lambda place: _upload(place) | {"parts": [{"number": 1, "etag": place.notes["etag"]}]},
         an_upload,
-        work=Work.EARLIER_UPLOAD,
+        work=ExemptWork.EARLIER_UPLOAD,
     ),
     _way("UploadService.AbortUpload", Effect.DELETE, _upload, **_OF_UPLOAD),
     _way("StreamService.AppendRecord", Effect.CREATE, _at("stream", data=b"new")),

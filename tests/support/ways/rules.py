@@ -10,7 +10,7 @@ from urllib.parse import unquote
 
 import grpc
 
-from dataplane.access.exemptions import Rule, is_exempt
+from dataplane.access.exemptions import AccessRule, is_exempt
 from tests.support.bucket_logs import flush, let_logs_in, log_into
 from tests.support.identities import document
 from tests.support.s3_node import App
@@ -28,7 +28,7 @@ def _nothing(_scene: Scene, _ways: Sequence[tuple[Way, Place]]) -> None:
 @dataclass(frozen=True)
 class Situation:
     name: str
-    rule: Rule | None
+    rule: AccessRule | None
     """None for a control, in which every way has to get through."""
     impose: Impose = _nothing
     """Runs after background work was ordered, and before the attempts."""
@@ -134,25 +134,25 @@ SITUATIONS: Final = (
     Situation("matching prefix grant", None, lambda scene, _: scene.regrant((WORK, OPEN))),
     Situation("invited tenant", None, foreign=True),
     Situation("public ACLs allowed", None, first=_sets(asks_public=True)),
-    Situation("Deny in the bucket policy", Rule.DENY, _deny),
-    Situation("Deny in an IAM policy", Rule.GRANTS, _deny_in_iam),
-    Situation("grant of another prefix", Rule.GRANTS, lambda scene, _: scene.regrant((f"{WORK}shop", OPEN))),
-    Situation("revoked grant", Rule.GRANTS, lambda scene, _: scene.regrant(())),
-    Situation("disabled app", Rule.GRANTS, _disable),
-    Situation("other tenant", Rule.TENANT, _shut_out_tenant, foreign=True),
-    Situation("reused bucket name", Rule.BUCKET_ID, _reuse_names, _sets(is_emptied_later=True)),
-    Situation("restricted public policy", Rule.TENANT, _restrict_public_policy, foreign=True),
+    Situation("Deny in the bucket policy", AccessRule.DENY, _deny),
+    Situation("Deny in an IAM policy", AccessRule.GRANTS, _deny_in_iam),
+    Situation("grant of another prefix", AccessRule.GRANTS, lambda scene, _: scene.regrant((f"{WORK}shop", OPEN))),
+    Situation("revoked grant", AccessRule.GRANTS, lambda scene, _: scene.regrant(())),
+    Situation("disabled app", AccessRule.GRANTS, _disable),
+    Situation("other tenant", AccessRule.TENANT, _shut_out_tenant, foreign=True),
+    Situation("reused bucket name", AccessRule.BUCKET_ID, _reuse_names, _sets(is_emptied_later=True)),
+    Situation("restricted public policy", AccessRule.TENANT, _restrict_public_policy, foreign=True),
     Situation(
         "blocked public ACLs",
-        Rule.PUBLIC_ACCESS_BLOCK,
+        AccessRule.PUBLIC_ACCESS_BLOCK,
         lambda scene, _: _block(scene, "BlockPublicAcls"),
         _sets(asks_public=True),
     ),
-    Situation("default retention", Rule.LOCK, first=_retain_by_default),
-    Situation("full quota", Rule.QUOTA, _fill_quota),
-    Situation("default encryption", Rule.DEFAULT_ENCRYPTION, _encrypt_by_default),
-    Situation("reserved keys", Rule.RESERVED_KEYS, first=_sets(folder="_anvil")),
-    Situation("access logging", Rule.ACCESS_LOG, _log),
+    Situation("default retention", AccessRule.LOCK, first=_retain_by_default),
+    Situation("full quota", AccessRule.QUOTA, _fill_quota),
+    Situation("default encryption", AccessRule.DEFAULT_ENCRYPTION, _encrypt_by_default),
+    Situation("reserved keys", AccessRule.RESERVED_KEYS, first=_sets(folder="_anvil")),
+    Situation("access logging", AccessRule.ACCESS_LOG, _log),
 )
 
 
@@ -205,4 +205,4 @@ def _add_log_lines(scene: Scene, placed: Sequence[tuple[Way, Place]], outcomes: 
     for way, place in placed:
         sign = way.logged_as.format(slug=way.slug) or place.folder
         outcomes[way.name].log_lines = [line for line in lines if sign in line]
-    return all(outcomes[way.name].log_lines or is_exempt(way.work, Rule.ACCESS_LOG) for way, _ in placed)
+    return all(outcomes[way.name].log_lines or is_exempt(way.work, AccessRule.ACCESS_LOG) for way, _ in placed)

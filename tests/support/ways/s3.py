@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import urlencode, urlsplit
 
-from dataplane.access.exemptions import Work
+from dataplane.access.exemptions import ExemptWork
 from dataplane.metadata.versions.version_ids import derived_id
 from tests.support.requests.upload_form import form_body, post
 from tests.support.s3_node import signed_headers
@@ -264,7 +264,9 @@ def _changing(name: str, attempt: Step, query: str, furnish: Step = an_object, *
 
 
 def _of_group(name: str, effect: Effect, attempt: Step, furnish: Step = a_group) -> Way:
-    return Way(name, effect, (name,), attempt, furnish, state=owner_sees("personaldb"), work=Work.PERSONALDB_ENTRIES)
+    return Way(
+        name, effect, (name,), attempt, furnish, state=owner_sees("personaldb"), work=ExemptWork.PERSONALDB_ENTRIES
+    )
 
 
 def _of_upload(name: str, effect: Effect, attempt: Step, furnish: Step = an_upload) -> Way:
@@ -296,7 +298,7 @@ S3_WAYS: Final = (
         ("CompleteMultipartUpload",),
         _complete,
         an_upload,
-        work=Work.EARLIER_UPLOAD,
+        work=ExemptWork.EARLIER_UPLOAD,
     ),
     _reading("GetObject", _sends("GET")),
     _reading("GetObject of a version", _sends("GET", "versionId={version}")),

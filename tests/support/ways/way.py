@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from dataplane.access.exemptions import Work
+from dataplane.access.exemptions import ExemptWork
 from tests.support.s3_node import App, Reply
 from tests.support.ways.scene import OPEN, Scene
 
@@ -157,7 +157,7 @@ class Way:
     """Whether it needs a bucket without versioning."""
     logged_as: str = ""
     """Text of its line in the access log, if that line does not name the way's folder."""
-    work: Work | None = None
+    work: ExemptWork | None = None
     """Its rows in the table of exemptions."""
 
     @property

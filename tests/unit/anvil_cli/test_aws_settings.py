@@ -21,11 +21,11 @@ import pytest
 from botocore.credentials import Credentials, InstanceMetadataProvider
 
 from anvil.s3 import connection
-from anvil.s3.endpoints import Endpoint, endpoint_of_environment
-from anvil.s3.errors import UsageMistaken
+from anvil.s3.endpoints import Endpoint, endpoint_from_environment
+from anvil.s3.errors import UsageError
 from anvil.s3.request_signing import Credential
-from anvil.s3.routes import Router
-from anvil_cli.s3.client import Place, Store
+from anvil.s3.routes import BucketRouter
+from anvil_cli.s3.client import ObjectPath, S3Client
 from tests.support.doubles.aws_s3 import DOMAIN, SECRET, AwsS3, Request, Response, aws_s3, error, listening
 from tests.support.node_process import ROOT
 from tests.support.programs.certificates import make_certificate
@@ -185,8 +185,8 @@ def test_an_instance_role_is_used_only_by_commands_for_users_at_aws(
     anvil.succeeds("ls", "s3://b")
     assert aws.requests[-1].access_key == ""
     anvil.set(AWS_ENDPOINT_URL="https://s3.amazonaws.com")
-    assert endpoint_of_environment(os.environ).credential is None
-    assert endpoint_of_environment(os.environ, instance_role=True).credential == Credential("instance", "s")
+    assert endpoint_from_environment(os.environ).credential is None
+    assert endpoint_from_environment(os.environ, instance_role=True).credential == Credential("instance", "s")
 
 
 def test_an_explicit_endpoint_ignores_ambient_credentials_and_profiles(
@@ -196,8 +196,8 @@ def test_an_explicit_endpoint_ignores_ambient_credentials_and_profiles(
     configure(anvil, "this file is damaged")
     anvil.set(AWS_PROFILE="missing")
     aws.before = lambda request: None if pauses else error(500, "InternalError")
-    store = Store(connection.Connection(Endpoint(aws.url)))
-    assert list(store.objects(Place("b"))) == []
+    store = S3Client(connection.S3Connection(Endpoint(aws.url)))
+    assert list(store.objects(ObjectPath("b"))) == []
     store.connection.close()
     assert [request.access_key for request in aws.requests] == ["", ""]
 
@@ -216,19 +216,19 @@ def test_an_explicit_endpoint_ignores_ambient_credentials_and_profiles(
 def test_the_urls_of_aws(anvil: Anvil, lines: str, bucket: str, url: str) -> None:
     """These URLs are only computed."""
     configure(anvil, f"[profile work]\n{lines}\n")
-    route = Router(endpoint_of_environment(os.environ, "work")).route(bucket)
+    route = BucketRouter(endpoint_from_environment(os.environ, "work")).route(bucket)
     assert route.host + route.base == url
 
 
 def test_nothing_goes_to_aws_unless_a_profile_is_chosen(anvil: Anvil) -> None:
     configure(anvil, "[default]\nservices = own\n[services own]\nsts =\n  endpoint_url = http://sts.test\n")
-    with pytest.raises(UsageMistaken, match="no endpoint"):
-        endpoint_of_environment(os.environ)
+    with pytest.raises(UsageError, match="no endpoint"):
+        endpoint_from_environment(os.environ)
 
 
 def test_an_alias_of_aws_follows_a_bucket_to_its_region(anvil: Anvil) -> None:
     anvil.set(AWS_ENDPOINT_URL="http://another-store.test")
-    router = Router(Endpoint("https://s3.amazonaws.com"))
+    router = BucketRouter(Endpoint("https://s3.amazonaws.com"))
     router.redirect("photos", "eu-west-1")
     assert router.route("photos").host == "photos.s3.eu-west-1.amazonaws.com"
     assert router.route("others").host == "s3.amazonaws.com"

@@ -9,20 +9,20 @@ import pytest
 
 from anvil.s3.endpoints import (
     Endpoint,
-    checked_alias,
-    checked_url,
-    endpoint_of_environment,
+    endpoint_from_environment,
     read_aliases,
+    validate_alias,
+    validate_url,
     write_aliases,
 )
-from anvil.s3.errors import UsageMistaken
+from anvil.s3.errors import UsageError
 from anvil.s3.request_signing import Credential
 from anvil_cli import COMMANDS
 from anvil_cli.arguments import duration, size
-from anvil_cli.commands.completion import script
+from anvil_cli.commands.completion import completion_script
 from anvil_cli.main import parse
-from anvil_cli.output import bar, readable_size
-from anvil_cli.patterns import Rule
+from anvil_cli.output import progress_bar, readable_size
+from anvil_cli.patterns import FilterRule
 
 KEYS = {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "s"}
 
@@ -34,7 +34,7 @@ def test_sizes_and_times() -> None:
 
 def test_patterns_keep_their_order() -> None:
     given = parse(["cp", "--exclude", "*", "--include", "*.jpg", "a", "b", "s3://c"])
-    assert given.rules == [Rule(False, "*"), Rule(True, "*.jpg")]
+    assert given.rules == [FilterRule(False, "*"), FilterRule(True, "*.jpg")]
     assert (given.sources, given.target) == (["a", "b"], "s3://c")
 
 
@@ -64,14 +64,14 @@ def test_wrong_lines(line: str, capsys: pytest.CaptureFixture[str]) -> None:
     "url", ["store:9000", "ftp://store", "http://", "http://store:x", "http://a@store", "http://a b"]
 )
 def test_wrong_endpoints(url: str) -> None:
-    with pytest.raises(UsageMistaken, match="is no endpoint"):
-        checked_url(url)
+    with pytest.raises(UsageError, match="is no endpoint"):
+        validate_url(url)
 
 
 @pytest.mark.parametrize("name", ["c", "s3", "a/b", "a:b", ""])
 def test_wrong_aliases(name: str) -> None:
-    with pytest.raises(UsageMistaken, match="cannot be an alias"):
-        checked_alias(name)
+    with pytest.raises(UsageError, match="cannot be an alias"):
+        validate_alias(name)
 
 
 def test_aliases_are_kept_for_their_owner(tmp_path: Path) -> None:
@@ -86,26 +86,26 @@ def test_the_endpoint_of_the_environment_or_of_the_node_here(tmp_path: Path) -> 
     written = "AWS_ENDPOINT_URL=http://here:1\nexport AWS_ACCESS_KEY_ID='a'\nAWS_SECRET_ACCESS_KEY=s=\n"
     (tmp_path / "credentials.env").write_text(written)
     here = {"STORAGE_PATH": f"{tmp_path},/other"}
-    assert endpoint_of_environment(here) == Endpoint("http://here:1", credential=Credential("a", "s="))
+    assert endpoint_from_environment(here) == Endpoint("http://here:1", credential=Credential("a", "s="))
     there = {"AWS_ENDPOINT_URL": "http://there", "AWS_REGION": "eu-1", **KEYS}
-    assert endpoint_of_environment(here | there) == Endpoint("http://there", "eu-1", Credential("a", "s"))
-    with pytest.raises(UsageMistaken, match="anvil alias set"):
-        endpoint_of_environment({"STORAGE_PATH": str(tmp_path / "nothing")})
+    assert endpoint_from_environment(here | there) == Endpoint("http://there", "eu-1", Credential("a", "s"))
+    with pytest.raises(UsageError, match="anvil alias set"):
+        endpoint_from_environment({"STORAGE_PATH": str(tmp_path / "nothing")})
 
 
 def test_progress() -> None:
     assert [readable_size(count) for count in (0, 999, 1000, 1 << 20)] == ["0 B", "999 B", "1.0 KiB", "1.0 MiB"]
-    assert bar(5 << 20, 10 << 20, 2.0) == "[############------------]  50% of 10.0 MiB, 2.5 MiB/s, 2 s left"
-    assert bar(5 << 20, None, 2.0) == "5.0 MiB, 2.5 MiB/s"
+    assert progress_bar(5 << 20, 10 << 20, 2.0) == "[############------------]  50% of 10.0 MiB, 2.5 MiB/s, 2 s left"
+    assert progress_bar(5 << 20, None, 2.0) == "5.0 MiB, 2.5 MiB/s"
 
 
 def test_completion() -> None:
     others = {"": ["admin", "serve"], "admin": ["buckets"]}
     for shell in ("zsh", "fish"):
-        assert all(name in script(shell, others) for name in (*COMMANDS, "buckets"))
+        assert all(name in completion_script(shell, others) for name in (*COMMANDS, "buckets"))
     for typed, completed in (("cp --dry", "--dry-run"), ("s", "sync share serve"), ("admin ''", "buckets")):
         line = (
-            f"{script('bash', others)}\nCOMP_WORDS=(anvil {typed}); COMP_CWORD=$((${{#COMP_WORDS[@]}}-1))\n"
+            f"{completion_script('bash', others)}\nCOMP_WORDS=(anvil {typed}); COMP_CWORD=$((${{#COMP_WORDS[@]}}-1))\n"
             'COMP_LINE="${COMP_WORDS[*]}"; COMP_POINT=${#COMP_LINE}; _anvil; echo "${COMPREPLY[@]}"'
         )
         finished = subprocess.run(["bash", "-c", line], capture_output=True, text=True, check=True)

@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from anvil.s3.connection import Connection
+from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint
-from anvil.s3.errors import CommandFailed, Hopeless, NotThere, Refused
+from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import Place, Store, StoredObject
+from anvil_cli.s3.client import ObjectPath, S3Client, StoredObject
 from anvil_cli.transfers.download import Downloader
-from anvil_cli.transfers.workers import Workers
+from anvil_cli.transfers.workers import TransferPool
 
 Answer = tuple[int, str] | tuple[int, str, int]
 """Status, body, and how much of it is sent before the line is cut."""
@@ -61,8 +61,8 @@ def serving(handler: type[BaseHTTPRequestHandler]) -> Iterator[str]:
             thread.join()
 
 
-def connection(host: str) -> Connection:
-    return Connection(Endpoint(f"http://{host}", credential=Credential("a", "s")))
+def connection(host: str) -> S3Connection:
+    return S3Connection(Endpoint(f"http://{host}", credential=Credential("a", "s")))
 
 
 def test_what_may_pass_is_asked_again_with_the_whole_body() -> None:
@@ -82,9 +82,11 @@ def test_what_may_pass_is_asked_again_with_the_whole_body() -> None:
 def test_a_key_that_is_refused_is_named_with_its_source() -> None:
     text = "<Error><Code>InvalidAccessKeyId</Code><Message>unknown</Message></Error>"
     with store(lambda target, body: (403, text)) as host:
-        asking = Connection(Endpoint(f"http://{host}", credential=Credential("a", "s"), key_source="the alias 'work'"))
+        asking = S3Connection(
+            Endpoint(f"http://{host}", credential=Credential("a", "s"), key_source="the alias 'work'")
+        )
         with pytest.raises(
-            Refused, match=r"InvalidAccessKeyId: unknown \(asked \S+ with the key a of the alias 'work'\)"
+            S3ResponseError, match=r"InvalidAccessKeyId: unknown \(asked \S+ with the key a of the alias 'work'\)"
         ):
             asking.ask("GET", "/b")
         asking.close()
@@ -92,7 +94,7 @@ def test_a_key_that_is_refused_is_named_with_its_source() -> None:
 
 @pytest.mark.parametrize(
     ("status", "code", "kind"),
-    [(404, "NoSuchKey", NotThere), (403, "AccessDenied", Refused), (404, "NoSuchBucket", Hopeless)],
+    [(404, "NoSuchKey", NotFoundError), (403, "AccessDenied", S3ResponseError), (404, "NoSuchBucket", FatalError)],
 )
 def test_refusals(status: int, code: str, kind: type[Exception]) -> None:
     text = f"<Error><Code>{code}</Code><Message>because</Message></Error>"
@@ -108,7 +110,7 @@ def test_a_plus_in_an_encoded_listing_is_a_space() -> None:
     page = f"<ListBucketResult><EncodingType>url</EncodingType>{keys}</ListBucketResult>"
     with store(lambda target, body: (200, page)) as host:
         opened = connection(host)
-        assert [found.key for found in Store(opened).objects(Place("b"))] == ["a b", "a c", "a+d"]
+        assert [found.key for found in S3Client(opened).objects(ObjectPath("b"))] == ["a b", "a c", "a+d"]
         opened.close()
 
 
@@ -135,7 +137,7 @@ def test_what_comes_again_after_a_break_is_printed_once() -> None:
     output = io.BytesIO()
     with store(lambda target, body: answers.pop(0)) as host:
         opened = connection(host)
-        Downloader(Store(opened), Workers(1)).print(Place("b", "k"), StoredObject("k", 6, 1.0, ""), output)
+        Downloader(S3Client(opened), TransferPool(1)).print(ObjectPath("b", "k"), StoredObject("k", 6, 1.0, ""), output)
         opened.close()
     assert output.getvalue() == b"abcdef"
 
@@ -172,7 +174,9 @@ def test_a_small_file_has_the_users_mode_and_the_objects_time_and_leaves_nothing
     (tmp_path / "usual").touch()
     with store(lambda target, body: (200, "abcdef")) as host:
         opened = connection(host)
-        fetch = partial(Downloader(Store(opened), Workers(1)).file, Place("b", "k"), StoredObject("k", 6, 7.0, ""))
+        fetch = partial(
+            Downloader(S3Client(opened), TransferPool(1)).file, ObjectPath("b", "k"), StoredObject("k", 6, 7.0, "")
+        )
         fetch(tmp_path / "file", lambda count: None)
         with pytest.raises(CommandFailed, match="is a folder"):
             fetch(tmp_path / "folder", lambda count: None)

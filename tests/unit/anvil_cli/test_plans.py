@@ -6,12 +6,12 @@ from itertools import pairwise
 
 import pytest
 
-from anvil.s3.errors import UsageMistaken
-from anvil_cli.patterns import Chosen, Rule
-from anvil_cli.s3.client import Place
-from anvil_cli.s3.locations import Local, Remote, location
-from anvil_cli.s3.part_plan import LARGEST_OBJECT_BYTES, MOST_PARTS, SMALL_BYTES, spans
-from anvil_cli.tree_diff import Entry, is_newer, pairs
+from anvil.s3.errors import UsageError
+from anvil_cli.patterns import FilterRule, NameFilter
+from anvil_cli.s3.client import ObjectPath
+from anvil_cli.s3.locations import LocalLocation, RemoteLocation, parse_location
+from anvil_cli.s3.part_plan import MAX_OBJECT_BYTES, MAX_PARTS, SMALL_BYTES, plan_parts
+from anvil_cli.tree_diff import TreeEntry, is_newer, pair_entries
 
 NAMES = ["a.jpg", "b.txt", "node_modules/x.js", "sub/c.jpg"]
 
@@ -20,14 +20,14 @@ NAMES = ["a.jpg", "b.txt", "node_modules/x.js", "sub/c.jpg"]
     ("rules", "left"),
     [
         ([], NAMES),
-        ([Rule(True, "*.jpg")], ["a.jpg", "sub/c.jpg"]),
-        ([Rule(False, "*"), Rule(True, "*.jpg")], ["a.jpg", "sub/c.jpg"]),
-        ([Rule(False, "node_modules")], ["a.jpg", "b.txt", "sub/c.jpg"]),
-        ([Rule(True, "*.jpg"), Rule(False, "sub/*")], ["a.jpg"]),
+        ([FilterRule(True, "*.jpg")], ["a.jpg", "sub/c.jpg"]),
+        ([FilterRule(False, "*"), FilterRule(True, "*.jpg")], ["a.jpg", "sub/c.jpg"]),
+        ([FilterRule(False, "node_modules")], ["a.jpg", "b.txt", "sub/c.jpg"]),
+        ([FilterRule(True, "*.jpg"), FilterRule(False, "sub/*")], ["a.jpg"]),
     ],
 )
-def test_patterns(rules: list[Rule], left: list[str]) -> None:
-    assert list(filter(Chosen(rules), NAMES)) == left
+def test_patterns(rules: list[FilterRule], left: list[str]) -> None:
+    assert list(filter(NameFilter(rules), NAMES)) == left
 
 
 @pytest.mark.parametrize(
@@ -43,31 +43,31 @@ def test_patterns(rules: list[Rule], left: list[str]) -> None:
     ],
 )
 def test_what_a_pattern_matches(pattern: str, matched: str, unmatched: str) -> None:
-    assert list(filter(Chosen([Rule(True, pattern)]), (matched, unmatched))) == [matched]
+    assert list(filter(NameFilter([FilterRule(True, pattern)]), (matched, unmatched))) == [matched]
 
 
 def test_an_excluded_folder_is_entered_only_for_a_later_include() -> None:
-    assert not Chosen([Rule(False, "a/*")]).reaches_into("a")
-    assert Chosen([Rule(False, "a/*.log")]).reaches_into("a")
-    assert Chosen([Rule(False, "a"), Rule(True, "*.jpg")]).reaches_into("a")
+    assert not NameFilter([FilterRule(False, "a/*")]).may_match_below("a")
+    assert NameFilter([FilterRule(False, "a/*.log")]).may_match_below("a")
+    assert NameFilter([FilterRule(False, "a"), FilterRule(True, "*.jpg")]).may_match_below("a")
 
 
 def test_the_largest_object_is_that_of_s3() -> None:
-    assert [span.length for span in spans(LARGEST_OBJECT_BYTES)] == [5 << 30] * 10_000
+    assert [span.length for span in plan_parts(MAX_OBJECT_BYTES)] == [5 << 30] * 10_000
 
 
-@pytest.mark.parametrize("size", [1, SMALL_BYTES + 1, 1 << 40, LARGEST_OBJECT_BYTES])
+@pytest.mark.parametrize("size", [1, SMALL_BYTES + 1, 1 << 40, MAX_OBJECT_BYTES])
 def test_parts_cover_the_object(size: int) -> None:
-    found = spans(size)
-    assert len(found) <= MOST_PARTS
+    found = plan_parts(size)
+    assert len(found) <= MAX_PARTS
     assert all(one.start + one.length == other.start for one, other in pairwise(found))
     assert sum(span.length for span in found) == size
 
 
 def test_two_trees_side_by_side() -> None:
-    first = [Entry("a", 1, 5.9), Entry("b", 1, 5), Entry("d", 1, 9)]
-    second = [Entry("a", 1, 5.1), Entry("c", 1, 5), Entry("d", 1, 5)]
-    found = list(pairs(first, second))
+    first = [TreeEntry("a", 1, 5.9), TreeEntry("b", 1, 5), TreeEntry("d", 1, 9)]
+    second = [TreeEntry("a", 1, 5.1), TreeEntry("c", 1, 5), TreeEntry("d", 1, 5)]
+    found = list(pair_entries(first, second))
     assert [(bool(pair.source), bool(pair.target)) for pair in found] == [
         (True, True),
         (True, False),
@@ -79,9 +79,13 @@ def test_two_trees_side_by_side() -> None:
 
 def test_places() -> None:
     aliases = {"work"}
-    assert location("s3://b/k/l", aliases) == Remote("s3", Place("b", "k/l"))
-    assert location("work:b/k", aliases) == Remote("work", Place("b", "k"))
-    assert location("work:", aliases) == Remote("work", Place("", ""))
-    assert [location(text, aliases) for text in ("./a:b", "c:/x", "x")] == [Local("./a:b"), Local("c:/x"), Local("x")]
-    with pytest.raises(UsageMistaken, match=r"no alias 'wrok'.*\./wrok:b"):
-        location("wrok:b", aliases)
+    assert parse_location("s3://b/k/l", aliases) == RemoteLocation("s3", ObjectPath("b", "k/l"))
+    assert parse_location("work:b/k", aliases) == RemoteLocation("work", ObjectPath("b", "k"))
+    assert parse_location("work:", aliases) == RemoteLocation("work", ObjectPath("", ""))
+    assert [parse_location(text, aliases) for text in ("./a:b", "c:/x", "x")] == [
+        LocalLocation("./a:b"),
+        LocalLocation("c:/x"),
+        LocalLocation("x"),
+    ]
+    with pytest.raises(UsageError, match=r"no alias 'wrok'.*\./wrok:b"):
+        parse_location("wrok:b", aliases)

@@ -10,8 +10,8 @@ from pathlib import Path
 import botocore.session
 import pytest
 
-from anvil.s3.endpoints import Endpoint, endpoint_of_environment
-from anvil.s3.errors import UsageMistaken
+from anvil.s3.endpoints import Endpoint, endpoint_from_environment
+from anvil.s3.errors import UsageError
 from anvil.s3.request_signing import Credential
 
 CONFIG = """\
@@ -100,22 +100,22 @@ def test_endpoint_region_and_key_are_botocores(
     theirs = botocore.session.Session(profile=profile or None)
     client = theirs.create_client("s3", region_name=theirs.get_config_variable("region") or "us-east-1")
     keys = theirs.get_credentials().get_frozen_credentials()
-    found = endpoint_of_environment(home | dict(environment), profile)
+    found = endpoint_from_environment(home | dict(environment), profile)
     credential = Credential(keys.access_key, keys.secret_key, keys.token or "")
     assert found == Endpoint(client.meta.endpoint_url, client.meta.region_name, credential)
 
 
 def test_the_source_of_a_key_is_named(home: dict[str, str]) -> None:
-    assert endpoint_of_environment(home, "work").key_source == "the profile 'work' (shared-credentials-file)"
-    assert endpoint_of_environment(home, "in quotes").key_source == "the profile 'in quotes' (config-file)"
-    assert endpoint_of_environment(home | ENVIRONMENT_KEYS).key_source == "AWS_ACCESS_KEY_ID in the environment"
+    assert endpoint_from_environment(home, "work").key_source == "the profile 'work' (shared-credentials-file)"
+    assert endpoint_from_environment(home, "in quotes").key_source == "the profile 'in quotes' (config-file)"
+    assert endpoint_from_environment(home | ENVIRONMENT_KEYS).key_source == "AWS_ACCESS_KEY_ID in the environment"
 
 
 def test_the_node_here_goes_before_a_profile_that_nobody_chose(home: dict[str, str]) -> None:
     (Path(home["HOME"]) / "credentials.env").write_text("AWS_ENDPOINT_URL=http://here\n")
     home["STORAGE_PATH"] = home["HOME"]
-    assert endpoint_of_environment(home).url == "http://here"
-    assert endpoint_of_environment(home | {"AWS_PROFILE": "default"}).url == "https://default.example"
+    assert endpoint_from_environment(home).url == "http://here"
+    assert endpoint_from_environment(home | {"AWS_PROFILE": "default"}).url == "https://default.example"
 
 
 @pytest.mark.parametrize(
@@ -128,11 +128,11 @@ def test_the_node_here_goes_before_a_profile_that_nobody_chose(home: dict[str, s
     ],
 )
 def test_what_a_profile_lacks_is_said(profile: str, said: str, home: dict[str, str]) -> None:
-    with pytest.raises(UsageMistaken, match=said):
-        endpoint_of_environment(home, profile)
+    with pytest.raises(UsageError, match=said):
+        endpoint_from_environment(home, profile)
 
 
 def test_a_damaged_file_is_named(home: dict[str, str]) -> None:
     (Path(home["HOME"]) / ".aws" / "config").write_text("no heading = 1\n")
-    with pytest.raises(UsageMistaken, match=r"Unable to parse .*\.aws/config"):
-        endpoint_of_environment(home)
+    with pytest.raises(UsageError, match=r"Unable to parse .*\.aws/config"):
+        endpoint_from_environment(home)

@@ -6,8 +6,8 @@ import pytest
 
 from anvil.s3 import protocol
 from anvil.s3.errors import MalformedResponse
-from control.object_access.client import BucketObjects, StoreRefusal
-from control.object_access.port import StoreAccess, StoreReply
+from control.object_access.client import BucketClient, GatewayError
+from control.object_access.port import StoreAccess, StoreResponse
 from control.object_access.signing import SigningKey
 
 ERROR = b"<Error><Code>SlowDown</Code><Message>Wait.</Message></Error>"
@@ -61,8 +61,8 @@ def test_an_error_inside_a_200_response_is_recognized(prolog: bytes) -> None:
 
 
 def test_the_console_reports_a_copy_that_fails_late_but_reads_an_object_that_looks_like_an_error() -> None:
-    access = StoreAccess("region", "", 0, lambda request: StoreReply(200, body=ERROR))
-    objects = BucketObjects("bucket", SigningKey("key", "secret", "token", "region"), access)
+    access = StoreAccess("region", "", 0, lambda request: StoreResponse(200, body=ERROR))
+    objects = BucketClient("bucket", SigningKey("key", "secret", "token", "region"), access)
     assert objects.ask("GET", "key").body == ERROR
-    with pytest.raises(StoreRefusal, match="Wait"):
+    with pytest.raises(GatewayError, match="Wait"):
         objects.ask("PUT", "key", headers={"x-amz-copy-source": "/bucket/key"})

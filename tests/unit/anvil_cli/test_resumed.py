@@ -12,16 +12,16 @@ from typing import Any, cast
 
 import pytest
 
-from anvil.s3.connection import Reply
+from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed
 from anvil.s3.protocol import StoredPart
-from anvil_cli.s3.client import Place, Store, StoredObject, Upload
+from anvil_cli.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle
 from anvil_cli.s3.part_plan import SMALL_BYTES
 from anvil_cli.transfers.download import Downloader
 from anvil_cli.transfers.upload import Uploader
-from anvil_cli.transfers.workers import Workers
+from anvil_cli.transfers.workers import TransferPool
 
-PLACE = Place("bucket", "key")
+PLACE = ObjectPath("bucket", "key")
 CONTENT = os.urandom(1 << 20) * 49  # four parts, the last one short
 
 
@@ -36,25 +36,27 @@ class MemoryStore:
         self.fails = True
         self.completed = b""
 
-    def start_upload(self, place: Place, headers: Mapping[str, str]) -> Upload:
-        return Upload(place, "one")
+    def start_upload(self, place: ObjectPath, headers: Mapping[str, str]) -> UploadHandle:
+        return UploadHandle(place, "one")
 
-    def parts(self, upload: Upload) -> Iterator[StoredPart]:
+    def parts(self, upload: UploadHandle) -> Iterator[StoredPart]:
         return (part for part, _ in self.kept.values())
 
-    def put_part(self, upload: Upload, number: int, body: Any, size: int, headers: Mapping[str, str]) -> str:
+    def put_part(self, upload: UploadHandle, number: int, body: Any, size: int, headers: Mapping[str, str]) -> str:
         self._move(number)
         self.kept[number] = (StoredPart(number, size, "etag", headers["x-amz-checksum-crc32"]), b"".join(body()))
         return "etag"
 
-    def complete_upload(self, upload: Upload, parts: list[StoredPart]) -> str:
+    def complete_upload(self, upload: UploadHandle, parts: list[StoredPart]) -> str:
         self.completed = b"".join(self.kept[part.number][1] for part in parts)
         return ""
 
-    def head(self, place: Place) -> tuple[StoredObject, Reply]:
-        return StoredObject("key", len(CONTENT), 1.0, "e"), Reply(200, cast(http.client.HTTPMessage, Message()), b"")
+    def head(self, place: ObjectPath) -> tuple[StoredObject, BufferedResponse]:
+        return StoredObject("key", len(CONTENT), 1.0, "e"), BufferedResponse(
+            200, cast(http.client.HTTPMessage, Message()), b""
+        )
 
-    def get(self, place: Place, receive: Callable[[Any], None], headers: Mapping[str, str]) -> None:
+    def get(self, place: ObjectPath, receive: Callable[[Any], None], headers: Mapping[str, str]) -> None:
         first, last = map(int, headers["range"].removeprefix("bytes=").split("-"))
         self._move(first // SMALL_BYTES + 1)
         rest = memoryview(CONTENT)[first : last + 1]
@@ -76,7 +78,7 @@ class MemoryStore:
 def test_an_upload_goes_on(tmp_path: Path) -> None:
     store = MemoryStore()
     (tmp_path / "file").write_bytes(CONTENT)
-    uploader = Uploader(cast(Store, store), Workers(1), tmp_path / "state")
+    uploader = Uploader(cast(S3Client, store), TransferPool(1), tmp_path / "state")
     with pytest.raises(CommandFailed, match="cut"):
         uploader.file(str(tmp_path / "file"), PLACE, {}, lambda count: None)
     store.fails = False
@@ -91,7 +93,7 @@ def test_an_upload_goes_on(tmp_path: Path) -> None:
 def test_a_file_that_has_changed_sends_what_differs(tmp_path: Path) -> None:
     store = MemoryStore()
     (tmp_path / "file").write_bytes(CONTENT)
-    uploader = Uploader(cast(Store, store), Workers(1), tmp_path / "state")
+    uploader = Uploader(cast(S3Client, store), TransferPool(1), tmp_path / "state")
     with pytest.raises(CommandFailed, match="cut"):
         uploader.file(str(tmp_path / "file"), PLACE, {}, lambda count: None)
     store.fails = False
@@ -104,7 +106,7 @@ def test_a_file_that_has_changed_sends_what_differs(tmp_path: Path) -> None:
 
 def test_a_download_goes_on_and_has_its_name_only_when_whole(tmp_path: Path) -> None:
     store = MemoryStore()
-    downloader = Downloader(cast(Store, store), Workers(1))
+    downloader = Downloader(cast(S3Client, store), TransferPool(1))
     found = StoredObject("key", len(CONTENT), 1.0, "e")
     (tmp_path / "file").write_text("old")
     with pytest.raises(CommandFailed, match="cut"):
@@ -119,7 +121,7 @@ def test_a_download_goes_on_and_has_its_name_only_when_whole(tmp_path: Path) -> 
 
 def test_what_arrived_of_an_older_version_goes(tmp_path: Path) -> None:
     store = MemoryStore()
-    downloader = Downloader(cast(Store, store), Workers(1))
+    downloader = Downloader(cast(S3Client, store), TransferPool(1))
     for etag in ("old", "new"):
         with pytest.raises(CommandFailed, match="cut"):
             downloader.file(PLACE, StoredObject("key", len(CONTENT), 1.0, etag), tmp_path / "file", lambda count: None)

@@ -7,11 +7,11 @@ from h2.errors import ErrorCodes
 
 from anvil_http.errors import FrameError
 from anvil_http.http2.flood_limits import FloodGuard
-from anvil_http.limits import Limits, limits_for
+from anvil_http.limits import ListenerLimits, limits_for
 
 
 def test_updates_are_earned_by_what_was_sent() -> None:
-    guard = FloodGuard(Limits(window_update_burst=2, window_update_per_second=1), 0)
+    guard = FloodGuard(ListenerLimits(window_update_burst=2, window_update_per_second=1), 0)
     for count in range(1, 50):
         guard.window_update(0, count * 1024)
     guard.window_update(0, 49 * 1024)
@@ -22,9 +22,9 @@ def test_updates_are_earned_by_what_was_sent() -> None:
 
 
 def test_ticks_are_fine_enough_for_the_shortest_limit() -> None:
-    assert Limits().tick_seconds() == 5.0
-    assert Limits(stall_seconds=1.0).tick_seconds() == 0.5
-    assert Limits(idle_seconds=0.001).tick_seconds() == 0.02
+    assert ListenerLimits().tick_seconds() == 5.0
+    assert ListenerLimits(stall_seconds=1.0).tick_seconds() == 0.5
+    assert ListenerLimits(idle_seconds=0.001).tick_seconds() == 0.02
 
 
 def test_several_workers_ask_for_several_connections() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import PREFACE, MuxProtocol, is_http2, mux_protocol
 
 
@@ -24,8 +24,8 @@ def test_anything_else_is_http1(start: bytes) -> None:
 
 
 def test_a_listener_has_bounds_of_its_own() -> None:
-    bound = mux_protocol(Limits(max_streams=7))
+    bound = mux_protocol(ListenerLimits(max_streams=7))
     assert issubclass(bound, MuxProtocol)
     assert bound.limits.max_streams == 7
-    assert MuxProtocol.limits == Limits()
+    assert MuxProtocol.limits == ListenerLimits()
     assert bound.census is not mux_protocol().census

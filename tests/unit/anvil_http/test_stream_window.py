@@ -18,18 +18,18 @@ def test_what_a_peer_may_have_outstanding_never_exceeds_the_window(most: int, st
         allowance -= sent
         consumed = min(read, unconsumed)
         unconsumed -= consumed
-        allowance += window.give_back(consumed)
+        allowance += window.release(consumed)
         assert window.left_bytes == allowance <= most - unconsumed
-    allowance += window.give_back(unconsumed)
+    allowance += window.release(unconsumed)
     assert allowance > 0, "a peer whose bytes were all consumed may go on"
 
 
 def test_most_of_a_window_comes_back_at_a_time() -> None:
     window = StreamWindow(1000)
     assert window.take(700)
-    assert [window.give_back(300), window.give_back(400)] == [0, 0]
+    assert [window.release(300), window.release(400)] == [0, 0]
     assert window.take(100)
-    assert window.give_back(100) == 800
+    assert window.release(100) == 800
 
 
 def test_more_than_the_window_is_too_much() -> None:

@@ -67,7 +67,7 @@ def test_e004_a_relation_across_databases() -> None:
         class Meta:
             app_label = "control"
 
-    assert checks.crossing_relations([Here, There]) == [(Here, "there", "metadata.There")]
+    assert checks.cross_database_relations([Here, There]) == [(Here, "there", "metadata.There")]
     assert checks.check_relations(list(apps.get_app_configs())) == []
 
 

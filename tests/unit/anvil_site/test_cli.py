@@ -13,12 +13,12 @@ from django.core.management import get_commands
 
 from anvil_site import __version__
 from anvil_site.cli import main, needs_database, translate
-from control.management.command_names import with_name
+from control.management.command_names import expand_positional_name
 from control.management.command_table import COMMAND_TABLE
 from control.management.commands import tasks_list, tenants_create, users_create
 from control.models import Role
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
-from control.services.repair.tasks import State
+from control.services.repair.tasks import TaskDisplayState
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -68,7 +68,7 @@ def test_every_command_prints_its_help_before_django_is_set_up() -> None:
 
 
 def test_arguments_name_what_the_models_have() -> None:
-    assert tuple(state.value for state in State) == tasks_list.STATES
+    assert tuple(state.value for state in TaskDisplayState) == tasks_list.STATES
     assert tuple(Role.values) == users_create.ROLES
     assert tenants_create.BUCKET_LIMIT == DEFAULT_BUCKET_LIMIT
 
@@ -120,7 +120,7 @@ def test_spellings(typed: str, command: str) -> None:
     ],
 )
 def test_what_a_command_is_about_may_stand_first(typed: str, command: str) -> None:
-    assert with_name(typed.split()) == command.split()
+    assert expand_positional_name(typed.split()) == command.split()
 
 
 @pytest.mark.parametrize(

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.configuration.env_file import decoded, parse_env_file
-from anvil_site.configuration.option_checks import with_comments
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.env_file import decode_text, parse_env_file
+from anvil_site.configuration.option_checks import variables_with_comments
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 
 OPTIONS = frozenset(("REGION", "JWT_SECRET", "JWT_SECRET_FILE"))
@@ -68,7 +68,7 @@ def test_a_line_that_could_mean_two_things_is_refused_without_its_value(line: st
     ],
 )
 def test_every_way_of_saving_gives_the_same_options(data: bytes, tmp_path: Path) -> None:
-    assert decoded(data).removeprefix("\ufeff") == TEXT
+    assert decode_text(data).removeprefix("\ufeff") == TEXT
     (tmp_path / "env").write_bytes(data)
     options = load_options({"ENV_FILE": str(tmp_path / "env")})
     assert (options.region, options.log_level) == ("eu-west-1", "debug")
@@ -81,7 +81,7 @@ def test_a_secret_of_a_file_has_no_byte_order_mark(tmp_path: Path) -> None:
 
 def test_a_file_in_another_encoding_is_refused(tmp_path: Path) -> None:
     (tmp_path / "env").write_bytes(TEXT.encode("cp1252"))
-    with pytest.raises(BadOptions, match="neither UTF-8 nor UTF-16"):
+    with pytest.raises(InvalidOptions, match="neither UTF-8 nor UTF-16"):
         load_options({"ENV_FILE": str(tmp_path / "env")})
 
 
@@ -90,8 +90,8 @@ def test_comments_that_others_pass_on_are_noticed() -> None:
     options = load_options(
         {"JWT_SECRET": "hunter2hunter2  # at least 16 characters", "STORAGE_PATH": "/data # a drive"}
     )
-    assert with_comments(options) == ["STORAGE_PATH", "JWT_SECRET"]
-    assert with_comments(load_options({"JWT_SECRET": "hunter2#hunter2#hunter2"})) == []
-    with pytest.raises(BadOptions, match="a comment needs a line of its own") as caught:
+    assert variables_with_comments(options) == ["STORAGE_PATH", "JWT_SECRET"]
+    assert variables_with_comments(load_options({"JWT_SECRET": "hunter2#hunter2#hunter2"})) == []
+    with pytest.raises(InvalidOptions, match="a comment needs a line of its own") as caught:
         load_options({"GLOBAL_DATABASE_URL": "postgresql://u:hunter2@db/control   # the one that all share"})
     assert "hunter" not in str(caught.value)

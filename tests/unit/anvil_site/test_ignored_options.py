@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from anvil_site.configuration.ignored_options import idle_options
+from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_sources import load_options
 
 GIVEN = {
@@ -16,7 +16,7 @@ GIVEN = {
 
 def told(environ: dict[str, str]) -> list[str]:
     options = load_options(environ)
-    return idle_options(environ, options, embedded=options.embedded_database)
+    return ignored_option_warnings(environ, options, embedded=options.embedded_database)
 
 
 def test_nothing_is_said_of_what_works() -> None:

@@ -10,7 +10,7 @@ import pytest
 from anvil_cli.s3_import.documents import parse
 from anvil_cli.s3_import.lifecycle import lifecycle_text, translate_rules
 from anvil_cli.s3_import.policies import translate_policy
-from dataplane.lifecycle.rules import Filter, Rule
+from dataplane.lifecycle.rules import LifecycleRule, RuleFilter
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.rules.lifecycle import parse_lifecycle
 from s3gateway.xml import reader
@@ -19,7 +19,7 @@ EXPIRE = "<Expiration><Days>9</Days></Expiration>"
 TAG = "<Tag><Key>a</Key><Value>b</Value></Tag>"
 
 
-def imported_rule(content: str) -> tuple[Rule, list[str]]:
+def imported_rule(content: str) -> tuple[LifecycleRule, list[str]]:
     source = (
         f"<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status>{content}</Rule></LifecycleConfiguration>"
     )
@@ -31,13 +31,13 @@ def imported_rule(content: str) -> tuple[Rule, list[str]]:
 @pytest.mark.parametrize(
     ("given", "expected"),
     [
-        ("", Filter()),
-        ("<Prefix>a&#13;&amp; </Prefix>", Filter("a\r& ")),
-        ("<Prefix>logs/</Prefix><Filter/>", Filter("logs/")),
-        (f"<Prefix/><Filter><And>{TAG}</And></Filter>", Filter(tags=(("a", "b"),))),
+        ("", RuleFilter()),
+        ("<Prefix>a&#13;&amp; </Prefix>", RuleFilter("a\r& ")),
+        ("<Prefix>logs/</Prefix><Filter/>", RuleFilter("logs/")),
+        (f"<Prefix/><Filter><And>{TAG}</And></Filter>", RuleFilter(tags=(("a", "b"),))),
     ],
 )
-def test_a_rule_selects_the_same_objects(given: str, expected: Filter) -> None:
+def test_a_rule_selects_the_same_objects(given: str, expected: RuleFilter) -> None:
     rule, left_out = imported_rule(given + EXPIRE)
     assert (rule.filter, left_out) == (expected, [])
 

@@ -9,17 +9,17 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.configuration.option_definition import BadOptions
-from anvil_site.configuration.option_kinds import Address
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.configuration.option_sources import (
     add_flags,
     environment_with_flags,
+    format_option_value,
     load_options,
     options_from,
-    text_of,
 )
 from anvil_site.configuration.options import OPTIONS, Options
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 
 KEY = "0f" * 32
 DATABASES = {
@@ -30,7 +30,7 @@ SECRETS = {"JWT_SECRET": "j" * 20, "ANVIL_SECRET_ENCRYPTION_KEY": KEY}
 
 
 def problems_of(environ: dict[str, str], *argv: str) -> tuple[str, ...]:
-    with pytest.raises(BadOptions) as caught:
+    with pytest.raises(InvalidOptions) as caught:
         load_options(environ, argv)
     return caught.value.problems
 
@@ -40,8 +40,8 @@ def test_an_empty_environment_gives_a_node_that_runs() -> None:
     assert options.embedded_database
     assert options.region == "us-east-1"
     assert options.storage_paths == (Path.cwd() / "anvil-data",)
-    assert options.api_listen == Address("0.0.0.0", 50051)
-    assert options.admin_listen == Address("127.0.0.1", 50052)
+    assert options.api_listen == ListenAddress("0.0.0.0", 50051)
+    assert options.admin_listen == ListenAddress("127.0.0.1", 50052)
     assert options.workers >= 1
     assert options.encrypt_at_rest
     assert options.inline_object_bytes == 65536
@@ -73,9 +73,9 @@ def test_every_name_of_the_published_documents_is_accepted() -> None:
 
 @pytest.mark.parametrize("spelling", ["API_LISTEN_ADDR", "GRPC_BIND_ADDR", "HTTP_BIND_ADDR"])
 def test_an_alias_is_the_option(spelling: str) -> None:
-    assert load_options({spelling: "127.0.0.1:1234"}).api_listen == Address("127.0.0.1", 1234)
+    assert load_options({spelling: "127.0.0.1:1234"}).api_listen == ListenAddress("127.0.0.1", 1234)
     flag = "--" + spelling.lower().replace("_", "-")
-    assert load_options({}, [flag, "127.0.0.1:1234"]).api_listen == Address("127.0.0.1", 1234)
+    assert load_options({}, [flag, "127.0.0.1:1234"]).api_listen == ListenAddress("127.0.0.1", 1234)
 
 
 def test_two_spellings_that_disagree_are_refused_and_ones_that_agree_are_not() -> None:
@@ -177,19 +177,19 @@ def test_what_contradicts_itself_is_refused(environ: dict[str, str], name: str) 
 
 
 def test_the_console_gets_out_of_the_way_of_an_api_on_its_port() -> None:
-    assert load_options({"GRPC_BIND_ADDR": "0.0.0.0:50052"}).admin_listen == Address("127.0.0.1", 50053)
+    assert load_options({"GRPC_BIND_ADDR": "0.0.0.0:50052"}).admin_listen == ListenAddress("127.0.0.1", 50053)
 
 
 @pytest.mark.parametrize(
     ("text", "address"),
     [
-        (":80", Address("0.0.0.0", 80)),
-        ("[::1]:80", Address("::1", 80)),
-        ("localhost:0", Address("localhost", 0)),
-        ("anvil_1.example.com:65535", Address("anvil_1.example.com", 65535)),
+        (":80", ListenAddress("0.0.0.0", 80)),
+        ("[::1]:80", ListenAddress("::1", 80)),
+        ("localhost:0", ListenAddress("localhost", 0)),
+        ("anvil_1.example.com:65535", ListenAddress("anvil_1.example.com", 65535)),
     ],
 )
-def test_addresses(text: str, address: Address) -> None:
+def test_addresses(text: str, address: ListenAddress) -> None:
     assert load_options({"API_LISTEN_ADDR": text}).api_listen == address
 
 
@@ -219,11 +219,14 @@ def test_sizes(text: str, size: int) -> None:
 
 def test_profiles_and_lists() -> None:
     options = load_options({"MIN_PROFILE": "4+2", "S3_DOMAINS": "s3.Example.com, s3.local ,", "STORAGE_PATH": "/a,/b"})
-    assert options.min_profile == Profile(4, 2)
+    assert options.min_profile == ErasureProfile(4, 2)
     assert options.s3_domains == ("s3.example.com", "s3.local")
     assert options.storage_paths == (Path("/a"), Path("/b"))
     options = load_options({"STORAGE_CLASS_PROFILES": "REDUCED_REDUNDANCY=2+1,STANDARD_IA=8+3"})
-    assert options.storage_class_profiles == (("REDUCED_REDUNDANCY", Profile(2, 1)), ("STANDARD_IA", Profile(8, 3)))
+    assert options.storage_class_profiles == (
+        ("REDUCED_REDUNDANCY", ErasureProfile(2, 1)),
+        ("STANDARD_IA", ErasureProfile(8, 3)),
+    )
     for value, said in (("COLD=2+1", "STANDARD_IA"), ("GLACIER=2+0", "no parity"), ("GLACIER", "profile like")):
         (problem,) = problems_of({"STORAGE_CLASS_PROFILES": value})
         assert said in problem
@@ -254,13 +257,13 @@ def test_a_child_gets_the_flags_as_variables() -> None:
 def test_a_value_as_text_is_that_value_again(name: str) -> None:
     option = next(option for option in OPTIONS if option.name == name)
     value = getattr(load_options({}), name)
-    assert option.kind.parse(text_of(value)) == value
+    assert option.kind.parse(format_option_value(value)) == value
 
 
 def test_settings_of_the_embedded_database_are_sizes_and_intervals_only() -> None:
     options = load_options({"EMBEDDED_DATABASE_SETTINGS": "shared_buffers=1GB, checkpoint_timeout = 30s"})
     assert options.embedded_database_settings == ("shared_buffers=1GB", "checkpoint_timeout=30s")
-    assert text_of(options.embedded_database_settings) == "shared_buffers=1GB,checkpoint_timeout=30s"
+    assert format_option_value(options.embedded_database_settings) == "shared_buffers=1GB,checkpoint_timeout=30s"
     for wrong in ("fsync=off", "listen_addresses=0.0.0.0", "shared_buffers", "shared_buffers=1 GB"):
         [problem] = problems_of({"EMBEDDED_DATABASE_SETTINGS": wrong})
         assert problem.startswith("EMBEDDED_DATABASE_SETTINGS: ")

@@ -10,7 +10,7 @@ from urllib.parse import quote_plus
 import pytest
 from django.core.management import call_command
 
-from anvil_cli.s3.watch import Told
+from anvil_cli.s3.watch import WatchEvent
 from anvil_site.management.commands import search, watch
 
 HOSTILE = "a\x1b[2J\x9b1A\r\nforged\u202e"
@@ -25,10 +25,10 @@ def output_of(*arguments: str) -> str:
 @pytest.fixture(autouse=True)
 def hostile_store(monkeypatch: pytest.MonkeyPatch) -> None:
     change = {"eventTime": "now", "eventName": "s3:ObjectCreated:Put", "s3": {"object": {"key": quote_plus(HOSTILE)}}}
-    events = [Told("object", {"lastModified": "now", "key": HOSTILE}, ""), Told("change", change, "token")]
+    events = [WatchEvent("object", {"lastModified": "now", "key": HOSTILE}, ""), WatchEvent("change", change, "token")]
     hit = {"key": HOSTILE, "modified": "now", "size": 1, "snippet": HOSTILE}
-    monkeypatch.setattr(watch, "follow", lambda *_: events)
-    monkeypatch.setattr(search, "ask", lambda *_: {"hits": [hit], "next_token": None})
+    monkeypatch.setattr(watch, "follow_events", lambda *_: events)
+    monkeypatch.setattr(search, "send_json_request", lambda *_: {"hits": [hit], "next_token": None})
     for module in (watch, search):
         monkeypatch.setattr(module, "caller_of_environment", lambda: None)
 

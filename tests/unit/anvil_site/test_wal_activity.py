@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 from anvil_site.databases.postgres import EmbeddedPostgres
-from anvil_site.databases.wal_activity import WrittenLog
+from anvil_site.databases.wal_activity import WalActivity
 from tests.support.waiting import wait_until
 
 
@@ -17,7 +17,7 @@ def test_each_commit_is_seen(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / "pg", settings={"shared_buffers": "16MB"})
     server.start()
     try:
-        log = WrittenLog(tmp_path / "pg")
+        log = WalActivity(tmp_path / "pg")
         with psycopg.connect(server.url("postgres"), autocommit=True) as connection:
             connection.execute("CREATE TABLE counted (value int)")
             for value in range(12):

@@ -8,8 +8,8 @@ import grpc
 import pytest
 
 from anvil.client import Client, Unavailable
-from anvil.client.connection.bearer import Metadata
-from anvil.client.connection.config import Access, find_access
+from anvil.client.connection.bearer import CallMetadata
+from anvil.client.connection.config import ConnectionConfig, resolve_config
 from tests.support.doubles.fake_store import SECRET, fake_store
 from tests.support.programs.certificates import make_certificate
 
@@ -25,7 +25,7 @@ ENVIRONMENT = {"AWS_ENDPOINT_URL": "http://127.0.0.1:50051", "AWS_ACCESS_KEY_ID"
     ],
 )
 def test_endpoints(endpoint: str, target: str, tls: bool) -> None:
-    assert find_access(endpoint, "id", "key", environ={}) == Access(target, tls, "id", "key")
+    assert resolve_config(endpoint, "id", "key", environ={}) == ConnectionConfig(target, tls, "id", "key")
 
 
 @pytest.mark.parametrize(
@@ -34,27 +34,29 @@ def test_endpoints(endpoint: str, target: str, tls: bool) -> None:
 )
 def test_what_is_no_endpoint(endpoint: str) -> None:
     with pytest.raises(ValueError) as caught:
-        find_access(endpoint, "id", "key", environ={})
+        resolve_config(endpoint, "id", "key", environ={})
     assert "id:key" not in str(caught.value)
 
 
 def test_the_environment_of_credentials_env() -> None:
-    assert find_access(None, None, None, environ=ENVIRONMENT) == Access("127.0.0.1:50051", False, "id", "key")
-    assert find_access(None, None, None, token="token", environ=ENVIRONMENT).token == "token"
+    assert resolve_config(None, None, None, environ=ENVIRONMENT) == ConnectionConfig(
+        "127.0.0.1:50051", False, "id", "key"
+    )
+    assert resolve_config(None, None, None, token="token", environ=ENVIRONMENT).token == "token"
     session = {**ENVIRONMENT, "AWS_SESSION_TOKEN": "session"}
-    assert find_access(None, None, None, environ=session).session_token == "session"
+    assert resolve_config(None, None, None, environ=session).session_token == "session"
     with pytest.raises(ValueError, match="AWS_ENDPOINT_URL, AWS_SECRET_ACCESS_KEY not set"):
-        find_access(None, None, None, environ={"AWS_ACCESS_KEY_ID": "id"})
+        resolve_config(None, None, None, environ={"AWS_ACCESS_KEY_ID": "id"})
 
 
 def test_keys_of_the_environment_go_to_no_other_endpoint() -> None:
     with pytest.raises(ValueError, match="client_id and client_secret are needed"):
-        find_access("http://another", None, None, environ=ENVIRONMENT)
+        resolve_config("http://another", None, None, environ=ENVIRONMENT)
 
 
 def test_secrets_are_not_printed() -> None:
-    assert "key" not in repr(Metadata([("authorization", "Bearer id:key")]))
-    assert "key" not in repr(find_access("http://a", "id", "key", session_token="key", environ={}))
+    assert "key" not in repr(CallMetadata([("authorization", "Bearer id:key")]))
+    assert "key" not in repr(resolve_config("http://a", "id", "key", session_token="key", environ={}))
 
 
 def test_tls(tmp_path: Path) -> None:

@@ -6,13 +6,13 @@ import random
 
 import pytest
 
-from anvil.s3.errors import Refused
+from anvil.s3.errors import S3ResponseError
 from anvil.s3.retries import retry_delay
 
 
 @pytest.mark.parametrize(
     ("error", "expected"),
-    [(ConnectionResetError(), [0.05, 0.1, 0.2, 20, 20]), (Refused(503, "SlowDown", ""), [1, 2, 4, 20, 20])],
+    [(ConnectionResetError(), [0.05, 0.1, 0.2, 20, 20]), (S3ResponseError(503, "SlowDown", ""), [1, 2, 4, 20, 20])],
 )
 def test_delays_double_up_to_the_maximum_without_overflow(
     error: Exception, expected: list[float], monkeypatch: pytest.MonkeyPatch

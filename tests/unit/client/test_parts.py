@@ -23,8 +23,8 @@ BODY = os.urandom(13 * MIB + 5)
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
     """The same with a tenth of the bytes."""
     monkeypatch.setattr(in_parts, "PART_BYTES", 2 * MIB)
-    monkeypatch.setattr(in_parts, "LARGE_BYTES", 8 * MIB)
-    monkeypatch.setattr("anvil.client.operations.bodies.HELD_PIECES", 2)
+    monkeypatch.setattr(in_parts, "MULTIPART_THRESHOLD_BYTES", 8 * MIB)
+    monkeypatch.setattr("anvil.client.operations.bodies.BUFFERED_CHUNKS", 2)
 
 
 def chunks(data: bytes) -> Iterator[bytes]:
@@ -128,6 +128,6 @@ def test_conditions_that_parts_cannot_have(photos: Bucket, store: FakeStore) -> 
 
 @pytest.mark.parametrize("size", [1, 100 * 1000 * MIB, 200_000 * MIB + 1, 5 << 40])
 def test_there_are_never_too_many_parts(size: int) -> None:
-    part = in_parts.bytes_of_part(1, size)
+    part = in_parts.part_size(1, size)
     assert part % MIB == 0
     assert -(-size // part) <= 10_000

@@ -10,23 +10,23 @@ from hypothesis import strategies as st
 
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
-from s3gateway.routing.addressing import Addressing, check_key, parse_copy_source
-from s3gateway.routing.spec import Scope
+from s3gateway.routing.addressing import AddressParser, check_key, parse_copy_source
+from s3gateway.routing.spec import ResourceScope
 
-PATH_STYLE = Addressing(())
-DOMAINS = Addressing(("example.com", "s3.example.com", "localhost"))
+PATH_STYLE = AddressParser(())
+DOMAINS = AddressParser(("example.com", "s3.example.com", "localhost"))
 
 
 def request(path: bytes, host: bytes = b"127.0.0.1:9000") -> S3Request:
     return S3Request("GET", path, b"", {b"host": host})
 
 
-def address(path: bytes, host: bytes = b"127.0.0.1:9000", addressing: Addressing = PATH_STYLE) -> tuple[str, str]:
+def address(path: bytes, host: bytes = b"127.0.0.1:9000", addressing: AddressParser = PATH_STYLE) -> tuple[str, str]:
     found = addressing.address(request(path, host))
     return found.bucket, found.key
 
 
-def refusal(path: bytes, host: bytes = b"127.0.0.1:9000", addressing: Addressing = PATH_STYLE) -> S3Error:
+def refusal(path: bytes, host: bytes = b"127.0.0.1:9000", addressing: AddressParser = PATH_STYLE) -> S3Error:
     with pytest.raises(S3Error) as caught:
         addressing.address(request(path, host))
     return caught.value
@@ -61,10 +61,10 @@ def test_keys_are_what_the_path_says(path: bytes, key: str) -> None:
 
 
 def test_scopes() -> None:
-    assert PATH_STYLE.address(request(b"/")).scope is Scope.SERVICE
-    assert PATH_STYLE.address(request(b"/bucket")).scope is Scope.BUCKET
-    assert PATH_STYLE.address(request(b"/bucket/")).scope is Scope.BUCKET
-    assert PATH_STYLE.address(request(b"/bucket/k")).scope is Scope.OBJECT
+    assert PATH_STYLE.address(request(b"/")).scope is ResourceScope.SERVICE
+    assert PATH_STYLE.address(request(b"/bucket")).scope is ResourceScope.BUCKET
+    assert PATH_STYLE.address(request(b"/bucket/")).scope is ResourceScope.BUCKET
+    assert PATH_STYLE.address(request(b"/bucket/k")).scope is ResourceScope.OBJECT
 
 
 @pytest.mark.parametrize(

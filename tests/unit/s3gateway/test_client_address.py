@@ -6,7 +6,7 @@ from ipaddress import ip_network
 
 import pytest
 
-from s3gateway.http.client_address import Origin, origin_of
+from s3gateway.http.client_address import ClientOrigin, origin_of
 from s3gateway.http.request import S3Request
 
 PROXIES = (ip_network("10.0.0.0/8"), ip_network("::1"))
@@ -15,25 +15,30 @@ PROXIES = (ip_network("10.0.0.0/8"), ip_network("::1"))
 @pytest.mark.parametrize(
     ("peer", "scheme", "headers", "origin"),
     [
-        ("192.0.2.1", "http", {}, Origin("192.0.2.1", False)),
-        ("192.0.2.1", "https", {}, Origin("192.0.2.1", True)),
-        ("::ffff:192.0.2.1", "http", {}, Origin("192.0.2.1", False)),
-        ("", "http", {}, Origin(None, False)),
+        ("192.0.2.1", "http", {}, ClientOrigin("192.0.2.1", False)),
+        ("192.0.2.1", "https", {}, ClientOrigin("192.0.2.1", True)),
+        ("::ffff:192.0.2.1", "http", {}, ClientOrigin("192.0.2.1", False)),
+        ("", "http", {}, ClientOrigin(None, False)),
         # Nobody knows who wrote these.
-        ("192.0.2.1", "http", {"x-forwarded-for": "10.0.0.1"}, Origin(None, None)),
-        ("192.0.2.1", "http", {"x-forwarded-proto": "https"}, Origin(None, None)),
-        ("192.0.2.1", "http", {"forwarded": "for=10.0.0.1"}, Origin(None, None)),
+        ("192.0.2.1", "http", {"x-forwarded-for": "10.0.0.1"}, ClientOrigin(None, None)),
+        ("192.0.2.1", "http", {"x-forwarded-proto": "https"}, ClientOrigin(None, None)),
+        ("192.0.2.1", "http", {"forwarded": "for=10.0.0.1"}, ClientOrigin(None, None)),
         # A known proxy.
-        ("10.0.0.1", "http", {}, Origin("10.0.0.1", False)),
-        ("10.0.0.1", "http", {"x-forwarded-for": "192.0.2.9"}, Origin("192.0.2.9", False)),
-        ("::1", "http", {"x-forwarded-for": "2001:db8::1", "x-forwarded-proto": "https"}, Origin("2001:db8::1", True)),
-        ("10.0.0.1", "https", {"x-forwarded-proto": "http"}, Origin("10.0.0.1", False)),
+        ("10.0.0.1", "http", {}, ClientOrigin("10.0.0.1", False)),
+        ("10.0.0.1", "http", {"x-forwarded-for": "192.0.2.9"}, ClientOrigin("192.0.2.9", False)),
+        (
+            "::1",
+            "http",
+            {"x-forwarded-for": "2001:db8::1", "x-forwarded-proto": "https"},
+            ClientOrigin("2001:db8::1", True),
+        ),
+        ("10.0.0.1", "https", {"x-forwarded-proto": "http"}, ClientOrigin("10.0.0.1", False)),
         # What the client itself wrote stands to the left.
-        ("10.0.0.1", "http", {"x-forwarded-for": "10.0.0.7, 192.0.2.9, 10.0.0.2"}, Origin("192.0.2.9", False)),
-        ("10.0.0.1", "http", {"x-forwarded-for": "10.0.0.7, unknown"}, Origin(None, False)),
-        ("10.0.0.1", "http", {"x-forwarded-for": " , "}, Origin("10.0.0.1", False)),
+        ("10.0.0.1", "http", {"x-forwarded-for": "10.0.0.7, 192.0.2.9, 10.0.0.2"}, ClientOrigin("192.0.2.9", False)),
+        ("10.0.0.1", "http", {"x-forwarded-for": "10.0.0.7, unknown"}, ClientOrigin(None, False)),
+        ("10.0.0.1", "http", {"x-forwarded-for": " , "}, ClientOrigin("10.0.0.1", False)),
     ],
 )
-def test_origins(peer: str, scheme: str, headers: dict[str, str], origin: Origin) -> None:
+def test_origins(peer: str, scheme: str, headers: dict[str, str], origin: ClientOrigin) -> None:
     lines = {name.encode(): value.encode() for name, value in headers.items()}
     assert origin_of(S3Request("GET", b"/", b"", lines, client_host=peer, scheme=scheme), PROXIES) == origin

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from dataplane.access.policy.catalog import CONDITION_KEYS, EXISTING_TAG, PRINCIPAL_TAG, REQUEST_TAG
-from dataplane.access.policy.patterns import Doubt
+from dataplane.access.policy.patterns import UnresolvedCondition
 from dataplane.contracts.values import Principal
-from s3gateway.authorization.condition_values import ConditionValues, Known
-from s3gateway.http.client_address import Origin
+from s3gateway.authorization.condition_values import ConditionValues, ExtraValues
+from s3gateway.http.client_address import ClientOrigin
 from s3gateway.http.request import S3Request
 
 HEADERS = {
@@ -20,7 +20,7 @@ HEADERS = {
 }
 REQUEST = S3Request("PUT", b"/b/k", b"prefix=a%2F&delimiter&max-keys=5&versionId=3", HEADERS)
 ANN = Principal(2, "acme", 7, "ann", "AK")
-VALUES = ConditionValues(REQUEST, ANN, Origin("192.0.2.1", True), 1767225600.5, operation="CopyObject")
+VALUES = ConditionValues(REQUEST, ANN, ClientOrigin("192.0.2.1", True), 1767225600.5, operation="CopyObject")
 
 
 @pytest.mark.parametrize(
@@ -54,20 +54,20 @@ def test_values(key: str, value: str | None) -> None:
 
 
 def test_every_key_of_the_catalogue_is_known() -> None:
-    nobody = ConditionValues(S3Request("GET", b"/", b"", {}), None, Origin(None, None), 0.0)
+    nobody = ConditionValues(S3Request("GET", b"/", b"", {}), None, ClientOrigin(None, None), 0.0)
     for name in CONDITION_KEYS:
         key = f"{name}/a" if name in (EXISTING_TAG, REQUEST_TAG, PRINCIPAL_TAG) else name
         for values in (VALUES, nobody):
             found = values(key)
-            assert found is None or isinstance(found, tuple | Doubt)
-    assert nobody("aws:sourceip") is Doubt.UNKNOWN
-    assert nobody("aws:securetransport") is Doubt.UNKNOWN
+            assert found is None or isinstance(found, tuple | UnresolvedCondition)
+    assert nobody("aws:sourceip") is UnresolvedCondition.UNKNOWN
+    assert nobody("aws:securetransport") is UnresolvedCondition.UNKNOWN
     assert nobody("aws:username") is None
 
 
 def test_what_else_is_known() -> None:
-    known = Known(version_id="9", prefix="k", existing_tags={"team": "blue"}, request_tags={"team": "green"})
-    values = ConditionValues(REQUEST, ANN, Origin("192.0.2.1", True), 0.0, known)
+    known = ExtraValues(version_id="9", prefix="k", existing_tags={"team": "blue"}, request_tags={"team": "green"})
+    values = ConditionValues(REQUEST, ANN, ClientOrigin("192.0.2.1", True), 0.0, known)
     for key, value in (
         ("s3:versionid", "9"),
         ("s3:prefix", "k"),
@@ -79,9 +79,9 @@ def test_what_else_is_known() -> None:
 
 
 def test_parts_of_an_upload_were_judged_with_it() -> None:
-    values = ConditionValues(REQUEST, ANN, Origin("192.0.2.1", True), 0.0, operation="UploadPartCopy")
-    assert values("s3:x-amz-acl") is Doubt.SETTLED
-    assert values("s3:requestobjecttag/team") is Doubt.SETTLED
+    values = ConditionValues(REQUEST, ANN, ClientOrigin("192.0.2.1", True), 0.0, operation="UploadPartCopy")
+    assert values("s3:x-amz-acl") is UnresolvedCondition.SETTLED
+    assert values("s3:requestobjecttag/team") is UnresolvedCondition.SETTLED
     assert values("s3:x-amz-copy-source") == ("photos/a b",)
 
 
@@ -96,5 +96,5 @@ def test_parts_of_an_upload_were_judged_with_it() -> None:
 def test_a_header_counts_only_where_it_has_an_effect(operation: str, key: str, header: bytes, value: bytes) -> None:
     request = S3Request("PUT", b"/b/k", b"", {header: value})
     for name, expected in ((operation, None), ("CopyObject", (value.decode(),))):
-        values = ConditionValues(request, ANN, Origin(None, None), 0.0, operation=name, actions=("s3:PutObject",))
+        values = ConditionValues(request, ANN, ClientOrigin(None, None), 0.0, operation=name, actions=("s3:PutObject",))
         assert values(key) == expected

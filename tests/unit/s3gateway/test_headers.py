@@ -12,16 +12,16 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import (
     content_header_lines,
     content_headers,
-    decode_words,
-    encode_words,
+    decode_rfc2047,
+    encode_rfc2047,
     http_date,
     iso_date,
+    last_modified_text,
     parse_http_date,
     parse_version_id,
     user_metadata,
     user_metadata_headers,
     version_text,
-    written_date,
 )
 
 MOMENT = datetime(2026, 11, 20, 7, 0, 5, 987654, tzinfo=UTC)
@@ -31,7 +31,7 @@ def test_dates() -> None:
     assert http_date(MOMENT) == b"Fri, 20 Nov 2026 07:00:05 GMT"
     assert iso_date(MOMENT) == "2026-11-20T07:00:05.987Z"
     assert iso_date(MOMENT.astimezone(timezone(timedelta(hours=5)))) == "2026-11-20T07:00:05.987Z"
-    assert written_date(MOMENT) == "2026-11-20T07:00:05.000Z"
+    assert last_modified_text(MOMENT) == "2026-11-20T07:00:05.000Z"
     assert iso_date(datetime(2026, 1, 2, tzinfo=UTC)) == "2026-01-02T00:00:00.000Z"
 
 
@@ -108,19 +108,19 @@ def test_user_metadata_has_a_limit_in_bytes() -> None:
     ],
 )
 def test_words_that_stay_as_they_are(value: str) -> None:
-    assert decode_words(value) == value
+    assert decode_rfc2047(value) == value
 
 
 @pytest.mark.parametrize("value", ["Grüße 你好", "\U0001f600", "a\tb", "line\nbreak", "é" * 300])
 def test_words_come_back(value: str) -> None:
-    encoded = encode_words(value)
+    encoded = encode_rfc2047(value)
     assert encoded.isascii()
     assert encoded.isprintable()
     assert encoded.startswith("=?UTF-8?B?")
 
 
 def test_several_words_are_one_value() -> None:
-    assert decode_words("=?UTF-8?B?R3LDvA==?= =?UTF-8?Q?=C3=9Fe?=") == "Grüße"
+    assert decode_rfc2047("=?UTF-8?B?R3LDvA==?= =?UTF-8?Q?=C3=9Fe?=") == "Grüße"
 
 
 def test_metadata_lines() -> None:

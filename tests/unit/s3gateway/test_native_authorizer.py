@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from dataplane.access.token_scopes import confined
+from dataplane.access.token_scopes import restrict_to_scopes
 from dataplane.contracts.values import DocumentKind, Grant, ObjectAttributes
 from dataplane.errors import (
     AccessDenied,
@@ -19,8 +19,8 @@ from dataplane.errors import (
     Overloaded,
     WrongRegion,
 )
-from dataplane.native.authorizer import Caller, Wanted
-from dataplane.objects.bytes_body import WholeBody
+from dataplane.native.authorizer import AccessRequest, NativeCaller
+from dataplane.objects.bytes_body import BytesBody
 from s3gateway.app import S3Gateway
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
@@ -46,15 +46,15 @@ class Store:
         self.objects = MemoryObjects()
         self.gateway: S3Gateway = gateway_over(self.directory, self.objects, GatewaySettings(**settings))
 
-    def wanted(self, app: str, operation: str, key: str = "", **rest: Any) -> Wanted:
-        caller = Caller(self.directory.credentials[app].principal, address=CLIENT)
-        return Wanted(caller, operation, rest.pop("bucket", "photos"), key, **rest)
+    def wanted(self, app: str, operation: str, key: str = "", **rest: Any) -> AccessRequest:
+        caller = NativeCaller(self.directory.credentials[app].principal, address=CLIENT)
+        return AccessRequest(caller, operation, rest.pop("bucket", "photos"), key, **rest)
 
     async def put(self, key: str, **attributes: Any) -> None:
         bucket = self.directory.buckets["photos"]
-        await self.objects.put(bucket, key, WholeBody(b"data"), ObjectAttributes(owner="acme", **attributes))
+        await self.objects.put(bucket, key, BytesBody(b"data"), ObjectAttributes(owner="acme", **attributes))
 
-    async def read(self, wanted: Wanted) -> int:
+    async def read(self, wanted: AccessRequest) -> int:
         async with self.gateway.authorizer.admit(wanted) as admitted:
             return (await admitted.find_object(content=True)).size
 
@@ -116,7 +116,9 @@ async def test_a_token_does_nothing_beyond_its_scopes_whoever_allows_it(store: S
     await store.policy("Allow", "s3:GetObject", "arn:aws:iam::acme:user/app")
     wanted = store.wanted(OWNER, "GetObject", "closed/b")
     scopes = (Grant("object:read", "photos/open/*"),)
-    narrow = wanted._replace(caller=wanted.caller._replace(principal=confined(wanted.caller.principal, scopes)))
+    narrow = wanted._replace(
+        caller=wanted.caller._replace(principal=restrict_to_scopes(wanted.caller.principal, scopes))
+    )
     with pytest.raises(AccessDenied):
         await store.read(narrow)
     assert await store.read(narrow._replace(key="open/a")) == 4

@@ -20,10 +20,10 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.pipeline import Handler, load_handlers
-from s3gateway.routing.spec import Scope, Support
+from s3gateway.routing.spec import ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.select.channel import FrameKind
-from s3gateway.services import Services
+from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
@@ -33,8 +33,8 @@ from tests.support.requests.s3_requests import Aim, wire_request
 ROWS: Final = {
     row.name: row
     for row in OPERATIONS
-    if row.support is Support.SERVED
-    and row.scope is Scope.OBJECT
+    if row.support is SupportLevel.SERVED
+    and row.scope is ResourceScope.OBJECT
     and not row.module.startswith("personaldb")  # it has groups at keys
 }
 RETURNING: Final = {
@@ -92,7 +92,7 @@ async def reply_about(name: str, headers: Mapping[str, str], objects: MemoryObje
     directory = MemoryDirectory()
     directory.add_app("KEY", "secret")
     directory.add_bucket("data", object_lock=True)
-    services: Any = Services(directory, objects, GatewaySettings(), queries=Queries())  # type: ignore[arg-type]
+    services: Any = GatewayServices(directory, objects, GatewaySettings(), queries=Queries())  # type: ignore[arg-type]
     owner = GatewayClient(S3Gateway(services, handlers={**HANDLERS, name: handler}), "KEY", "secret")
     assert (await owner.put("/data/key", b"content of " + repr(headers).encode(), headers=headers)).status == 200
     upload = await owner.post("/data/key", "uploads")

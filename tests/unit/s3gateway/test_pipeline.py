@@ -9,7 +9,7 @@ from dataplane.errors import MarkerNotAllowed, NoSuchKey, NoSuchVersion
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
-from s3gateway.routing.spec import Support
+from s3gateway.routing.spec import SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from tests.support.gateway import Fixture, unsigned
 from tests.support.requests.signing import ACCESS_KEY, SECRET_KEY, presigned, signed
@@ -177,7 +177,9 @@ async def test_the_reserved_namespace_is_refused_to_everyone() -> None:
 
 
 @pytest.mark.parametrize(
-    "row", [row for row in OPERATIONS if row.support is Support.REFUSED and not row.superseded_by], ids=lambda r: r.name
+    "row",
+    [row for row in OPERATIONS if row.support is SupportLevel.REFUSED and not row.superseded_by],
+    ids=lambda r: r.name,
 )
 async def test_operations_that_are_not_served_say_so_by_name(row) -> None:  # type: ignore[no-untyped-def]
     parts = [row.subresource] if row.subresource else []

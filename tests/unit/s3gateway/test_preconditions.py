@@ -10,7 +10,7 @@ from dataplane.contracts.values import NO_CONDITIONS, ReadConditions, WriteCondi
 from dataplane.errors import NotModified, PreconditionFailed
 from s3gateway.http.errors import S3Error
 from s3gateway.http.preconditions import (
-    OF_COPY_SOURCE,
+    COPY_SOURCE_PREFIX,
     check_read,
     check_source,
     delete_conditions,
@@ -61,7 +61,7 @@ def test_no_headers_no_conditions() -> None:
 def test_read_conditions_of_the_source_are_others() -> None:
     headers = {b"if-match": b'"a"', b"x-amz-copy-source-if-none-match": b'"b"'}
     assert read_conditions(headers) == ReadConditions(if_match=("a",))
-    assert read_conditions(headers, OF_COPY_SOURCE) == ReadConditions(if_none_match=("b",))
+    assert read_conditions(headers, COPY_SOURCE_PREFIX) == ReadConditions(if_none_match=("b",))
 
 
 def check(**conditions: object) -> None:
@@ -91,7 +91,7 @@ def test_a_copy_knows_no_304() -> None:
         (ReadConditions(if_match=("b",)), "x-amz-copy-source-If-Match"),
     ):
         with pytest.raises(PreconditionFailed) as caught:
-            check_source(conditions, OF_COPY_SOURCE, etag="a", last_modified=CHANGED, now=NOW)
+            check_source(conditions, COPY_SOURCE_PREFIX, etag="a", last_modified=CHANGED, now=NOW)
         assert caught.value.condition == name
 
 

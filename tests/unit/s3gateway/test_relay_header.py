@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from s3gateway.http.client_address import Origin
+from s3gateway.http.client_address import ClientOrigin
 from s3gateway.http.request import S3Request
-from s3gateway.regions.relay_header import MARK, MAX_AGE_SECONDS, RelayKeys
+from s3gateway.regions.relay_header import MAX_AGE_SECONDS, RELAY_HEADER, RelayKeys
 
 KEYS = RelayKeys.of("the secret of a cluster")
 NOW = 1_800_000_000.0
-FROM = Origin("203.0.113.7", True)
+FROM = ClientOrigin("203.0.113.7", True)
 
 
 def request(path: bytes = b"/b/k", **headers: str) -> S3Request:
@@ -21,20 +21,20 @@ def request(path: bytes = b"/b/k", **headers: str) -> S3Request:
 
 def marked(keys: RelayKeys = KEYS, path: bytes = b"/b/k") -> S3Request:
     asked = request(path, x_forwarded_for="198.51.100.1")
-    asked.headers = {**asked.headers, MARK: keys.mark(request(), FROM, NOW)}
+    asked.headers = {**asked.headers, RELAY_HEADER: keys.mark(request(), FROM, NOW)}
     return asked
 
 
 def test_a_marked_request_comes_from_where_its_client_is() -> None:
     asked = marked()
-    headers = KEYS.recognise(asked, NOW + 1)
+    headers = KEYS.recognize(asked, NOW + 1)
     assert (asked.relayed, asked.client_host, asked.scheme) == (True, "203.0.113.7", "https")
     assert headers == asked.headers == request().headers
 
 
 def test_an_older_secret_is_believed_while_it_is_known() -> None:
     asked = marked()
-    RelayKeys.of("the next secret of it", "the secret of a cluster").recognise(asked, NOW)
+    RelayKeys.of("the next secret of it", "the secret of a cluster").recognize(asked, NOW)
     assert asked.relayed
 
 
@@ -48,7 +48,7 @@ def test_an_older_secret_is_believed_while_it_is_known() -> None:
     ],
 )
 def test_what_proves_nothing_changes_nothing(asked: S3Request, now: float) -> None:
-    assert MARK not in KEYS.recognise(asked, now)
+    assert RELAY_HEADER not in KEYS.recognize(asked, now)
     assert (asked.relayed, asked.client_host, asked.scheme) == (False, "10.0.0.1", "http")
     assert b"x-forwarded-for" in asked.headers
 
@@ -56,6 +56,6 @@ def test_what_proves_nothing_changes_nothing(asked: S3Request, now: float) -> No
 @pytest.mark.parametrize("value", [b"", b" ", b"x", b"1 2 3 4", b"\xff a b c", b"1 a 1 " + b"0" * 64])
 def test_junk_is_no_mark(value: bytes) -> None:
     asked = request()
-    asked.headers = {**asked.headers, MARK: value}
-    KEYS.recognise(asked, NOW)
+    asked.headers = {**asked.headers, RELAY_HEADER: value}
+    KEYS.recognize(asked, NOW)
     assert not asked.relayed

@@ -8,7 +8,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
-from s3gateway.s3_control import bucket_of_control, of_control
+from s3gateway.s3_control import control_request_bucket, is_control_request
 from tests.support.gateway import Fixture
 from tests.support.requests.signing import signed
 
@@ -21,9 +21,9 @@ def asked(path: bytes, account: bytes | None = b"123456789012") -> S3Request:
 
 def test_the_account_tells_control_from_a_bucket_called_like_the_version() -> None:
     path = b"/v20180820/tags/arn%3Aaws%3As3%3A%3A%3Aphotos"
-    assert of_control(asked(path))
-    assert not of_control(asked(path, None))
-    assert not of_control(asked(b"/photos/v20180820/tags/x"))
+    assert is_control_request(asked(path))
+    assert not is_control_request(asked(path, None))
+    assert not is_control_request(asked(b"/photos/v20180820/tags/x"))
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def test_the_account_tells_control_from_a_bucket_called_like_the_version() -> No
     ],
 )
 def test_the_bucket_of_an_arn(path: bytes) -> None:
-    assert bucket_of_control(asked(b"/v20180820/tags/" + path)) == "photos"
+    assert control_request_bucket(asked(b"/v20180820/tags/" + path)) == "photos"
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_the_bucket_of_an_arn(path: bytes) -> None:
 )
 def test_what_is_not_served(path: bytes, code: str) -> None:
     with pytest.raises(S3Error) as caught:
-        bucket_of_control(asked(path))
+        control_request_bucket(asked(path))
     assert caught.value.code == code
 
 

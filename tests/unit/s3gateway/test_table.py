@@ -9,12 +9,12 @@ import pytest
 
 from dataplane.access.actions import ACTIONS
 from dataplane.access.policy.catalog import ACTIONS as ACTIONS_OF_POLICIES
-from dataplane.access.policy.catalog import Target
+from dataplane.access.policy.catalog import ResourceType
 from dataplane.contracts.values import ChecksumAlgorithm
-from s3gateway.authorization.policy_actions import asked_actions, named_actions, of_version
+from s3gateway.authorization.policy_actions import operation_actions, required_actions, versioned_action
 from s3gateway.http.request import S3Request
 from s3gateway.pipeline import load_handlers
-from s3gateway.routing.spec import BodyKind, Operation, Scope, Support
+from s3gateway.routing.spec import BodyKind, Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 
 OF_S3_CONTROL = {"ListTagsForResource", "TagResource", "UntagResource"}
@@ -39,7 +39,7 @@ BEYOND_BOTOCORE = {
 }
 """S3's operations that no SDK has, as the browser's form upload, and Anvil's own."""
 
-SERVED = [row for row in OPERATIONS if row.support is not Support.REFUSED]
+SERVED = [row for row in OPERATIONS if row.support is not SupportLevel.REFUSED]
 
 
 def ids(row: Operation) -> str:
@@ -62,11 +62,11 @@ def test_every_checksum_of_botocore_is_served() -> None:
 def test_rows_are_consistent(row: Operation) -> None:
     assert row.action in ACTIONS
     assert set(row.other_actions) <= ACTIONS
-    assert bool(row.module) == (row.support is not Support.REFUSED)
+    assert bool(row.module) == (row.support is not SupportLevel.REFUSED)
     assert row.method in ("GET", "HEAD", "PUT", "POST", "DELETE")
     if row.method in ("GET", "HEAD", "DELETE"):
         assert row.body is BodyKind.NONE
-    if row.scope is Scope.SERVICE:
+    if row.scope is ResourceScope.SERVICE:
         assert not row.needs_bucket
     if row.superseded_by:
         twin = next(other for other in OPERATIONS if other.name == row.superseded_by)
@@ -109,16 +109,18 @@ def test_handlers_are_named_after_their_operation(name: str, function: str) -> N
 
 @pytest.mark.parametrize("row", OPERATIONS, ids=ids)
 def test_policies_have_a_name_for_every_operation(row: Operation) -> None:
-    names = named_actions(row)
+    names = operation_actions(row)
     if not row.needs_bucket or names[0].startswith("s3express:"):
         assert all(":" in name for name in names)  # no policy of a bucket is ever asked about these
         return
     wanted = (
-        Target.OBJECT if row.scope is Scope.OBJECT or row.name in ("DeleteObjects", "PostObject") else Target.BUCKET
+        ResourceType.OBJECT
+        if row.scope is ResourceScope.OBJECT or row.name in ("DeleteObjects", "PostObject")
+        else ResourceType.BUCKET
     )
     for name in names:
         assert ACTIONS_OF_POLICIES[name] is wanted
-        assert ACTIONS_OF_POLICIES[of_version(name)] is wanted
+        assert ACTIONS_OF_POLICIES[versioned_action(name)] is wanted
 
 
 def test_a_request_needs_all_that_it_asks_for() -> None:
@@ -126,7 +128,7 @@ def test_a_request_needs_all_that_it_asks_for() -> None:
 
     def asked(name: str, query: bytes = b"", **headers: str) -> tuple[str, ...]:
         lines = {header.replace("_", "-").encode(): value.encode() for header, value in headers.items()}
-        return asked_actions(rows[name], S3Request("PUT", b"/b/k", query, lines))
+        return required_actions(rows[name], S3Request("PUT", b"/b/k", query, lines))
 
     assert asked("GetObject") == ("s3:GetObject",)
     assert asked("GetObject", b"versionId=3") == ("s3:GetObjectVersion",)

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from dataplane.contracts.tenant_limits import MOST_BURST_SECONDS, Rates
+from dataplane.contracts.tenant_limits import MAX_BURST_SECONDS, RateLimits
 from dataplane.errors import Overloaded
-from s3gateway.admission.tenant_share import Tenants, Traffic
+from s3gateway.admission.tenant_share import TenantLimiter, TenantLimiters
 
 PLACES = 1024
 
@@ -17,8 +17,8 @@ class House:
     """All ask for ever and nobody leaves by himself."""
 
     def __init__(self) -> None:
-        self.tenants = Tenants(workers=1)
-        self.inside: dict[int, list[Traffic]] = {}
+        self.tenants = TenantLimiters(workers=1)
+        self.inside: dict[int, list[TenantLimiter]] = {}
 
     def let_in(self, tenant: int) -> bool:
         free = PLACES - sum(map(len, self.inside.values()))
@@ -30,7 +30,7 @@ class House:
         return True
 
     def let_out(self, tenant: int) -> None:
-        self.inside[tenant].pop().in_air -= 1
+        self.inside[tenant].pop().in_flight -= 1
 
     def flood(self, tenants: Sequence[int]) -> list[int]:
         """Who has how many places once nobody more gets in."""
@@ -61,12 +61,12 @@ def test_who_comes_late_gets_in_and_ends_with_as_much() -> None:
 
 
 def test_a_few_places_are_not_kept_back() -> None:
-    tenants = Tenants(workers=1)
+    tenants = TenantLimiters(workers=1)
     for free in (3, 2, 1):
         tenants.admit(1, "acme", None, free)
 
 
-def admitted(tenants: Tenants, rates: Rates, asked: int) -> int:
+def admitted(tenants: TenantLimiters, rates: RateLimits, asked: int) -> int:
     """How many of so many at once."""
     count = 0
     for _ in range(asked):
@@ -81,32 +81,32 @@ def admitted(tenants: Tenants, rates: Rates, asked: int) -> int:
 @pytest.mark.parametrize(
     ("rates", "workers", "expected"),
     [
-        (Rates(parallel_requests=10), 1, 10),
-        (Rates(parallel_requests=10), 4, 3),
-        (Rates(parallel_requests=1), 4, 1),
-        (Rates(requests_per_second=1, request_burst=40), 1, 40),
-        (Rates(requests_per_second=1, request_burst=40), 4, 10),
-        (Rates(requests_per_second=1), 4, 1),
+        (RateLimits(parallel_requests=10), 1, 10),
+        (RateLimits(parallel_requests=10), 4, 3),
+        (RateLimits(parallel_requests=1), 4, 1),
+        (RateLimits(requests_per_second=1, request_burst=40), 1, 40),
+        (RateLimits(requests_per_second=1, request_burst=40), 4, 10),
+        (RateLimits(requests_per_second=1), 4, 1),
     ],
 )
-def test_each_worker_gives_its_part(rates: Rates, workers: int, expected: int) -> None:
-    assert admitted(Tenants(workers), rates, 50) == expected
+def test_each_worker_gives_its_part(rates: RateLimits, workers: int, expected: int) -> None:
+    assert admitted(TenantLimiters(workers), rates, 50) == expected
 
 
 def test_new_limits_count_at_once_and_requests_in_the_air_with_them() -> None:
-    tenants = Tenants(workers=1)
-    assert admitted(tenants, Rates(parallel_requests=10), 50) == 10
-    assert admitted(tenants, Rates(parallel_requests=12), 50) == 2
+    tenants = TenantLimiters(workers=1)
+    assert admitted(tenants, RateLimits(parallel_requests=10), 50) == 10
+    assert admitted(tenants, RateLimits(parallel_requests=12), 50) == 2
 
 
 def test_nobody_gets_a_new_burst_by_being_silent_for_a_moment() -> None:
-    tenants, rates = Tenants(workers=1), Rates(requests_per_second=1, request_burst=20)
+    tenants, rates = TenantLimiters(workers=1), RateLimits(requests_per_second=1, request_burst=20)
     traffic = tenants.admit(1, "acme", rates, PLACES)
     assert admitted(tenants, rates, 50) == 19
-    traffic.in_air = 0
-    for _ in range(MOST_BURST_SECONDS):
+    traffic.in_flight = 0
+    for _ in range(MAX_BURST_SECONDS):
         tenants.sweep()
     assert admitted(tenants, rates, 50) == 0
-    for _ in range(MOST_BURST_SECONDS + 1):
+    for _ in range(MAX_BURST_SECONDS + 1):
         tenants.sweep()
     assert admitted(tenants, rates, 50) == 20

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.contracts.tenant_limits import Rates
+from dataplane.contracts.tenant_limits import RateLimits
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from tests.support.gateway import Fixture
@@ -16,7 +16,7 @@ from tests.support.requests.signing import ACCESS_KEY
 MIB = 1 << 20
 
 
-def limited(fixture: Fixture, rates: Rates) -> Fixture:
+def limited(fixture: Fixture, rates: RateLimits) -> Fixture:
     """The tenant of the signed requests, and of all buckets but `foreign`, has these limits."""
     directory = fixture.directory
     credential = directory.credentials[ACCESS_KEY]
@@ -35,7 +35,7 @@ async def echo(call: Call) -> Response:
 
 
 async def test_anonymous_requests_count_for_the_tenant_of_the_bucket() -> None:
-    fixture = limited(Fixture(), Rates(requests_per_second=1, request_burst=3))
+    fixture = limited(Fixture(), RateLimits(requests_per_second=1, request_burst=3))
     replies = [await fixture.anonymous("GET", "/public/k") for _ in range(2)]
     replies += [await fixture.signed("GET", "/bucket/k") for _ in range(2)]
     assert [reply.status for reply in replies] == [200, 200, 200, 503]
@@ -46,7 +46,7 @@ async def test_anonymous_requests_count_for_the_tenant_of_the_bucket() -> None:
 
 
 async def test_requests_that_are_over_make_way() -> None:
-    fixture = limited(Fixture(), Rates(parallel_requests=1))
+    fixture = limited(Fixture(), RateLimits(parallel_requests=1))
     for _ in range(5):
         assert (await fixture.signed("GET", "/bucket/k")).status == 200
         assert (await fixture.signed("GET", "/nowhere/k")).status == 404
@@ -58,7 +58,7 @@ async def test_bytes_too_fast_are_slowed_and_not_taken_for_a_stall(
 ) -> None:
     """The ninth MiB has to wait for an eighth of a second: longer than a client may stall."""
     monkeypatch.setattr("s3gateway.admission.inflight.SWEEP_SECONDS", 0.01)
-    fixture = limited(Fixture(echo, idle_timeout_seconds=0.05), Rates(**{direction: 8 * MIB}))
+    fixture = limited(Fixture(echo, idle_timeout_seconds=0.05), RateLimits(**{direction: 8 * MIB}))
     began = time.monotonic()
     reply = await fixture.signed("PUT", "/bucket/k", bytes(9 * MIB))
     assert (reply.status, len(reply.body), reply.complete) == (200, 9 * MIB, True)

@@ -12,11 +12,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from anvil.client import protocol as pb
-from anvil.client.connection.config import Access
+from anvil.client.connection.config import ConnectionConfig
 from anvil.client.errors import AnvilError
 
 
-class Metadata(tuple[tuple[str, str], ...]):
+class CallMetadata(tuple[tuple[str, str], ...]):
     """The metadata (HTTP headers) of a gRPC call. Its `repr` hides the values from tracebacks and error reports."""
 
     __slots__ = ()
@@ -25,7 +25,7 @@ class Metadata(tuple[tuple[str, str], ...]):
         return f"<{len(self)} pieces of metadata>"
 
 
-_USED_SHARE: Final = 0.8
+_RENEWAL_FRACTION: Final = 0.8
 """The fraction of a token's lifetime after which the next call renews it."""
 _FRESH_SECONDS: Final = 5.0
 """The token age below which a rejection is final.
@@ -33,27 +33,27 @@ _FRESH_SECONDS: Final = 5.0
 An older token may lack a new permission or have an outdated signature.
 """
 
-Issue = Callable[[Sequence[str]], Awaitable[pb.GetAccessTokenResponse]]
+TokenIssuer = Callable[[Sequence[str]], Awaitable[pb.GetAccessTokenResponse]]
 
 
-class Bearer:
+class BearerAuth:
     """The source of authorization metadata for one event loop. With `scopes`, it obtains tokens from `issue`."""
 
-    def __init__(self, access: Access, scopes: Sequence[str], issue: Issue) -> None:
+    def __init__(self, access: ConnectionConfig, scopes: Sequence[str], issue: TokenIssuer) -> None:
         self._scopes = scopes
         self._issue = issue
         self._value = access.token or f"{access.client_id}:{access.client_secret}"
-        self._more = (("x-amz-security-token", access.session_token),) if access.session_token else ()
+        self._extra_headers = (("x-amz-security-token", access.session_token),) if access.session_token else ()
         self._issued = -math.inf
         self._expires = -math.inf if scopes else math.inf
-        self._one_at_a_time = asyncio.Lock()
+        self._renewal_lock = asyncio.Lock()
 
-    async def metadata(self) -> Metadata:
+    async def metadata(self) -> CallMetadata:
         if time.monotonic() >= self._expires:
-            async with self._one_at_a_time:
+            async with self._renewal_lock:
                 if time.monotonic() >= self._expires:
                     await self._renew()
-        return Metadata([("authorization", f"Bearer {self._value}"), *self._more])
+        return CallMetadata([("authorization", f"Bearer {self._value}"), *self._extra_headers])
 
     def refused(self) -> bool:
         """Handle a rejected call, and return whether a retry would use a new token."""
@@ -70,4 +70,4 @@ class Bearer:
             raise
         self._value = reply.access_token
         self._issued = time.monotonic()
-        self._expires = self._issued + reply.expires_in * _USED_SHARE
+        self._expires = self._issued + reply.expires_in * _RENEWAL_FRACTION

@@ -13,9 +13,9 @@ import grpc.aio
 
 from anvil.client.connection.methods import Method
 
-CALLS_OF_CONNECTION: Final = 8
+CALLS_PER_CONNECTION: Final = 8
 """The number of concurrent calls per connection at which another is opened. Nodes allow at least 16."""
-MOST_CONNECTIONS: Final = 16
+MAX_CONNECTIONS: Final = 16
 
 _OPTIONS: Final = (
     # Without this, all of a process's channels to one address share a connection.
@@ -39,7 +39,7 @@ class _Connection:
         self.calls -= 1
 
 
-class Channels:
+class ChannelPool:
     """A connection pool bound to the event loop that created it. Without `credentials` it does not use TLS."""
 
     def __init__(self, target: str, credentials: grpc.ChannelCredentials | None) -> None:
@@ -52,7 +52,7 @@ class Channels:
 
         `kind` names a method of a gRPC channel, such as `unary_stream`. `apart` prefers a new connection to a busy one.
         """
-        connection = self._least_busy(1 if apart else CALLS_OF_CONNECTION)
+        connection = self._min_busy(1 if apart else CALLS_PER_CONNECTION)
         stub = getattr(connection.channel, kind)(method.path, method.request.SerializeToString, method.decode)
         call = stub(*request, **options)
         connection.calls += 1
@@ -64,9 +64,9 @@ class Channels:
         for connection in self._connections:
             await connection.channel.close()
 
-    def _least_busy(self, enough: int) -> _Connection:
+    def _min_busy(self, threshold: int) -> _Connection:
         found = min(self._connections, key=lambda connection: connection.calls, default=None)
-        if found is None or (found.calls >= enough and len(self._connections) < MOST_CONNECTIONS):
+        if found is None or (found.calls >= threshold and len(self._connections) < MAX_CONNECTIONS):
             if self._credentials is None:
                 channel = grpc.aio.insecure_channel(self._target, options=_OPTIONS)
             else:

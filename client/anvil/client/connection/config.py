@@ -12,7 +12,7 @@ _PORTS = {"http": 80, "https": 443}
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
+class ConnectionConfig:
     """An endpoint with either an access token or a credential.
 
     `target` is the host and port in gRPC's notation. A temporary credential includes its session token.
@@ -26,7 +26,7 @@ class Access:
     token: str = field(default="", repr=False)
 
 
-def find_access(
+def resolve_config(
     endpoint: str | None,
     client_id: str | None,
     client_secret: str | None,
@@ -34,7 +34,7 @@ def find_access(
     session_token: str | None = None,
     token: str | None = None,
     environ: Mapping[str, str],
-) -> Access:
+) -> ConnectionConfig:
     """Return the endpoint and credentials to use. Raises `ValueError` if they are missing or invalid.
 
     Credentials from the environment are only sent to the environment's endpoint, because they may belong to AWS.
@@ -54,10 +54,10 @@ def find_access(
     if token:
         if client_id or client_secret:
             raise ValueError("give either a token or client_id and client_secret")
-        return Access(target, tls, token=token)
+        return ConnectionConfig(target, tls, token=token)
     if not client_id or not client_secret:
         raise ValueError("client_id and client_secret are needed with an endpoint: an app's, or its S3 keys")
-    return Access(target, tls, client_id, client_secret, session_token or "")
+    return ConnectionConfig(target, tls, client_id, client_secret, session_token or "")
 
 
 def _target(endpoint: str) -> tuple[str, bool]:

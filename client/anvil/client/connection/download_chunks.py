@@ -9,36 +9,36 @@ from typing import Final, NamedTuple
 
 from anvil.client import protocol as pb
 
-LONG_BYTES: Final = 16 * 1024
+ZERO_COPY_MIN_BYTES: Final = 16 * 1024
 """The message size below which copying is cheaper than zero-copy decoding."""
 _OBJECT_KEY: Final = b"\x0a"
 _DATA_KEY: Final = b"\x12"
 _LENGTH_BYTES: Final = 4
 
 
-class Piece(NamedTuple):
+class DownloadChunk(NamedTuple):
     """A decoded download message. `rest` holds the other fields, and its own `data` must be ignored."""
 
     rest: pb.GetObjectResponse
     data: memoryview
 
 
-def read_piece(message: bytes) -> Piece:
+def decode_chunk(message: bytes) -> DownloadChunk:
     """Decode a `GetObjectResponse`. Raises `DecodeError` if it is malformed.
 
     Any field layout other than an optional `object` followed by `data` is left to protobuf.
     """
-    if len(message) >= LONG_BYTES:
-        begin = _value(message, 0)[1] if message.startswith(_OBJECT_KEY) else 0
+    if len(message) >= ZERO_COPY_MIN_BYTES:
+        begin = _field_bounds(message, 0)[1] if message.startswith(_OBJECT_KEY) else 0
         if message.startswith(_DATA_KEY, begin):
-            start, end = _value(message, begin)
+            start, end = _field_bounds(message, begin)
             if end == len(message):
-                return Piece(pb.GetObjectResponse.FromString(message[:begin]), memoryview(message)[start:])
+                return DownloadChunk(pb.GetObjectResponse.FromString(message[:begin]), memoryview(message)[start:])
     whole = pb.GetObjectResponse.FromString(message)
-    return Piece(whole, memoryview(whole.data))
+    return DownloadChunk(whole, memoryview(whole.data))
 
 
-def _value(message: bytes, key_at: int) -> tuple[int, int]:
+def _field_bounds(message: bytes, key_at: int) -> tuple[int, int]:
     """Return the start and end of a length-delimited field's value, or offsets past the message if it is unreadable."""
     size = 0
     for count, octet in enumerate(message[key_at + 1 : key_at + 1 + _LENGTH_BYTES]):

@@ -9,7 +9,7 @@ from typing import Final, Generic, TypeVar
 from google.protobuf.message import Message
 
 from anvil.client import protocol as pb
-from anvil.client.connection.download_chunks import read_piece
+from anvil.client.connection.download_chunks import decode_chunk
 
 Q = TypeVar("Q", bound=Message)
 R = TypeVar("R")
@@ -37,7 +37,7 @@ LIST_BUCKETS: Final = _method("BucketService", "ListBuckets", pb.ListBucketsRequ
 DELETE_BUCKET: Final = _method("BucketService", "DeleteBucket", pb.DeleteBucketRequest, pb.DeleteBucketResponse)
 
 PUT_OBJECT: Final = _method("ObjectService", "PutObject", pb.PutObjectRequest, pb.PutObjectResponse)
-GET_OBJECT: Final = Method("/anvil.v1.ObjectService/GetObject", pb.GetObjectRequest, read_piece)
+GET_OBJECT: Final = Method("/anvil.v1.ObjectService/GetObject", pb.GetObjectRequest, decode_chunk)
 HEAD_OBJECT: Final = _method("ObjectService", "HeadObject", pb.HeadObjectRequest, pb.Object)
 LIST_OBJECTS: Final = _method("ObjectService", "ListObjects", pb.ListObjectsRequest, pb.ListObjectsResponse)
 DELETE_OBJECT: Final = _method("ObjectService", "DeleteObject", pb.DeleteObjectRequest, pb.DeleteObjectResponse)

@@ -25,8 +25,8 @@ _BY_CLASS: Final[Mapping[str, type[errors.AnvilError]]] = {
     "DamagedPayloadError": errors.DataLoss,
     "DeclarationNeededError": errors.DeclarationNeeded,
     "GroupExistsError": errors.AlreadyExists,
-    "Hopeless": errors.Unavailable,
-    "UsageMistaken": errors.InvalidArgument,
+    "FatalError": errors.Unavailable,
+    "UsageError": errors.InvalidArgument,
 }
 _BY_CODE: Final[Mapping[str, type[errors.AnvilError]]] = {
     "ExpiredToken": errors.Unauthenticated,

@@ -18,12 +18,12 @@ import grpc.aio
 from google.protobuf.message import Message
 
 from anvil.client import protocol as pb
-from anvil.client.connection.bearer import Bearer, Metadata
-from anvil.client.connection.channels import Channels
-from anvil.client.connection.config import Access
+from anvil.client.connection.bearer import BearerAuth, CallMetadata
+from anvil.client.connection.channels import ChannelPool
+from anvil.client.connection.config import ConnectionConfig
 from anvil.client.connection.first_status import FirstStatus
 from anvil.client.connection.methods import GET_ACCESS_TOKEN, Method
-from anvil.client.errors import AnvilError, TimedOut, error_of_status
+from anvil.client.errors import AnvilError, TimedOut, error_from_status
 
 Q = TypeVar("Q", bound=Message)
 R = TypeVar("R")
@@ -31,10 +31,10 @@ R = TypeVar("R")
 _END: Final[Any] = vars(grpc.aio)["EOF"]  # gRPC's type stubs do not declare EOF.
 
 
-class Transport:
+class GrpcTransport:
     """A gRPC transport that connects on the first call. `timeout` is the number of seconds that a stream may stall."""
 
-    def __init__(self, access: Access, scopes: Sequence[str], ca_file: Path | None, timeout: float) -> None:
+    def __init__(self, access: ConnectionConfig, scopes: Sequence[str], ca_file: Path | None, timeout: float) -> None:
         if scopes and (access.token or access.session_token):
             raise ValueError("scopes need a client_id and client_secret that are not temporary")
         if ca_file and not access.tls:
@@ -46,21 +46,21 @@ class Transport:
         )
         self.timeout = timeout
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._channels: Channels | None = None
-        self._bearer: Bearer
+        self._channels: ChannelPool | None = None
+        self._bearer: BearerAuth
         self.closed = False
 
     async def call(self, method: Method[Q, R], request: Q, timeout: float) -> R:
         return await self._call(method, request, timeout, await self.metadata())
 
-    def upload(self, method: Method[Q, R], *, apart: bool = False) -> Upload[Q, R]:
+    def upload(self, method: Method[Q, R], *, apart: bool = False) -> UploadCall[Q, R]:
         """Return a client-streaming call. With `apart`, it uses its own connection if the pool's limit allows."""
-        return Upload(self, method, apart)
+        return UploadCall(self, method, apart)
 
     def download(
         self, method: Method[Q, R], request: Q, timeout: float | None = None, *, apart: bool = False
-    ) -> Download[Q, R]:
-        return Download(self, method, request, timeout or self.timeout, apart)
+    ) -> DownloadCall[Q, R]:
+        return DownloadCall(self, method, request, timeout or self.timeout, apart)
 
     async def access_token(self, scopes: Sequence[str]) -> pb.GetAccessTokenResponse:
         """Request an access token. The call is authenticated only by the credential in the message."""
@@ -70,7 +70,7 @@ class Transport:
         request = pb.GetAccessTokenRequest(
             client_id=access.client_id, client_secret=access.client_secret, scopes=scopes
         )
-        return await self._call(GET_ACCESS_TOKEN, request, self.timeout, Metadata([_request_id()]))
+        return await self._call(GET_ACCESS_TOKEN, request, self.timeout, CallMetadata([_request_id()]))
 
     async def refused(self) -> bool:
         """Handle a rejected call, and return whether a retry would use a new token."""
@@ -86,28 +86,28 @@ class Transport:
         if channels is not None and self._loop is asyncio.get_running_loop():
             await channels.close()
 
-    def channels(self) -> Channels:
+    def channels(self) -> ChannelPool:
         """Return the connection pool for the running event loop. A client that outlives its loop reconnects."""
         if self.closed:
             raise RuntimeError("this client is closed")
         loop = asyncio.get_running_loop()
         if self._channels is None or self._loop is not loop:
             self._loop = loop
-            self._bearer = Bearer(self._access, self._scopes, self.access_token)
-            self._channels = Channels(self._access.target, self._credentials)
+            self._bearer = BearerAuth(self._access, self._scopes, self.access_token)
+            self._channels = ChannelPool(self._access.target, self._credentials)
         return self._channels
 
-    async def metadata(self) -> Metadata:
+    async def metadata(self) -> CallMetadata:
         """Return the metadata for a call: its authorization and a new request ID.
 
         The client generates the ID so that an error has one even without a response. It comes last so that nodes need
         not parse the unchanged headers before it again.
         """
         self.channels()
-        return Metadata([*await self._bearer.metadata(), _request_id()])
+        return CallMetadata([*await self._bearer.metadata(), _request_id()])
 
-    async def _call(self, method: Method[Q, R], request: Q, timeout: float, metadata: Metadata) -> R:
-        with translated(metadata):
+    async def _call(self, method: Method[Q, R], request: Q, timeout: float, metadata: CallMetadata) -> R:
+        with translate_errors(metadata):
             call = self.channels().begin("unary_unary", method, request, timeout=timeout, metadata=metadata)
             response: R = await call
             return response
@@ -116,19 +116,19 @@ class Transport:
 class _Stream:
     """A streaming call that starts on first use and ends with the last message or `cancel`."""
 
-    def __init__(self, transport: Transport, timeout: float, apart: bool) -> None:
+    def __init__(self, transport: GrpcTransport, timeout: float, apart: bool) -> None:
         self._transport = transport
         self._timeout = timeout
-        self._apart = apart
-        self._metadata = Metadata()
+        self._dedicated = apart
+        self._metadata = CallMetadata()
         self._call: Any = None
 
     def _begin(self, kind: str, method: Method[Any, Any], *request: Any) -> Any:
         channels = self._transport.channels()
-        self._call = call = channels.begin(kind, method, *request, apart=self._apart, metadata=self._metadata)
+        self._call = call = channels.begin(kind, method, *request, apart=self._dedicated, metadata=self._metadata)
         # Cancel an abandoned call in its own event loop, to which gRPC objects are bound.
-        forgotten = weakref.finalize(self, _cancel_in, asyncio.get_running_loop(), call)
-        forgotten.atexit = False
+        finalizer = weakref.finalize(self, _cancel_in, asyncio.get_running_loop(), call)
+        finalizer.atexit = False
         return call
 
     async def cancel(self) -> None:
@@ -140,8 +140,8 @@ class _Stream:
         return TimedOut(f"nothing moved for {self._timeout:g} s", request_id=dict(self._metadata)["x-request-id"])
 
 
-class Upload(_Stream, Generic[Q, R]):
-    def __init__(self, transport: Transport, method: Method[Q, R], apart: bool) -> None:
+class UploadCall(_Stream, Generic[Q, R]):
+    def __init__(self, transport: GrpcTransport, method: Method[Q, R], apart: bool) -> None:
         super().__init__(transport, transport.timeout, apart)
         self._method = method
         self._first_status = FirstStatus()
@@ -167,7 +167,7 @@ class Upload(_Stream, Generic[Q, R]):
         return await self.answer()
 
     async def answer(self) -> R:
-        with translated(self._metadata):
+        with translate_errors(self._metadata):
             try:
                 async with asyncio.timeout(self._timeout):
                     response: R = await self._call
@@ -178,12 +178,12 @@ class Upload(_Stream, Generic[Q, R]):
                 raise self._first_status.in_place_of(error) from None
 
 
-class Download(_Stream, Generic[Q, R]):
+class DownloadCall(_Stream, Generic[Q, R]):
     """A server-streaming call. `ended` is true once the server has completed the stream."""
 
     ended = False
 
-    def __init__(self, transport: Transport, method: Method[Q, R], request: Q, timeout: float, apart: bool) -> None:
+    def __init__(self, transport: GrpcTransport, method: Method[Q, R], request: Q, timeout: float, apart: bool) -> None:
         super().__init__(transport, timeout, apart)
         self._method = method
         self._request = request
@@ -195,7 +195,7 @@ class Download(_Stream, Generic[Q, R]):
             self._begin("unary_stream", self._method, self._request)
         messages: list[R] = []
         try:
-            with translated(self._metadata):
+            with translate_errors(self._metadata):
                 while len(messages) < most:
                     async with asyncio.timeout(self._timeout):
                         message = await self._call.read()
@@ -220,14 +220,14 @@ def _request_id() -> tuple[str, str]:
 
 
 @contextmanager
-def translated(metadata: Metadata) -> Iterator[None]:
+def translate_errors(metadata: CallMetadata) -> Iterator[None]:
     """Translate gRPC errors to `AnvilError`. `metadata` is the call's metadata, which provides the request ID."""
     try:
         yield
     except grpc.aio.AioRpcError as error:
         received: Any = error.trailing_metadata() or ()
         trailers = {name: value for name, value in received if isinstance(value, str)}
-        raise error_of_status(
+        raise error_from_status(
             error.code().name, error.details() or "", trailers, dict(metadata)["x-request-id"]
         ) from None
 

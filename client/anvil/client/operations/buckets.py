@@ -8,11 +8,11 @@ from anvil.client import protocol as pb
 from anvil.client.connection.methods import CREATE_BUCKET, DELETE_BUCKET, GET_BUCKET, LIST_BUCKETS
 from anvil.client.errors import AlreadyExists
 from anvil.client.operations.conversions import bucket_info
-from anvil.client.operations.session import Session
+from anvil.client.operations.session import ClientSession
 from anvil.client.values import AccessToken, BucketInfo
 
 
-async def create(session: Session, name: str, versioning: bool, exist_ok: bool) -> None:
+async def create(session: ClientSession, name: str, versioning: bool, exist_ok: bool) -> None:
     request = pb.CreateBucketRequest(name=name, versioning=versioning)
     try:
         await session.call(CREATE_BUCKET, request, repeatable=exist_ok)
@@ -21,11 +21,11 @@ async def create(session: Session, name: str, versioning: bool, exist_ok: bool) 
             raise
 
 
-async def info(session: Session, name: str) -> BucketInfo:
+async def info(session: ClientSession, name: str) -> BucketInfo:
     return bucket_info(await session.call(GET_BUCKET, pb.GetBucketRequest(name=name)))
 
 
-async def list_all(session: Session, prefix: str) -> AsyncIterator[BucketInfo]:
+async def list_all(session: ClientSession, prefix: str) -> AsyncIterator[BucketInfo]:
     request = pb.ListBucketsRequest(prefix=prefix)
     while True:
         page = await session.call(LIST_BUCKETS, request)
@@ -36,10 +36,10 @@ async def list_all(session: Session, prefix: str) -> AsyncIterator[BucketInfo]:
         request.page_token = page.next_page_token
 
 
-async def delete(session: Session, name: str) -> None:
+async def delete(session: ClientSession, name: str) -> None:
     await session.call(DELETE_BUCKET, pb.DeleteBucketRequest(name=name), repeatable=False)
 
 
-async def access_token(session: Session, scopes: Sequence[str]) -> AccessToken:
+async def access_token(session: ClientSession, scopes: Sequence[str]) -> AccessToken:
     reply = await session.waits.network(session.transport.access_token(scopes))
     return AccessToken(reply.access_token, reply.expires_in)

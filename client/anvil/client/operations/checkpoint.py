@@ -11,7 +11,7 @@ from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class CheckpointPart:
     """A part that was uploaded successfully."""
 
     number: int
@@ -21,7 +21,7 @@ class Part:
 
 
 @dataclass(frozen=True, slots=True)
-class Begun:
+class CheckpointHeader:
     """A multipart upload in progress. `what` is a digest of the object's name, headers and size."""
 
     what: str
@@ -31,7 +31,8 @@ class Begun:
 
 
 class Checkpoint:
-    """A checkpoint file, with a `Begun` record on its first line and a `Part` on each further line.
+    """A checkpoint file, with a `CheckpointHeader` record on its first line and a `CheckpointPart` on each further
+    line.
 
     Truncated lines are ignored. Without a path, nothing is stored. All methods block.
     """
@@ -43,26 +44,26 @@ class Checkpoint:
     def kept(self) -> bool:
         return self._path is not None
 
-    def read(self) -> tuple[Begun, dict[int, Part]] | None:
+    def read(self) -> tuple[CheckpointHeader, dict[int, CheckpointPart]] | None:
         """Return the saved upload and its parts by number, or None. Raises `ValueError` for any other kind of file."""
         text = self._path.read_text(errors="replace") if self._path is not None and self._path.exists() else ""
         if not text:
             return None
-        rows = [row for line in text.splitlines() if (row := _parsed(line)) is not None]
+        rows = [row for line in text.splitlines() if (row := _parse_line(line)) is not None]
         try:
-            return Begun(**rows[0]), {row["number"]: Part(**row) for row in rows[1:]}
+            return CheckpointHeader(**rows[0]), {row["number"]: CheckpointPart(**row) for row in rows[1:]}
         except (IndexError, KeyError, TypeError):
             raise ValueError(f"{self._path} is no checkpoint of an upload: name another file, or delete it") from None
 
-    def begin(self, begun: Begun, parts: Iterable[Part] = ()) -> None:
+    def begin(self, begun: CheckpointHeader, parts: Iterable[CheckpointPart] = ()) -> None:
         """Atomically replace the checkpoint with this upload and its parts."""
         if self._path is not None:
-            written = self._path.with_name(f".{self._path.name}.part")
-            rows: list[Begun | Part] = [begun, *parts]
-            written.write_text("".join(json.dumps(asdict(row)) + "\n" for row in rows))
-            written.replace(self._path)
+            temporary = self._path.with_name(f".{self._path.name}.part")
+            rows: list[CheckpointHeader | CheckpointPart] = [begun, *parts]
+            temporary.write_text("".join(json.dumps(asdict(row)) + "\n" for row in rows))
+            temporary.replace(self._path)
 
-    def add(self, part: Part) -> None:
+    def add(self, part: CheckpointPart) -> None:
         if self._path is not None:
             with self._path.open("a") as file:
                 file.write(json.dumps(asdict(part)) + "\n")
@@ -72,7 +73,7 @@ class Checkpoint:
             self._path.unlink(missing_ok=True)
 
 
-def _parsed(line: str) -> dict[str, Any] | None:
+def _parse_line(line: str) -> dict[str, Any] | None:
     try:
         row = json.loads(line)
     except ValueError:

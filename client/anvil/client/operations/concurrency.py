@@ -6,12 +6,12 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
-from anvil.client.operations.session import AsyncWaits, Session
+from anvil.client.operations.session import AsyncIoStrategy, ClientSession
 
 T = TypeVar("T")
 
 
-class _Running(Generic[T]):
+class _TaskSet(Generic[T]):
     """A set of running tasks. Only `count` may be accessed from outside the event loop."""
 
     def __init__(self) -> None:
@@ -37,20 +37,20 @@ class _Running(Generic[T]):
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def side_by_side(
-    session: Session, jobs: AsyncGenerator[Callable[[Session], Coroutine[Any, Any, T]], None], most: int
+async def run_concurrently(
+    session: ClientSession, jobs: AsyncGenerator[Callable[[ClientSession], Coroutine[Any, Any, T]], None], most: int
 ) -> AsyncGenerator[T, None]:
     """Run up to `most` jobs concurrently and yield their results as they finish.
 
     `jobs` is consumed lazily. The caller must close this generator.
     """
-    network, running = session.waits.network, _Running[T]()
-    of_loop = Session(session.transport, AsyncWaits(), session.timeout, apart=True)
+    network, running = session.waits.network, _TaskSet[T]()
+    loop_session = ClientSession(session.transport, AsyncIoStrategy(), session.timeout, apart=True)
     try:
         async for job in jobs:
             if running.count == most:
                 yield await network(running.next())
-            await network(running.begin(job(of_loop)))
+            await network(running.begin(job(loop_session)))
         while running.count:
             yield await network(running.next())
     finally:

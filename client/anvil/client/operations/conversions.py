@@ -27,7 +27,7 @@ class _Timestamp(Protocol):
 
 def bucket_info(message: pb.Bucket) -> BucketInfo:
     versioning = message.versioning if message.HasField("versioning") else None
-    return BucketInfo(message.name, message.region, _moment(message.created_at), versioning)
+    return BucketInfo(message.name, message.region, _to_datetime(message.created_at), versioning)
 
 
 def object_info(message: pb.Object) -> ObjectInfo:
@@ -37,7 +37,7 @@ def object_info(message: pb.Object) -> ObjectInfo:
         key=message.key,
         size=message.size,
         etag=message.etag,
-        last_modified=_moment(message.last_modified),
+        last_modified=_to_datetime(message.last_modified),
         version_id=message.version_id,
         content_type=headers.content_type,
         content_encoding=headers.content_encoding,
@@ -49,16 +49,16 @@ def object_info(message: pb.Object) -> ObjectInfo:
     )
 
 
-def written(message: pb.PutObjectResponse | pb.SealStreamResponse) -> Written:
-    return Written(message.size, message.etag, _moment(message.last_modified), message.version_id, message.change)
+def write_result(message: pb.PutObjectResponse | pb.SealStreamResponse) -> Written:
+    return Written(message.size, message.etag, _to_datetime(message.last_modified), message.version_id, message.change)
 
 
-def deleted(message: pb.DeleteObjectResponse) -> Deleted:
+def delete_result(message: pb.DeleteObjectResponse) -> Deleted:
     return Deleted(message.version_id, message.delete_marker, message.change)
 
 
 def lease_info(message: pb.Lease) -> Lease:
-    acquired, expires = _moment(message.acquired_at), _moment(message.expires_at)
+    acquired, expires = _to_datetime(message.acquired_at), _to_datetime(message.expires_at)
     return Lease(message.name, message.owner, message.token, acquired, expires)
 
 
@@ -71,7 +71,7 @@ def index_info(message: pb.Index) -> IndexInfo:
         bucket=message.bucket,
         prefix=message.prefix,
         suffix=message.suffix,
-        created_at=_moment(message.created_at),
+        created_at=_to_datetime(message.created_at),
         ready=message.ready,
         building=message.building,
         fields=dict(message.fields),
@@ -83,7 +83,7 @@ def index_info(message: pb.Index) -> IndexInfo:
 
 
 def record(message: pb.Record) -> Record:
-    return Record(message.offset, message.data, _moment(message.written_at))
+    return Record(message.offset, message.data, _to_datetime(message.written_at))
 
 
 def changes(message: pb.WatchResponse, token: str) -> list[Change]:
@@ -92,17 +92,18 @@ def changes(message: pb.WatchResponse, token: str) -> list[Change]:
     Only the last change gets the message's token, because resuming from it skips the whole message. Earlier changes get
     `token`, the previous one.
     """
-    there = [
-        Change(EXISTING, found.key, found.size, found.etag, _moment(found.last_modified)) for found in message.existing
+    existing = [
+        Change(EXISTING, found.key, found.size, found.etag, _to_datetime(found.last_modified))
+        for found in message.existing
     ]
     last = len(message.changes) - 1
-    return there + [
+    return existing + [
         Change(
             event=new.event,
             key=new.key,
             size=new.size,
             etag=new.etag,
-            time=_moment(new.time),
+            time=_to_datetime(new.time),
             version_id=new.version_id,
             sequencer=new.sequencer,
             token=message.token if position == last else token,
@@ -111,5 +112,5 @@ def changes(message: pb.WatchResponse, token: str) -> list[Change]:
     ]
 
 
-def _moment(timestamp: _Timestamp) -> datetime:
+def _to_datetime(timestamp: _Timestamp) -> datetime:
     return datetime.fromtimestamp(timestamp.seconds, UTC) + timedelta(microseconds=timestamp.nanos // 1000)

@@ -10,11 +10,11 @@ from collections.abc import AsyncIterator
 from anvil.client import protocol as pb
 from anvil.client.connection.methods import ACQUIRE_LEASE, LIST_LEASES, RELEASE_LEASE, RENEW_LEASE
 from anvil.client.operations.conversions import lease_info
-from anvil.client.operations.session import Session
+from anvil.client.operations.session import ClientSession
 from anvil.client.values import Lease
 
 
-async def acquire(session: Session, bucket: str, name: str, ttl: float, owner: str) -> Lease:
+async def acquire(session: ClientSession, bucket: str, name: str, ttl: float, owner: str) -> Lease:
     """Acquire a lease. An idempotency key ensures that a lost response does not lock the caller out on retry."""
     request = pb.AcquireLeaseRequest(
         bucket=bucket,
@@ -26,16 +26,16 @@ async def acquire(session: Session, bucket: str, name: str, ttl: float, owner: s
     return lease_info(await session.call(ACQUIRE_LEASE, request))
 
 
-async def renew(session: Session, bucket: str, lease: Lease, ttl: float) -> Lease:
+async def renew(session: ClientSession, bucket: str, lease: Lease, ttl: float) -> Lease:
     request = pb.RenewLeaseRequest(bucket=bucket, name=lease.name, token=lease.token, ttl_seconds=ttl)
     return lease_info(await session.call(RENEW_LEASE, request))
 
 
-async def release(session: Session, bucket: str, lease: Lease) -> None:
+async def release(session: ClientSession, bucket: str, lease: Lease) -> None:
     await session.call(RELEASE_LEASE, pb.ReleaseLeaseRequest(bucket=bucket, name=lease.name, token=lease.token))
 
 
-async def list_all(session: Session, bucket: str, prefix: str) -> AsyncIterator[Lease]:
+async def list_all(session: ClientSession, bucket: str, prefix: str) -> AsyncIterator[Lease]:
     request = pb.ListLeasesRequest(bucket=bucket, prefix=prefix)
     while True:
         page = await session.call(LIST_LEASES, request)

@@ -14,22 +14,28 @@ from anvil.client.errors import LeaseLost, NotFound, PreconditionFailed
 from anvil.client.operations.objects import get_many
 from anvil.client.operations.put import put
 from anvil.client.operations.requests import fence
-from anvil.client.operations.session import Session
+from anvil.client.operations.session import ClientSession
 from anvil.client.values import Lease, ObjectInfo, Written
 from anvil.s3.backoff import backoff_seconds
 
-Update: TypeAlias = Callable[[bytes | None], bytes]
-AsyncUpdate: TypeAlias = Callable[[bytes | None], bytes | Awaitable[bytes]]
+ManifestUpdate: TypeAlias = Callable[[bytes | None], bytes]
+AsyncManifestUpdate: TypeAlias = Callable[[bytes | None], bytes | Awaitable[bytes]]
 
 MAX_BYTES: Final = 1 << 20
-_FIRST_PAUSE_SECONDS: Final = 0.01
-_LONGEST_PAUSE_SECONDS: Final = 1.0
+_INITIAL_BACKOFF_SECONDS: Final = 0.01
+_MAX_BACKOFF_SECONDS: Final = 1.0
 
 
 async def update(
-    session: Session, bucket: str, key: str, change: AsyncUpdate, *, content_type: str, lease: Lease | None
+    session: ClientSession,
+    bucket: str,
+    key: str,
+    change: AsyncManifestUpdate,
+    *,
+    content_type: str,
+    lease: Lease | None,
 ) -> Written:
-    ends = time.monotonic() + session.timeout
+    deadline = time.monotonic() + session.timeout
     retries = 0
     while True:
         info, data = await _read(session, bucket, key)
@@ -50,15 +56,15 @@ async def update(
         except LeaseLost:
             raise
         except PreconditionFailed:
-            longest = backoff_seconds(retries, _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
-            pause = random.uniform(0, longest)  # noqa: S311 - spreads clients, hides nothing
-            if time.monotonic() + pause >= ends:
+            backoff = backoff_seconds(retries, _INITIAL_BACKOFF_SECONDS, _MAX_BACKOFF_SECONDS)
+            pause = random.uniform(0, backoff)  # noqa: S311 - spreads clients, hides nothing
+            if time.monotonic() + pause >= deadline:
                 raise
         await session.waits.network(asyncio.sleep(pause))
         retries += 1
 
 
-async def _read(session: Session, bucket: str, key: str) -> tuple[ObjectInfo | None, bytes | None]:
+async def _read(session: ClientSession, bucket: str, key: str) -> tuple[ObjectInfo | None, bytes | None]:
     async for found in get_many(session, bucket, [key]):
         if found.error is None:
             return found.info, found.data

@@ -11,22 +11,22 @@ from typing import Any, Final, NamedTuple
 from anvil.client import protocol as pb
 from anvil.client.connection.methods import ABORT_UPLOAD, COMPLETE_UPLOAD, CREATE_UPLOAD, UPLOAD_PART
 from anvil.client.errors import AnvilError, DataLoss, InvalidArgument, NotFound
-from anvil.client.operations.bodies import Body, Progress
-from anvil.client.operations.checkpoint import Begun, Checkpoint, Part
-from anvil.client.operations.concurrency import side_by_side
-from anvil.client.operations.conversions import written
-from anvil.client.operations.session import Attempts, Session
+from anvil.client.operations.bodies import Progress, UploadBody
+from anvil.client.operations.checkpoint import Checkpoint, CheckpointHeader, CheckpointPart
+from anvil.client.operations.concurrency import run_concurrently
+from anvil.client.operations.conversions import write_result
+from anvil.client.operations.session import ClientSession, RetryState
 from anvil.client.values import Written
 
 logger = logging.getLogger("anvil.client")
 
 MIB: Final = 1 << 20
 PART_BYTES: Final = 16 * MIB
-AT_ONCE: Final = 4
+CONCURRENCY: Final = 4
 """The number of parts sent concurrently. Each is held in memory until the store acknowledges it."""
-LARGE_BYTES: Final = AT_ONCE * PART_BYTES
+MULTIPART_THRESHOLD_BYTES: Final = CONCURRENCY * PART_BYTES
 """The minimum size for a multipart upload. Smaller bodies are just as fast in a single call."""
-MOST_PARTS: Final = 10_000
+MAX_PARTS: Final = 10_000
 _DOUBLED_EVERY: Final = 2000
 """The number of parts after which the part size doubles for a stream of unknown length.
 
@@ -36,7 +36,7 @@ This allows streams of nearly a terabyte.
 _ABORT_SECONDS: Final = 5.0
 
 
-class _Data(NamedTuple):
+class _PartData(NamedTuple):
     """The content of one part, as message-sized `pieces`, with its SHA-256 `digest`."""
 
     number: int
@@ -45,70 +45,74 @@ class _Data(NamedTuple):
     digest: bytes
 
 
-def bytes_of_part(number: int, size: int | None) -> int:
+def part_size(number: int, size: int | None) -> int:
     """Return the size of part `number` for a body of `size` bytes, or of unknown length if `size` is None."""
     if size is None:
         return PART_BYTES << (number - 1) // _DOUBLED_EVERY
-    most = -(-size // MOST_PARTS)
-    return max(PART_BYTES, -(-most // MIB) * MIB)
+    needed = -(-size // MAX_PARTS)
+    return max(PART_BYTES, -(-needed // MIB) * MIB)
 
 
-def comes_in_parts(header: pb.PutObjectHeader, size: int | None) -> bool:
+def should_use_multipart(header: pb.PutObjectHeader, size: int | None) -> bool:
     """Return whether to use a multipart upload. Idempotency keys and some conditions require a single call."""
     conditions = header.conditions
     possible = not (header.idempotency_key or conditions.version_id or conditions.metadata)
-    return possible and (size is None or size >= LARGE_BYTES)
+    return possible and (size is None or size >= MULTIPART_THRESHOLD_BYTES)
 
 
-async def put_in_parts(
-    session: Session, header: pb.PutObjectHeader, body: Body, progress: Progress | None, checkpoint: Checkpoint
+async def put_multipart(
+    session: ClientSession,
+    header: pb.PutObjectHeader,
+    body: UploadBody,
+    progress: Progress | None,
+    checkpoint: Checkpoint,
 ) -> Written:
     """Upload a body in parts. A failed upload can be resumed if there is a checkpoint, and is aborted otherwise."""
     disk = session.waits.disk
-    what = hashlib.sha256(header.SerializeToString(deterministic=True)).hexdigest()
+    fingerprint = hashlib.sha256(header.SerializeToString(deterministic=True)).hexdigest()
     if (found := await disk(checkpoint.read)) is not None:
-        begun, parts = found
-        if begun.what != what:
-            await _abort(session, begun)
+        upload_info, parts = found
+        if upload_info.what != fingerprint:
+            await _abort(session, upload_info)
         else:
-            await disk(checkpoint.begin, begun, parts.values())
+            await disk(checkpoint.begin, upload_info, parts.values())
             try:
-                return await _Upload(session, header, begun, checkpoint, parts).put(body, progress)
+                return await _MultipartUpload(session, header, upload_info, checkpoint, parts).put(body, progress)
             except NotFound as error:
                 if error.reason != "NoSuchUpload" or not await body.rewind():
                     raise
     reply = await session.call(CREATE_UPLOAD, _create_request(header))
-    begun = Begun(what, header.bucket, header.key, reply.upload_id)
-    await disk(checkpoint.begin, begun)
-    return await _Upload(session, header, begun, checkpoint, {}).put(body, progress)
+    upload_info = CheckpointHeader(fingerprint, header.bucket, header.key, reply.upload_id)
+    await disk(checkpoint.begin, upload_info)
+    return await _MultipartUpload(session, header, upload_info, checkpoint, {}).put(body, progress)
 
 
-class _Upload:
-    """A multipart upload in progress. `there` holds the parts that an earlier process uploaded, by number."""
+class _MultipartUpload:
+    """A multipart upload in progress. `uploaded` holds the parts that an earlier process uploaded, by number."""
 
     def __init__(
         self,
-        session: Session,
+        session: ClientSession,
         header: pb.PutObjectHeader,
-        begun: Begun,
+        upload_info: CheckpointHeader,
         checkpoint: Checkpoint,
-        there: dict[int, Part],
+        uploaded: dict[int, CheckpointPart],
     ) -> None:
         self._session = session
         self._header = header
-        self._begun = begun
+        self._upload_info = upload_info
         self._checkpoint = checkpoint
-        self._there = there
-        self._whole = hashlib.sha256()
+        self._uploaded = uploaded
+        self._body_hash = hashlib.sha256()
 
-    async def put(self, body: Body, progress: Progress | None) -> Written:
-        parts: list[Part] = []
+    async def put(self, body: UploadBody, progress: Progress | None) -> Written:
+        parts: list[CheckpointPart] = []
         sent = 0
         try:
-            async with aclosing(side_by_side(self._session, self._jobs(body), AT_ONCE)) as ended:
-                async for part in ended:
+            async with aclosing(run_concurrently(self._session, self._jobs(body), CONCURRENCY)) as results:
+                async for part in results:
                     parts.append(part)
-                    if part.number not in self._there:
+                    if part.number not in self._uploaded:
                         await self._session.waits.disk(self._checkpoint.add, part)
                     sent += part.size
                     if progress is not None:
@@ -116,59 +120,61 @@ class _Upload:
             return await self._complete(sorted(parts, key=lambda part: part.number), sent)
         except BaseException:
             if not self._checkpoint.kept:
-                await _abort(self._session, self._begun)
+                await _abort(self._session, self._upload_info)
             raise
 
-    async def _jobs(self, body: Body) -> AsyncGenerator[Callable[[Session], Coroutine[Any, Any, Part]], None]:
+    async def _jobs(
+        self, body: UploadBody
+    ) -> AsyncGenerator[Callable[[ClientSession], Coroutine[Any, Any, CheckpointPart]], None]:
         async with aclosing(body.pieces()) as pieces:
-            number, held, size = 1, list[bytes](), 0
+            number, buffered, size = 1, list[bytes](), 0
             async for piece in pieces:
-                held.append(piece)
+                buffered.append(piece)
                 size += len(piece)
-                if size >= bytes_of_part(number, body.size):
-                    yield self._job(await self._session.waits.disk(self._digested, number, held, size))
-                    number, held, size = number + 1, [], 0
-            if held:
-                yield self._job(await self._session.waits.disk(self._digested, number, held, size))
-        if self._header.sha256 and self._whole.digest() != self._header.sha256:
-            raise InvalidArgument(f"the SHA-256 of the body is {self._whole.hexdigest()}, not the given one")
+                if size >= part_size(number, body.size):
+                    yield self._job(await self._session.waits.disk(self._hash_part, number, buffered, size))
+                    number, buffered, size = number + 1, [], 0
+            if buffered:
+                yield self._job(await self._session.waits.disk(self._hash_part, number, buffered, size))
+        if self._header.sha256 and self._body_hash.digest() != self._header.sha256:
+            raise InvalidArgument(f"the SHA-256 of the body is {self._body_hash.hexdigest()}, not the given one")
 
-    def _digested(self, number: int, pieces: Sequence[bytes], size: int) -> _Data:
+    def _hash_part(self, number: int, pieces: Sequence[bytes], size: int) -> _PartData:
         digest = hashlib.sha256()
         for piece in pieces:
             digest.update(piece)
             if self._header.sha256:
-                self._whole.update(piece)
-        return _Data(number, pieces, size, digest.digest())
+                self._body_hash.update(piece)
+        return _PartData(number, pieces, size, digest.digest())
 
-    def _job(self, data: _Data) -> Callable[[Session], Coroutine[Any, Any, Part]]:
-        there = self._there.get(data.number)
-        same = there is not None and (there.size, there.sha256) == (data.size, data.digest.hex())
+    def _job(self, data: _PartData) -> Callable[[ClientSession], Coroutine[Any, Any, CheckpointPart]]:
+        uploaded = self._uploaded.get(data.number)
+        same = uploaded is not None and (uploaded.size, uploaded.sha256) == (data.size, data.digest.hex())
 
-        async def job(session: Session) -> Part:
-            return there if there is not None and same else await self._send(session, data)
+        async def job(session: ClientSession) -> CheckpointPart:
+            return uploaded if uploaded is not None and same else await self._send(session, data)
 
         if not same:
-            self._there.pop(data.number, None)
+            self._uploaded.pop(data.number, None)
         return job
 
-    async def _send(self, session: Session, data: _Data) -> Part:
+    async def _send(self, session: ClientSession, data: _PartData) -> CheckpointPart:
         """Upload one part, with retries. This runs in the transport's event loop."""
         header = pb.UploadPartHeader(
             bucket=self._header.bucket,
             key=self._header.key,
-            upload_id=self._begun.upload_id,
+            upload_id=self._upload_info.upload_id,
             number=data.number,
             size=data.size,
             sha256=data.digest,
         )
-        attempts = Attempts(session)
+        attempts = RetryState(session)
         while True:
             upload = session.transport.upload(UPLOAD_PART, apart=session.apart)
             try:
-                for place, piece in enumerate(data.pieces):
-                    last = place == len(data.pieces) - 1
-                    message = pb.UploadPartRequest(header=None if place else header, data=piece, last=last)
+                for index, piece in enumerate(data.pieces):
+                    last = index == len(data.pieces) - 1
+                    message = pb.UploadPartRequest(header=None if index else header, data=piece, last=last)
                     if not last and not await upload.write(message):
                         reply = await upload.answer()
                         break
@@ -180,34 +186,34 @@ class _Upload:
                 await upload.cancel()
                 raise
             else:
-                return Part(data.number, data.size, data.digest.hex(), reply.etag)
+                return CheckpointPart(data.number, data.size, data.digest.hex(), reply.etag)
 
-    async def _complete(self, parts: Sequence[Part], size: int) -> Written:
+    async def _complete(self, parts: Sequence[CheckpointPart], size: int) -> Written:
         conditions = self._header.conditions
         request = pb.CompleteUploadRequest(
             bucket=self._header.bucket,
             key=self._header.key,
-            upload_id=self._begun.upload_id,
+            upload_id=self._upload_info.upload_id,
             parts=[pb.UploadedPart(number=part.number, etag=part.etag) for part in parts],
             if_absent=conditions.absent,
             if_etag=conditions.etag,
             fence=conditions.fence if conditions.HasField("fence") else None,
         )
         reply = await self._session.call(COMPLETE_UPLOAD, request)
-        result = written(reply)
+        result = write_result(reply)
         if result.size != size:
             raise DataLoss(f"{self._header.key!r} was stored with {result.size} bytes, and {size} were sent")
         await self._session.waits.disk(self._checkpoint.remove)
         return result
 
 
-async def _abort(session: Session, begun: Begun) -> None:
+async def _abort(session: ClientSession, upload_info: CheckpointHeader) -> None:
     """Try to abort an upload. If that fails, its parts remain until the bucket's lifecycle removes them."""
-    request = pb.AbortUploadRequest(bucket=begun.bucket, key=begun.key, upload_id=begun.upload_id)
+    request = pb.AbortUploadRequest(bucket=upload_info.bucket, key=upload_info.key, upload_id=upload_info.upload_id)
     try:
         await session.waits.network(session.transport.call(ABORT_UPLOAD, request, _ABORT_SECONDS))
     except AnvilError as error:
-        logger.warning("The upload %s of %r was not given up: %s", begun.upload_id, begun.key, error)
+        logger.warning("The upload %s of %r was not given up: %s", upload_info.upload_id, upload_info.key, error)
 
 
 def _create_request(header: pb.PutObjectHeader) -> pb.CreateUploadRequest:

@@ -9,40 +9,40 @@ from contextlib import aclosing
 from anvil.client import protocol as pb
 from anvil.client.connection.methods import PUT_OBJECT
 from anvil.client.errors import AnvilError
-from anvil.client.operations.bodies import AsyncContent, Body, Progress, opened
+from anvil.client.operations.bodies import AsyncContent, Progress, UploadBody, open_body
 from anvil.client.operations.checkpoint import Checkpoint
-from anvil.client.operations.conversions import written
-from anvil.client.operations.multipart import comes_in_parts, put_in_parts
-from anvil.client.operations.session import Attempts, Session
+from anvil.client.operations.conversions import write_result
+from anvil.client.operations.multipart import put_multipart, should_use_multipart
+from anvil.client.operations.session import ClientSession, RetryState
 from anvil.client.values import Written
 
 
 async def put(
-    session: Session,
+    session: ClientSession,
     header: pb.PutObjectHeader,
     content: AsyncContent,
     progress: Progress | None,
     checkpoint: str | os.PathLike[str] | None = None,
 ) -> Written:
-    async with opened(content, session.waits) as body:
+    async with open_body(content, session.waits) as body:
         if body.size is not None:
             header.size = body.size
-        if comes_in_parts(header, body.size):
-            return await put_in_parts(session, header, body, progress, Checkpoint(checkpoint))
+        if should_use_multipart(header, body.size):
+            return await put_multipart(session, header, body, progress, Checkpoint(checkpoint))
         if header.HasField("conditions") and not header.idempotency_key:
             # Without a key, a retry would fail its conditions because of the first attempt. Unconditional puts omit the
             # key, because it slows small writes by a third.
             header.idempotency_key = secrets.token_hex(16)
-        attempts = Attempts(session)
+        attempts = RetryState(session)
         while True:
             try:
-                return written(await _send(session, header, body, progress))
+                return write_result(await _send(session, header, body, progress))
             except AnvilError as error:
                 await attempts.after(error, repeatable=await body.rewind())
 
 
 async def _send(
-    session: Session, header: pb.PutObjectHeader, body: Body, progress: Progress | None
+    session: ClientSession, header: pb.PutObjectHeader, body: UploadBody, progress: Progress | None
 ) -> pb.PutObjectResponse:
     """Stream the body in one call.
 
@@ -50,21 +50,21 @@ async def _send(
     """
     network = session.waits.network
     upload = session.transport.upload(PUT_OBJECT)
-    held = pb.PutObjectRequest(header=header)
+    pending = pb.PutObjectRequest(header=header)
     sent = 0
     try:
         async with aclosing(body.pieces()) as pieces:
             async for piece in pieces:
                 if sent:
-                    if not await network(upload.write(held)):
+                    if not await network(upload.write(pending)):
                         return await network(upload.answer())
                     if progress is not None:
                         progress(sent, body.size)
-                    held = pb.PutObjectRequest()
-                held.data = piece
+                    pending = pb.PutObjectRequest()
+                pending.data = piece
                 sent += len(piece)
-        held.last = True
-        response = await network(upload.finish(held))
+        pending.last = True
+        response = await network(upload.finish(pending))
     except BaseException:
         await network(upload.cancel())
         raise

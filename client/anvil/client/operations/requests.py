@@ -57,7 +57,7 @@ def get_request(
     if length is not None and length < 1:
         raise ValueError(f"length = {length}: ask for at least one byte")
     return pb.GetObjectRequest(
-        bucket=bucket, key=key, offset=offset, length=length or 0, version_id=version_id, if_etag=_bare(if_etag)
+        bucket=bucket, key=key, offset=offset, length=length or 0, version_id=version_id, if_etag=_unquote_etag(if_etag)
     )
 
 
@@ -78,7 +78,7 @@ def copy_request(
         source_bucket=source_bucket,
         source_key=source_key,
         source_version_id=source_version_id,
-        if_source_etag=_bare(if_source_etag),
+        if_source_etag=_unquote_etag(if_source_etag),
         bucket=bucket,
         key=key,
         conditions=_conditions(if_absent, if_etag, lease=lease),
@@ -130,13 +130,13 @@ def _conditions(
         return None
     return pb.Conditions(
         absent=absent,
-        etag=_bare(etag),
+        etag=_unquote_etag(etag),
         version_id=version_id,
         metadata=metadata,
         fence=fence(lease) if lease else None,
     )
 
 
-def _bare(etag: str) -> str:
+def _unquote_etag(etag: str) -> str:
     """Strip the quotes that S3 clients include in an ETag."""
     return etag.strip('"')

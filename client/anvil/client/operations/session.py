@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 
 from anvil.client.connection.loop_thread import run_in_loop
 from anvil.client.connection.methods import Method
-from anvil.client.connection.transport import Transport
+from anvil.client.connection.transport import GrpcTransport
 from anvil.client.errors import AnvilError, PermissionDenied, TimedOut, Unauthenticated
 from anvil.s3.backoff import backoff_seconds
 
@@ -23,13 +23,13 @@ T = TypeVar("T")
 Q = TypeVar("Q", bound=Message)
 R = TypeVar("R", bound=Message)
 
-FIRST_PAUSE_SECONDS: Final = 0.1
-LONGEST_PAUSE_SECONDS: Final = 5.0
-_NOTICED_PAUSE_SECONDS: Final = 1.0
+INITIAL_BACKOFF_SECONDS: Final = 0.1
+MAX_BACKOFF_SECONDS: Final = 5.0
+_WARN_BACKOFF_SECONDS: Final = 1.0
 """The backoff from which retries are logged as warnings, because users may notice the delay."""
 
 
-class Waits(Protocol):
+class IoStrategy(Protocol):
     """A strategy for waiting on I/O. It is the only difference between the blocking and the asyncio client."""
 
     async def network(self, work: Coroutine[Any, Any, T]) -> T:
@@ -39,7 +39,7 @@ class Waits(Protocol):
         """Call a function that may block and return its result."""
 
 
-class AsyncWaits:
+class AsyncIoStrategy:
     async def network(self, work: Coroutine[Any, Any, T]) -> T:
         return await work
 
@@ -47,10 +47,10 @@ class AsyncWaits:
         return await asyncio.to_thread(function, *arguments)
 
 
-class BlockingWaits:
+class BlockingIoStrategy:
     """A strategy that blocks the calling thread.
 
-    Operations never suspend, so `completed` can run them without a loop.
+    Operations never suspend, so `run_sync` can run them without a loop.
     """
 
     async def network(self, work: Coroutine[Any, Any, T]) -> T:
@@ -60,8 +60,11 @@ class BlockingWaits:
         return function(*arguments)
 
 
-def completed(operation: Coroutine[Any, Any, T]) -> T:
-    """Run an operation that uses `BlockingWaits` and return its result. It and its callbacks run in this thread."""
+def run_sync(operation: Coroutine[Any, Any, T]) -> T:
+    """Run an operation that uses `BlockingIoStrategy` and return its result.
+
+    It and its callbacks run in this thread.
+    """
     try:
         operation.send(None)
     except StopIteration as done:
@@ -70,8 +73,8 @@ def completed(operation: Coroutine[Any, Any, T]) -> T:
     raise RuntimeError("an operation of the blocking client waited for an event loop")
 
 
-def iterated(items: AsyncIterator[T]) -> Iterator[T]:
-    """Iterate synchronously over an asynchronous iterator that uses `BlockingWaits`."""
+def iterate_sync(items: AsyncIterator[T]) -> Iterator[T]:
+    """Iterate synchronously over an asynchronous iterator that uses `BlockingIoStrategy`."""
 
     async def step() -> T:
         return await anext(items)
@@ -83,22 +86,22 @@ def iterated(items: AsyncIterator[T]) -> Iterator[T]:
     try:
         while True:
             try:
-                item = completed(step())
+                item = run_sync(step())
             except StopAsyncIteration:
                 return
             yield item
     finally:
-        completed(end())
+        run_sync(end())
 
 
-class Session:
+class ClientSession:
     """The transport, waiting strategy and timeout with which operations run.
 
     `timeout` limits an operation including its retries, or a transfer's time without progress, in seconds. `apart`
     gives each of several large transfers its own connection if the pool's limit allows.
     """
 
-    def __init__(self, transport: Transport, waits: Waits, timeout: float, *, apart: bool = False) -> None:
+    def __init__(self, transport: GrpcTransport, waits: IoStrategy, timeout: float, *, apart: bool = False) -> None:
         self.transport = transport
         self.waits = waits
         self.timeout = timeout
@@ -106,19 +109,19 @@ class Session:
 
     async def call(self, method: Method[Q, R], request: Q, *, repeatable: bool = True) -> R:
         """Make a unary call with retries. `repeatable` means that it is safe to send again after a lost response."""
-        ends = time.monotonic() + self.timeout
-        attempts = Attempts(self, repeatable=repeatable, ends=ends)
-        before: AnvilError | None = None
+        deadline = time.monotonic() + self.timeout
+        attempts = RetryState(self, repeatable=repeatable, deadline=deadline)
+        last_error: AnvilError | None = None
         while True:
-            left = max(0.001, ends - time.monotonic())
+            left = max(0.001, deadline - time.monotonic())
             try:
                 return await self.waits.network(self.transport.call(method, request, left))
             except TimedOut as error:
                 # An earlier error is more informative than the timeout of the last attempt.
-                late = TimedOut(f"no answer within {self.timeout:g} s", request_id=error.request_id)
-                raise before or late from None
+                timed_out = TimedOut(f"no answer within {self.timeout:g} s", request_id=error.request_id)
+                raise last_error or timed_out from None
             except AnvilError as error:
-                before = error
+                last_error = error
                 await attempts.after(error)
 
     async def close(self) -> None:
@@ -127,41 +130,41 @@ class Session:
         self.transport.closed = True
 
 
-class Attempts:
+class RetryState:
     """Exponential backoff with jitter, from the first failure until `timeout` has passed without progress."""
 
-    def __init__(self, session: Session, *, repeatable: bool = True, ends: float | None = None) -> None:
+    def __init__(self, session: ClientSession, *, repeatable: bool = True, deadline: float | None = None) -> None:
         self._session = session
         self._repeatable = repeatable
-        self._ends = ends
+        self._deadline = deadline
         self._failures = 0
         self._renewed = False
 
-    def progressed(self) -> None:
+    def record_progress(self) -> None:
         """Reset the backoff and the deadline after the operation has made progress."""
-        self._ends, self._failures, self._renewed = None, 0, False
+        self._deadline, self._failures, self._renewed = None, 0, False
 
     async def after(self, error: AnvilError, *, repeatable: bool = True, endless: bool = False) -> None:
         """Wait until the next attempt is due. Raises `error` if a retry would be useless, unsafe or too late."""
         if isinstance(error, PermissionDenied | Unauthenticated):
-            await self._after_refusal(error, repeatable)
+            await self._retry_with_new_token(error, repeatable)
             return
         safe = repeatable and (self._repeatable or error.safe_to_repeat)
         if not error.temporary or not safe:
             raise error
         now = time.monotonic()
-        if self._ends is None:
-            self._ends = now + self._session.timeout
-        longest = backoff_seconds(self._failures, FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS)
-        pause = longest * random.uniform(0.5, 1.0)  # noqa: S311 - spreads clients, hides nothing
-        if now + pause >= self._ends and not endless:
+        if self._deadline is None:
+            self._deadline = now + self._session.timeout
+        backoff = backoff_seconds(self._failures, INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS)
+        pause = backoff * random.uniform(0.5, 1.0)  # noqa: S311 - spreads clients, hides nothing
+        if now + pause >= self._deadline and not endless:
             raise error
         self._failures += 1
-        level = logging.WARNING if longest >= _NOTICED_PAUSE_SECONDS else logging.DEBUG
+        level = logging.WARNING if backoff >= _WARN_BACKOFF_SECONDS else logging.DEBUG
         logger.log(level, "Trying again in %.1f s: %s", pause, error)
         await self._session.waits.network(asyncio.sleep(pause))
 
-    async def _after_refusal(self, error: AnvilError, repeatable: bool) -> None:
+    async def _retry_with_new_token(self, error: AnvilError, repeatable: bool) -> None:
         """Allow one retry with a new token, or raise `error`.
 
         The old token may have been revoked or may predate a permission.

@@ -10,20 +10,20 @@ from typing import Final
 from anvil.client import protocol as pb
 from anvil.client.connection.methods import APPEND_RECORD, READ_RECORDS, SEAL_STREAM
 from anvil.client.errors import AnvilError
-from anvil.client.operations.conversions import record, written
-from anvil.client.operations.session import Attempts, Session
+from anvil.client.operations.conversions import record, write_result
+from anvil.client.operations.session import ClientSession, RetryState
 from anvil.client.values import Lease, Record, Written
 from anvil.s3.backoff import backoff_seconds
 
 SEAL_SECONDS: Final = 900.0
 """The minimum timeout for sealing, which may have to rewrite a gigabyte of data."""
-_PAGE: Final = 1000
-_SHORTEST_PAUSE_SECONDS: Final = 0.05
-_LONGEST_PAUSE_SECONDS: Final = 1.0
+_PAGE_SIZE: Final = 1000
+_MIN_POLL_SECONDS: Final = 0.05
+_MAX_POLL_SECONDS: Final = 1.0
 
 
 async def append(
-    session: Session, bucket: str, stream: str, data: bytes, *, idempotency_key: str, lease: Lease | None
+    session: ClientSession, bucket: str, stream: str, data: bytes, *, idempotency_key: str, lease: Lease | None
 ) -> int:
     request = pb.AppendRecordRequest(
         bucket=bucket,
@@ -36,17 +36,17 @@ async def append(
     return (await session.call(APPEND_RECORD, request)).offset
 
 
-async def records(session: Session, bucket: str, stream: str, offset: int, follow: bool) -> AsyncIterator[Record]:
+async def records(session: ClientSession, bucket: str, stream: str, offset: int, follow: bool) -> AsyncIterator[Record]:
     """Yield a stream's records, page by page. With `follow`, poll for new ones at intervals of up to a second."""
-    request = pb.ReadRecordsRequest(bucket=bucket, stream=stream, offset=offset, limit=_PAGE)
-    attempts = Attempts(session)
+    request = pb.ReadRecordsRequest(bucket=bucket, stream=stream, offset=offset, limit=_PAGE_SIZE)
+    attempts = RetryState(session)
     empty_polls = 0
     while True:
         received = 0
         download = session.transport.download(READ_RECORDS, request, session.timeout)
         try:
             while messages := await session.waits.network(download.read()):
-                attempts.progressed()
+                attempts.record_progress()
                 for message in messages:
                     if message.end:
                         return
@@ -58,19 +58,19 @@ async def records(session: Session, bucket: str, stream: str, offset: int, follo
             continue
         finally:
             await session.waits.network(download.cancel())
-        if received == _PAGE:
+        if received == _PAGE_SIZE:
             continue
         if not follow:
             return
         empty_polls = 0 if received else empty_polls + 1
-        pause = backoff_seconds(empty_polls, _SHORTEST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
+        pause = backoff_seconds(empty_polls, _MIN_POLL_SECONDS, _MAX_POLL_SECONDS)
         await session.waits.network(asyncio.sleep(pause))
 
 
 async def seal(
-    session: Session, bucket: str, stream: str, content_type: str, metadata: Mapping[str, str] | None
+    session: ClientSession, bucket: str, stream: str, content_type: str, metadata: Mapping[str, str] | None
 ) -> Written:
     request = pb.SealStreamRequest(bucket=bucket, stream=stream, content_type=content_type, metadata=metadata)
-    patient = Session(session.transport, session.waits, max(SEAL_SECONDS, session.timeout))
-    sealed = await patient.call(SEAL_STREAM, request)
-    return written(sealed)
+    seal_session = ClientSession(session.transport, session.waits, max(SEAL_SECONDS, session.timeout))
+    sealed = await seal_session.call(SEAL_STREAM, request)
+    return write_result(sealed)

@@ -7,13 +7,13 @@ from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.base_copy import BaseCopy, base_copy_path
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.http_group import HttpGroup
-from anvil.personaldb.engine.restore import Moment
-from anvil.s3.connection import Connection
-from anvil.s3.endpoints import endpoint_of_environment, read_aliases
-from anvil.s3.errors import UsageMistaken
+from anvil.personaldb.engine.restore import RestorePoint
+from anvil.s3.connection import S3Connection
+from anvil.s3.endpoints import endpoint_from_environment, read_aliases
+from anvil.s3.errors import UsageError
 
 
 def existing_file(path: Path) -> Path:
@@ -24,8 +24,8 @@ def existing_file(path: Path) -> Path:
 
 def shared_file(path: Path) -> Path:
     """Return the path if the file belongs to a group."""
-    if not beside(path).exists():
-        raise SyncError(f"{path} belongs to no group: there is no {beside(path)}")
+    if not base_copy_path(path).exists():
+        raise SyncError(f"{path} belongs to no group: there is no {base_copy_path(path)}")
     return path
 
 
@@ -34,28 +34,28 @@ def open_group(path: Path, text: str | None) -> HttpGroup:
     alias, name = _split_alias(text) if text else (None, _group_name(path))
     bucket, _, key = name.partition("/")
     if not bucket or not key:
-        raise UsageMistaken(f"{text!r} names no group: write BUCKET/GROUP")
+        raise UsageError(f"{text!r} names no group: write BUCKET/GROUP")
     try:
         name.encode()
     except UnicodeEncodeError:
-        raise UsageMistaken(f"the name of the group {text!r} is not valid UTF-8") from None
+        raise UsageError(f"the name of the group {text!r} is not valid UTF-8") from None
     if alias is None:
-        endpoint = endpoint_of_environment(os.environ, instance_role=True)
+        endpoint = endpoint_from_environment(os.environ, instance_role=True)
     elif alias in (aliases := read_aliases(os.environ)):
         endpoint = aliases[alias]
     else:
-        raise UsageMistaken(f"there is no alias {alias!r} (`anvil alias list`)")
-    return HttpGroup(Connection(endpoint), name)
+        raise UsageError(f"there is no alias {alias!r} (`anvil alias list`)")
+    return HttpGroup(S3Connection(endpoint), name)
 
 
-def parse_moment(text: str) -> Moment:
+def parse_restore_point(text: str) -> RestorePoint:
     """Read the number of an entry or a time. A time without a zone is in UTC."""
     if text.isdecimal():
         return int(text)
     try:
         found = datetime.fromisoformat(text)
     except ValueError:
-        raise UsageMistaken(f"--at {text}: it is the number of an entry, or a time as 2026-12-31T18:00") from None
+        raise UsageError(f"--at {text}: it is the number of an entry, or a time as 2026-12-31T18:00") from None
     return found if found.tzinfo else found.replace(tzinfo=UTC)
 
 
@@ -68,7 +68,7 @@ def _split_alias(text: str) -> tuple[str | None, str]:
 
 
 def _group_name(path: Path) -> str:
-    if not beside(path).exists():
-        raise UsageMistaken(f"{path} belongs to no group yet: name one, as --group BUCKET/GROUP")
-    with closing(BaseCopy(beside(path))) as base:
+    if not base_copy_path(path).exists():
+        raise UsageError(f"{path} belongs to no group yet: name one, as --group BUCKET/GROUP")
+    with closing(BaseCopy(base_copy_path(path))) as base:
         return base.name

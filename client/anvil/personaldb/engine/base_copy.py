@@ -16,34 +16,34 @@ from typing import Any, Final
 
 import apsw
 
-from anvil.personaldb.engine.conflicts import Conflict, add_conflicts, read_conflict
+from anvil.personaldb.engine.conflicts import MergeConflict, add_conflicts, read_conflict
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.merging.constraints import complete_new_file
-from anvil.personaldb.engine.merging.resurrected_rows import Place, changed_in
-from anvil.personaldb.engine.remote import Head, Received
-from anvil.personaldb.format.changesets import Tables, apply_agreed, in_transaction, opened
+from anvil.personaldb.engine.merging.resurrected_rows import RowRef, changed_in
+from anvil.personaldb.engine.remote import ReceivedEntry, RemoteHead
+from anvil.personaldb.format.changesets import Tables, apply_accepted, in_transaction, open_database
 from anvil.personaldb.format.conversion import apply_or_skip
-from anvil.personaldb.format.entries import GENESIS, Kind, read_statement, sha256
+from anvil.personaldb.format.entries import GENESIS, EntryKind, read_statement, sha256
 from anvil.personaldb.format.migration import read_migration
 from anvil.personaldb.format.schema import (
-    Schema,
+    SqliteSchema,
     make_schema,
-    read_document,
+    parse_schema_document,
     read_snapshot_schema,
     tables_of,
     write_snapshot_schema,
 )
-from anvil.personaldb.format.sequences import raise_sequences, read_sequences
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.sequences import advance_sequences, read_sequences
+from anvil.personaldb.format.values import quote_identifier
 
 FORMAT: Final = 1
 SUFFIX: Final = "-anvil"
-_FORMER_SENT: Final = 100
+_MAX_EARLIER_SUBMISSIONS: Final = 100
 """The maximum number of earlier unacknowledged submissions that are recorded."""
-DAMAGE: Final = (apsw.Error, AttributeError, KeyError, TypeError, ValueError)
+CORRUPTION_ERRORS: Final = (apsw.Error, AttributeError, KeyError, TypeError, ValueError)
 """The exceptions that reading a corrupt base copy can raise. Any value may be missing, mistyped or invalid UTF-8."""
 
-_OWN_TABLES: Final = """
+_INTERNAL_TABLES: Final = """
     CREATE TABLE _anvil_state (name TEXT PRIMARY KEY, value) WITHOUT ROWID;
     CREATE TABLE _anvil_key (
         name TEXT PRIMARY KEY, public_key BLOB NOT NULL, is_revoked INTEGER NOT NULL
@@ -61,7 +61,7 @@ class BaseCopy:
         """Open a base copy. Raises `SyncError` if the file is unreadable or has an unknown format."""
         self.path = path
         try:
-            self.database = opened(path)
+            self.database = open_database(path)
             state = dict(list(self.database.execute("SELECT name, value FROM _anvil_state")))
             if (found := state["format"]) != FORMAT:
                 raise SyncError(f"{path} has the format {found}, this version knows {FORMAT}: update Anvil")
@@ -69,7 +69,7 @@ class BaseCopy:
             """The name of the group, as `BUCKET/GROUP`."""
             self.group: str = state["group"]
             self.tables: Tables = tables_of(self.database)
-        except DAMAGE as error:
+        except CORRUPTION_ERRORS as error:
             raise SyncError(f"{path} cannot be read ({error}): remove it, and sync into a new file") from error
 
     def close(self) -> None:
@@ -83,9 +83,9 @@ class BaseCopy:
         self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?)", (name, value))
 
     @cached_property
-    def schema(self) -> Schema:
+    def schema(self) -> SqliteSchema:
         ((document,),) = list(self.database.execute("SELECT value FROM _anvil_state WHERE name = 'schema'"))
-        return read_document(document)
+        return parse_schema_document(document)
 
     @cached_property
     def head(self) -> tuple[int, str]:
@@ -104,11 +104,11 @@ class BaseCopy:
     def revoked(self) -> frozenset[str]:
         return frozenset(name for (name,) in self.database.execute("SELECT name FROM _anvil_key WHERE is_revoked"))
 
-    def remember_keys(self, head: Head) -> None:
+    def store_keys(self, head: RemoteHead) -> None:
         if head.keys.keys() != self.keys.keys() or head.revoked != self.revoked:
             rows = [(name, key, name in head.revoked) for name, key in head.keys.items()]
             self.database.executemany("INSERT OR REPLACE INTO _anvil_key VALUES (?, ?, ?)", rows)
-            self._forget("keys")
+            self._invalidate("keys")
 
     @cached_property
     def send_tag(self) -> str:
@@ -121,13 +121,19 @@ class BaseCopy:
         A request that seemed lost may arrive after later ones.
         """
         state = self._sent()
-        return state.get("sent_number") == number and payload_hash in (state["sent_hash"], *_former(state))
+        return state.get("sent_number") == number and payload_hash in (state["sent_hash"], *_earlier_hashes(state))
 
-    def remember_sent(self, number: int, payload_hash: str) -> None:
+    def record_sent(self, number: int, payload_hash: str) -> None:
         """Record a submission until the next append, after which no request for this entry number can succeed."""
         state = self._sent()
-        former = [each for each in (state.get("sent_hash"), *_former(state)) if each not in (None, payload_hash)]
-        values = {"sent_number": number, "sent_hash": payload_hash, "sent_former": json.dumps(former[:_FORMER_SENT])}
+        former = [
+            each for each in (state.get("sent_hash"), *_earlier_hashes(state)) if each not in (None, payload_hash)
+        ]
+        values = {
+            "sent_number": number,
+            "sent_hash": payload_hash,
+            "sent_former": json.dumps(former[:_MAX_EARLIER_SUBMISSIONS]),
+        }
         rows = [part for row in (*values.items(), ("send_tag", self.send_tag)) for part in row]
         self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?), (?, ?), (?, ?), (?, ?)", rows)
 
@@ -143,25 +149,25 @@ class BaseCopy:
         found = dict(list(self.database.execute("SELECT name, value FROM _anvil_state WHERE name LIKE 'live%'")))
         return found.get("live_entry", 0), found.get("live_pages", b"")
 
-    def remember_live_pages(self, pages: bytes) -> None:
+    def record_live_pages(self, pages: bytes) -> None:
         """Record that the live file, which has these page digests, now equals the base copy."""
         number, _ = self.head
         if (number, pages) != self.live_pages:
             rows = ("live_entry", number, "live_pages", pages, "send_tag", None)
             self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES (?, ?), (?, ?), (?, ?)", rows)
-            self._forget("live_pages")
+            self._invalidate("live_pages")
 
     @property
-    def brought_back(self) -> set[Place]:
+    def brought_back(self) -> set[RowRef]:
         """The rows that other devices have deleted, but that were changed locally and must still be sent again."""
-        return self._brought_back(only_renumbered=False)
+        return self._resurrected_rows(only_renumbered=False)
 
     @property
-    def displaced(self) -> set[Place]:
+    def displaced(self) -> set[RowRef]:
         """The rows of `brought_back` that have a new number, because the group has reused theirs."""
-        return self._brought_back(only_renumbered=True)
+        return self._resurrected_rows(only_renumbered=True)
 
-    def _brought_back(self, *, only_renumbered: bool) -> set[Place]:
+    def _resurrected_rows(self, *, only_renumbered: bool) -> set[RowRef]:
         last, _ = self.live_pages
         query = "SELECT document FROM _anvil_conflict WHERE entry > ?"
         found = (read_conflict(document) for (document,) in self.database.execute(query, (last,)))
@@ -170,16 +176,16 @@ class BaseCopy:
         wanted = (one for one in found if one.brought_back and (one.new_key or not only_renumbered))
         return {(names.get(one.table, one.table), one.new_key or one.key) for one in wanted}
 
-    def changed_since_equal(self) -> set[Place]:
+    def changed_since_equal(self) -> set[RowRef]:
         """Return the rows that entries have changed since the live file last equaled the base copy."""
         query = "SELECT payload FROM _anvil_entry WHERE number > ? AND kind = 'changeset'"
         return changed_in(payload for (payload,) in self.database.execute(query, (self.live_pages[0],)))
 
-    def entries(self, after: int = 0) -> Iterator[tuple[int, Received]]:
+    def entries(self, after: int = 0) -> Iterator[tuple[int, ReceivedEntry]]:
         for number, *entry in self.database.execute(
             "SELECT number, statement, signature, payload FROM _anvil_entry WHERE number > ? ORDER BY number", (after,)
         ):
-            yield number, Received(*entry)
+            yield number, ReceivedEntry(*entry)
 
     def payload(self, number: int) -> bytes:
         """Return the payload of an entry, or nothing if this device does not have it."""
@@ -197,7 +203,7 @@ class BaseCopy:
         )
         return count, size
 
-    def remember_snapshot_tried(self) -> None:
+    def record_snapshot_attempt(self) -> None:
         """Record a snapshot attempt, so that a rejected snapshot is not retried on every sync."""
         self.database.execute("INSERT OR REPLACE INTO _anvil_state VALUES ('snapshot_tried', ?)", (self.head[0],))
 
@@ -206,15 +212,15 @@ class BaseCopy:
         ((entries,),) = list(self.database.execute("SELECT coalesce(sum(length(payload)), 0) FROM _anvil_entry"))
         return int(self.database.pragma("page_count")) * int(self.database.pragma("page_size")) - int(entries)
 
-    def append(self, entries: Sequence[Received], conflicts: Sequence[Conflict] = ()) -> None:
+    def append(self, entries: Sequence[ReceivedEntry], conflicts: Sequence[MergeConflict] = ()) -> None:
         """Store entries and their conflicts, and apply the entries to the rows, in one transaction."""
 
         def work() -> None:
             for entry in entries:
                 statement = read_statement(entry.statement)
-                if statement.kind is Kind.CHANGESET:
-                    apply_agreed(self.database, self.tables, entry.payload)
-                elif statement.kind is Kind.SCHEMA:
+                if statement.kind is EntryKind.CHANGESET:
+                    apply_accepted(self.database, self.tables, entry.payload)
+                elif statement.kind is EntryKind.SCHEMA:
                     self._migrate(statement.index, entry.payload)
                 add_entry(self.database, entry)
                 if conflicts and entry is entries[-1]:
@@ -224,10 +230,10 @@ class BaseCopy:
         try:
             in_transaction(self.database, work)
         except BaseException:
-            self._forget("schema")
+            self._invalidate("schema")
             raise
         finally:
-            self._forget("head")
+            self._invalidate("head")
 
     @property
     def skipped_entry(self) -> int | None:
@@ -241,43 +247,43 @@ class BaseCopy:
         if schema is not None:
             self.database.execute("UPDATE _anvil_state SET value = ? WHERE name = 'schema'", (schema.document(),))
             self.tables = tables_of(self.database)
-            self._forget("schema")
+            self._invalidate("schema")
 
-    def _forget(self, name: str) -> None:
+    def _invalidate(self, name: str) -> None:
         """Invalidate a cached property."""
         vars(self).pop(name, None)
 
 
-def _former(state: Mapping[str, Any]) -> list[str]:
+def _earlier_hashes(state: Mapping[str, Any]) -> list[str]:
     return list(json.loads(state.get("sent_former", "[]")))
 
 
-def beside(path: Path) -> Path:
+def base_copy_path(path: Path) -> Path:
     return path.with_name(path.name + SUFFIX)
 
 
-def add_entry(database: apsw.Connection, entry: Received) -> None:
+def add_entry(database: apsw.Connection, entry: ReceivedEntry) -> None:
     statement = read_statement(entry.statement)
     row = (statement.index, statement.kind.value, entry.statement, entry.signature, entry.payload)
     database.execute("INSERT INTO _anvil_entry VALUES (?, ?, ?, ?, ?)", row)
 
 
-def make_base_copy(path: Path, name: str, group: str, first: Received) -> None:
+def make_base_copy(path: Path, name: str, group: str, first: ReceivedEntry) -> None:
     """Create a base copy atomically from a schema entry or a snapshot.
 
     A schema yields a copy without rows or entries. A snapshot is stored as the copy's first entry.
     """
-    is_snapshot = read_statement(first.statement).kind is Kind.SNAPSHOT
+    is_snapshot = read_statement(first.statement).kind is EntryKind.SNAPSHOT
 
     def fill(database: apsw.Connection) -> None:
         if is_snapshot:
             schema = read_snapshot_schema(database)
         else:
-            schema = read_document(first.payload)
+            schema = parse_schema_document(first.payload)
             make_schema(database, schema, ("table",))
             tables = tables_of(database)
-            raise_sequences(database, {name: number for name, number in schema.sequences if name in tables})
-        database.execute(_OWN_TABLES)
+            advance_sequences(database, {name: number for name, number in schema.sequences if name in tables})
+        database.execute(_INTERNAL_TABLES)
         values = {"format": FORMAT, "name": name, "group": group, "schema": schema.document()}
         database.executemany("INSERT INTO _anvil_state VALUES (?, ?)", list(values.items()))
         if is_snapshot:
@@ -315,9 +321,12 @@ def copy_rows(database: apsw.Connection, agreed: BaseCopy) -> None:
     database.execute("ATTACH ? AS agreed", (str(agreed.path.absolute()),))
     database.execute("BEGIN")
     for name, table in agreed.tables.items():
-        columns = ", ".join(map(name_of, table.columns))
-        database.execute(f"INSERT INTO main.{name_of(name)} ({columns}) SELECT {columns} FROM agreed.{name_of(name)}")
-    raise_sequences(database, read_sequences(database, "agreed"))
+        columns = ", ".join(map(quote_identifier, table.columns))
+        database.execute(
+            f"INSERT INTO main.{quote_identifier(name)} ({columns}) SELECT {columns} FROM "
+            f"agreed.{quote_identifier(name)}"
+        )
+    advance_sequences(database, read_sequences(database, "agreed"))
     database.execute("COMMIT")
     database.execute("DETACH agreed")
 
@@ -337,17 +346,17 @@ def make_file(path: Path, fill: Callable[[apsw.Connection], None], *, replaces: 
             fill(database)
         finally:
             database.close()
-        make_durable(temporary)
+        fsync_path(temporary)
         if replaces:
             temporary.replace(path)
         else:
             os.link(temporary, path)
     finally:
         temporary.unlink(missing_ok=True)
-    make_durable(path.absolute().parent)
+    fsync_path(path.absolute().parent)
 
 
-def make_durable(path: Path) -> None:
+def fsync_path(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)

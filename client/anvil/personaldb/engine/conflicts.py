@@ -16,13 +16,13 @@ from typing import Any, Final
 
 import apsw
 
-from anvil.personaldb.format.schema import Table
+from anvil.personaldb.format.schema import SqliteTable
 from anvil.personaldb.format.values import RawText, Row
 
 _FORMAT: Final = 2
 
 
-class Policy(enum.StrEnum):
+class ConflictPolicy(enum.StrEnum):
     """The side whose value wins when both sides changed the same column of a row."""
 
     MINE = "mine"
@@ -30,7 +30,7 @@ class Policy(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Conflict:
+class MergeConflict:
     table: str
     key: Row
     what: str
@@ -43,18 +43,18 @@ class Conflict:
     new_key: Row | None = None
 
 
-def dropped_row(name: str, table: Table, row: Row, what: str) -> Conflict:
+def dropped_row(name: str, table: SqliteTable, row: Row, what: str) -> MergeConflict:
     """Return a conflict that records a whole discarded row."""
-    return Conflict(name, table.key_of(row), what, dropped=dict(zip(table.columns, row, strict=True)))
+    return MergeConflict(name, table.key_of(row), what, dropped=dict(zip(table.columns, row, strict=True)))
 
 
-def add_conflicts(base: apsw.Connection, entry: int, conflicts: Iterable[Conflict]) -> None:
+def add_conflicts(base: apsw.Connection, entry: int, conflicts: Iterable[MergeConflict]) -> None:
     """Append conflicts to the list in the base copy, in the caller's transaction."""
     rows = ((entry, write_conflict(conflict)) for conflict in conflicts)
     base.executemany("INSERT INTO _anvil_conflict (entry, document) VALUES (?, ?)", rows)
 
 
-def write_conflict(conflict: Conflict) -> str:
+def write_conflict(conflict: MergeConflict) -> str:
     return json.dumps(
         {
             "format": _FORMAT,
@@ -70,10 +70,10 @@ def write_conflict(conflict: Conflict) -> str:
     )
 
 
-def read_conflict(document: str) -> Conflict:
+def read_conflict(document: str) -> MergeConflict:
     fields = json.loads(document)
     decode = _decode if "format" in fields else _decode_unversioned
-    return Conflict(
+    return MergeConflict(
         fields["table"],
         decode(fields["key"]),
         fields["what"],
@@ -115,7 +115,7 @@ def _decode_unversioned(value: Any) -> Any:
     return tuple(value) if isinstance(value, list) else value
 
 
-def conflict_fields(conflict: Conflict) -> dict[str, Any]:
+def conflict_fields(conflict: MergeConflict) -> dict[str, Any]:
     """Return a conflict as programs receive it in JSON.
 
     Blobs are hexadecimal there and look like text, so `dropped_sql` repeats what was dropped as exact SQL literals.
@@ -123,19 +123,19 @@ def conflict_fields(conflict: Conflict) -> dict[str, Any]:
     has_dropped = bool(conflict.column) or conflict.dropped is not None
     return {
         "table": conflict.table,
-        "key": [_plain(value) for value in conflict.key],
+        "key": [_to_json(value) for value in conflict.key],
         "column": conflict.column or None,
         "what": conflict.what,
-        "kept": _plain(conflict.kept),
-        "dropped": _plain(conflict.dropped),
+        "kept": _to_json(conflict.kept),
+        "dropped": _to_json(conflict.dropped),
         "dropped_sql": _literal(conflict.dropped) if has_dropped else None,
-        "new_key": None if conflict.new_key is None else [_plain(value) for value in conflict.new_key],
+        "new_key": None if conflict.new_key is None else [_to_json(value) for value in conflict.new_key],
     }
 
 
-def _plain(value: Any) -> Any:
+def _to_json(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _plain(item) for name, item in value.items()}
+        return {name: _to_json(item) for name, item in value.items()}
     if isinstance(value, RawText):
         return str(value)
     return value.hex() if isinstance(value, bytes) else value

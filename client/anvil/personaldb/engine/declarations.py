@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from anvil.personaldb.engine.errors import SyncError
-from anvil.personaldb.format.layout import Layout, layout_of
-from anvil.personaldb.format.schema import Schema
+from anvil.personaldb.format.layout import SchemaLayout, layout_of
+from anvil.personaldb.format.schema import SqliteSchema
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,13 +36,13 @@ class Declarations:
     confirmed: Sequence[str] = ()
     """The `effect` of each `ConfirmationNeededError` that the user has accepted."""
 
-    def with_references(self, schema: Schema) -> Schema:
+    def with_references(self, schema: SqliteSchema) -> SqliteSchema:
         """Return the schema with the declared references whose names it has."""
         found = (_reference(text, layout_of(schema)) for text in self.references)
         parents = {(name, column): parent for name, column, parent in (*schema.references, *filter(None, found))}
         return replace(schema, references=tuple(sorted((*name, parent) for name, parent in parents.items())))
 
-    def check_references(self, schema: Schema) -> None:
+    def check_references(self, schema: SqliteSchema) -> None:
         """Raise `SyncError` for a declared reference that is impossible in this schema."""
         for text in self.references:
             layout = layout_of(schema)
@@ -56,7 +56,7 @@ class Declarations:
                 problem = "the column has a foreign key, which needs no declaration"
             else:
                 continue
-            raise SyncError(f"{flag('--reference', text)}: {problem}")
+            raise SyncError(f"{format_flag('--reference', text)}: {problem}")
 
     def _check_tables(self, tables: Collection[str]) -> None:
         """Raise `SyncError` unless the declarations about rows name some of these tables, each in one way."""
@@ -64,12 +64,12 @@ class Declarations:
             for name in names:
                 if name not in tables:
                     raise SyncError(
-                        f"{flag(option, name)}: name one of the tables {', '.join(tables)}. Nothing was sent"
+                        f"{format_flag(option, name)}: name one of the tables {', '.join(tables)}. Nothing was sent"
                     )
                 if name in self.same_rows and name in self.distinct_rows:
                     raise SyncError(f"{name} has both --same-rows and --distinct-rows: give only one. Nothing was sent")
 
-    def without_renames_between(self, old: Schema, new: Schema) -> Declarations:
+    def without_renames_between(self, old: SqliteSchema, new: SqliteSchema) -> Declarations:
         """Leave out the renames that the group has just made. A second swap of two names would undo the first."""
         made = {
             f"{table}.{former}={column}" if column else f"{former}={table}"
@@ -82,7 +82,7 @@ class Declarations:
         start = f"{table}.{column}="
         return next((text.removeprefix(start) for text in self.fills if text.startswith(start)), None)
 
-    def check_names(self, schemas: Sequence[Schema]) -> None:
+    def check_names(self, schemas: Sequence[SqliteSchema]) -> None:
         """Raise `SyncError` for a declaration with a name that none of these schemas has."""
         layouts = [layout_of(schema) for schema in schemas]
         names = {name for layout in layouts for name in _names(layout)}
@@ -104,17 +104,18 @@ class Declarations:
         ]
         if unknown:
             raise SyncError(
-                f"{flag(*unknown[0])} does not name tables or columns of this file or its group: correct it, or leave "
+                f"{format_flag(*unknown[0])} does not name tables or columns of this file or its group: "
+                "correct it, or leave "
                 "it out. Nothing was sent"
             )
 
 
-def flag(name: str, value: str) -> str:
+def format_flag(name: str, value: str) -> str:
     """Return a command-line flag that can be pasted into a shell."""
     return f"{name}{'=' if value.startswith('-') else ' '}{shlex.quote(value)}"
 
 
-def _reference(text: str, layout: Layout) -> tuple[str, str, str] | None:
+def _reference(text: str, layout: SchemaLayout) -> tuple[str, str, str] | None:
     for name, table in layout.items():
         for column in table.columns:
             parent = text.removeprefix(f"{name}.{column}=")
@@ -123,7 +124,7 @@ def _reference(text: str, layout: Layout) -> tuple[str, str, str] | None:
     return None
 
 
-def _names(layout: Layout) -> Iterator[str]:
+def _names(layout: SchemaLayout) -> Iterator[str]:
     for name, table in layout.items():
         yield name
         yield from (f"{name}.{column}" for column in table.columns)
@@ -131,4 +132,4 @@ def _names(layout: Layout) -> Iterator[str]:
 
 def _equal_signs(text: str) -> list[int]:
     """Return the position of every `=`. Names may contain the character, so any of them can be the separator."""
-    return [place for place, character in enumerate(text) if character == "="]
+    return [index for index, character in enumerate(text) if character == "="]

@@ -19,7 +19,7 @@ from anvil.personaldb.format.conversion import lineage_of
 from anvil.personaldb.format.layout import layout_of
 from anvil.personaldb.format.migration import Migration
 from anvil.personaldb.format.sequences import read_sequences
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.values import quote_identifier
 
 _MIN_ROWS_OF_FILE: Final = 10
 _MIN_ROWS_OF_TABLE: Final = 100
@@ -28,14 +28,14 @@ _CHANGE_COUNTER: Final = slice(24, 28)
 """The position of the change counter in the header of a SQLite file."""
 
 
-class _Age(NamedTuple):
+class _FileCounters(NamedTuple):
     """Counters that SQLite only increases. In WAL mode it does not count every commit."""
 
     commits: int
     schema_changes: int
     sequences: dict[str, int]
 
-    def is_before(self, other: _Age) -> bool:
+    def is_before(self, other: _FileCounters) -> bool:
         if self.commits < other.commits or self.schema_changes < other.schema_changes:
             return True
         # Rebuilding a table resets its sequence.
@@ -44,33 +44,33 @@ class _Age(NamedTuple):
         )
 
 
-def check_changes(path: Path, agreed: BaseCopy, changes: bytes) -> None:
+def check_changes(path: Path, base_copy: BaseCopy, changes: bytes) -> None:
     """Raise `ConfirmationNeededError` if a changeset deletes most rows of the file or of a large table."""
-    _check_counts(path, agreed, _count(changes, "DELETE"), ())
+    _check_counts(path, base_copy, _count(changes, "DELETE"), ())
 
 
-def check_migration(path: Path, agreed: BaseCopy, migration: Migration, declared_drops: Collection[str]) -> None:
+def check_migration(path: Path, base_copy: BaseCopy, migration: Migration, declared_drops: Collection[str]) -> None:
     """Raise `ConfirmationNeededError` if a migration deletes most rows of the file or of a large table.
 
     The rows of dropped tables count towards the file's total, unless the user has declared the drop.
     """
-    sources = {name: source.table for name, source in lineage_of(agreed.schema, migration).items()}
+    sources = {name: source.table for name, source in lineage_of(base_copy.schema, migration).items()}
     deleted = Counter({sources[name]: count for name, count in _count(migration.changes, "DELETE").items()})
-    dropped = agreed.tables.keys() - {*sources.values(), *layout_of(migration.schema), *declared_drops}
-    _check_counts(path, agreed, deleted, dropped)
+    dropped = base_copy.tables.keys() - {*sources.values(), *layout_of(migration.schema), *declared_drops}
+    _check_counts(path, base_copy, deleted, dropped)
 
 
-def check_age(path: Path, agreed: BaseCopy) -> None:
+def check_age(path: Path, base_copy: BaseCopy) -> None:
     """Raise `ConfirmationNeededError` if the file is older than at the last sync, and would undo changes."""
-    known = agreed.state(_STATE)
-    if known is None or not _age(path).is_before(_Age(*json.loads(known))):
+    known = base_copy.state(_STATE)
+    if known is None or not _read_counters(path).is_before(_FileCounters(*json.loads(known))):
         return
-    with closing(open_live(path, agreed.path)) as live:
-        found = find_changes(live, agreed)
+    with closing(open_live(path, base_copy.path)) as live:
+        found = find_changes(live, base_copy)
     if not found.schema.statements:
         return  # An empty file is rejected elsewhere, even with a confirmation.
     deleted, changed = (_count(found.changes, operation).total() for operation in ("DELETE", "UPDATE"))
-    if deleted or changed or found.schema != agreed.schema:
+    if deleted or changed or found.schema != base_copy.schema:
         effect = (
             f"delete {deleted:,} and change {changed:,} of the rows" if deleted or changed else "replace the schema"
         )
@@ -79,29 +79,32 @@ def check_age(path: Path, agreed: BaseCopy) -> None:
         )
 
 
-def remember_age(path: Path, agreed: BaseCopy) -> None:
+def record_age(path: Path, base_copy: BaseCopy) -> None:
     """Record the state for `check_age`, or clear it if the file does not exist."""
-    age = json.dumps(_age(path)) if path.exists() else None
-    if age != agreed.state(_STATE):
-        agreed.set_state(_STATE, age)
+    age = json.dumps(_read_counters(path)) if path.exists() else None
+    if age != base_copy.state(_STATE):
+        base_copy.set_state(_STATE, age)
 
 
-def _age(path: Path) -> _Age:
+def _read_counters(path: Path) -> _FileCounters:
     with closing(open_live(path)) as live:
         live.execute("BEGIN")
         sequences = read_sequences(live)
         _, header = live.read("main", 0, 0, _CHANGE_COUNTER.stop)
-        return _Age(int.from_bytes(header[_CHANGE_COUNTER]), live.pragma("schema_version"), sequences)
+        return _FileCounters(int.from_bytes(header[_CHANGE_COUNTER]), live.pragma("schema_version"), sequences)
 
 
 def _count(changes: bytes, operation: str) -> Counter[str]:
     return Counter(change.name for change in apsw.Changeset.iter(changes) if change.op == operation)
 
 
-def _check_counts(path: Path, agreed: BaseCopy, deleted: Counter[str], dropped: Collection[str]) -> None:
+def _check_counts(path: Path, base_copy: BaseCopy, deleted: Counter[str], dropped: Collection[str]) -> None:
     if deleted.total() < _MIN_ROWS_OF_FILE and not dropped:
         return
-    rows = {name: agreed.database.execute(f"SELECT count(*) FROM {name_of(name)}").get for name in agreed.tables}
+    rows = {
+        name: base_copy.database.execute(f"SELECT count(*) FROM {quote_identifier(name)}").get
+        for name in base_copy.tables
+    }
     is_most_of_table = any(count >= _MIN_ROWS_OF_TABLE and 2 * count > rows[name] for name, count in deleted.items())
     lost = deleted + Counter({name: rows[name] for name in dropped})
     if is_most_of_table or (lost.total() >= _MIN_ROWS_OF_FILE and 2 * lost.total() > sum(rows.values())):

@@ -9,20 +9,20 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.base_copy import BaseCopy, base_copy_path
 from anvil.personaldb.format.changesets import changes_in
-from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.entries import EntryKind, read_statement
 
 
 def read_log(path: Path, limit: int) -> Iterator[dict[str, Any]]:
     """Yield the last `limit` entries, oldest first, as programs receive them in JSON."""
-    with closing(BaseCopy(beside(path))) as base:
+    with closing(BaseCopy(base_copy_path(path))) as base:
         last = base.head[0]
         for number, entry in base.entries():
             if number <= last - limit:
                 continue
             statement = read_statement(entry.statement)
-            changes = changes_in(entry.payload) if statement.kind is Kind.CHANGESET else ()
+            changes = changes_in(entry.payload) if statement.kind is EntryKind.CHANGESET else ()
             yield {
                 "index": number,
                 "time": datetime.fromtimestamp(statement.time / 1e6, UTC).isoformat(),

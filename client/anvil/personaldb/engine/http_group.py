@@ -10,63 +10,63 @@ from http.client import HTTPResponse
 from typing import Any, Final
 
 from anvil.personaldb.engine.errors import AccessError, DamagedPayloadError, GroupExistsError, SyncError
-from anvil.personaldb.engine.remote import Group, Head, Received
+from anvil.personaldb.engine.remote import ReceivedEntry, RemoteGroup, RemoteHead
 from anvil.personaldb.format.entries import (
     MAX_INLINE_BYTES,
     MAX_PAYLOAD_BYTES,
-    Kind,
-    Statement,
+    EntryKind,
+    EntryStatement,
     object_name,
     read_statement,
     sha256,
 )
-from anvil.s3.connection import Connection, Reply
-from anvil.s3.errors import CommandFailed, Refused, RefusedAlways
+from anvil.s3.connection import BufferedResponse, S3Connection
+from anvil.s3.errors import CommandFailed, FatalResponseError, S3ResponseError
 
-_MOVED: Final = "PreconditionFailed"
+_HEAD_MOVED: Final = "PreconditionFailed"
 _EXISTS: Final = "OperationAborted"
 _UNREADABLE: Final = ("NoSuchKey", "InvalidObjectState", "InvalidRequest")
 """The error codes for an object that is missing, archived, or encrypted with a customer's key."""
-_BYTES_AT_ONCE: Final = 64 << 20
+_BATCH_BYTES: Final = 64 << 20
 """The total payload size after which a batch of entries ends."""
-_BEYOND_ANY: Final = 10**17
+_PAST_LAST_INDEX: Final = 10**17
 
 
-class _RefusedError(SyncError):
-    def __init__(self, refusal: Refused) -> None:
+class _RequestError(SyncError):
+    def __init__(self, refusal: S3ResponseError) -> None:
         super().__init__(str(refusal))
         self.code = refusal.code
 
 
-class HttpGroup(Group):
-    def __init__(self, connection: Connection, name: str) -> None:
+class HttpGroup(RemoteGroup):
+    def __init__(self, connection: S3Connection, name: str) -> None:
         """Access the group `name`, given as `BUCKET/GROUP`, over `connection`."""
         self._connection = connection
         self.name = name
 
-    def create(self, schema: bytes) -> Head:
+    def create(self, schema: bytes) -> RemoteHead:
         try:
-            return _head(json.loads(self._ask("PUT", f"/{self.name}", {"personaldb": ""}, body=schema).body))
-        except _RefusedError as refusal:
+            return _parse_head(json.loads(self._ask("PUT", f"/{self.name}", {"personaldb": ""}, body=schema).body))
+        except _RequestError as refusal:
             if refusal.code == _EXISTS:
                 raise GroupExistsError(str(refusal)) from refusal
             raise
 
-    def head(self) -> Head:
-        return self.entries(_BEYOND_ANY)[0]
+    def head(self) -> RemoteHead:
+        return self.entries(_PAST_LAST_INDEX)[0]
 
-    def entries(self, after: int) -> tuple[Head, list[Received]]:
+    def entries(self, after: int) -> tuple[RemoteHead, list[ReceivedEntry]]:
         """Return the head and a batch of the entries that follow. The batch is empty beyond the head."""
-        answer = self._page(after)
-        head, found, size = _head(json.loads(answer.readline())), [], 0
-        for entry in self._entries(answer):
+        response = self._page(after)
+        head, found, size = _parse_head(json.loads(response.readline())), [], 0
+        for entry in self._entries(response):
             found.append(entry)
             size += len(entry.payload)
-            if size > _BYTES_AT_ONCE:
+            if size > _BATCH_BYTES:
                 break
         return head, found
 
-    def submit(self, index: int, previous: str, kind: Kind, payload: bytes) -> Received | None:
+    def submit(self, index: int, previous: str, kind: EntryKind, payload: bytes) -> ReceivedEntry | None:
         """Append an entry. Return None if another device appended one first."""
         query = {"personaldb": "", "index": str(index), "previous": previous, "kind": kind.value}
         body = payload
@@ -75,73 +75,73 @@ class HttpGroup(Group):
                 f"a row has {len(payload)} bytes, and at most {MAX_PAYLOAD_BYTES} can be sent at once: keep large "
                 "files as objects, and their keys in the table"
             )
-        if len(payload) > MAX_INLINE_BYTES or kind is Kind.SNAPSHOT:
+        if len(payload) > MAX_INLINE_BYTES or kind is EntryKind.SNAPSHOT:
             query["sha256"], body = sha256(payload), b""
             self.upload(kind, payload)
         try:
-            answer = json.loads(self._ask("POST", f"/{self.name}", query, body=body).body)
-        except _RefusedError as refusal:
-            if refusal.code == _MOVED:
+            response = json.loads(self._ask("POST", f"/{self.name}", query, body=body).body)
+        except _RequestError as refusal:
+            if refusal.code == _HEAD_MOVED:
                 return None
             raise
-        return Received(answer["statement"], base64.b64decode(answer["signature"]), payload)
+        return ReceivedEntry(response["statement"], base64.b64decode(response["signature"]), payload)
 
-    def upload(self, kind: Kind, payload: bytes) -> None:
+    def upload(self, kind: EntryKind, payload: bytes) -> None:
         """Store a payload as an object. The checksum proves to the node that it may replace a damaged one."""
         digest = sha256(payload)
         headers = {"x-amz-checksum-sha256": base64.b64encode(bytes.fromhex(digest)).decode()}
         self._ask("PUT", f"/{self.name}/{object_name(kind, digest)}", headers=headers, body=payload)
 
-    def object_statements(self) -> Iterator[Statement]:
+    def object_statements(self) -> Iterator[EntryStatement]:
         """Yield the statements of all entries whose payload is an object."""
         after, last = 0, self.head().index
         while after < last:
-            answer = self._page(after)
-            last = min(last, _head(json.loads(answer.readline())).index)
-            while line := answer.readline():
+            response = self._page(after)
+            last = min(last, _parse_head(json.loads(response.readline())).index)
+            while line := response.readline():
                 entry, after = json.loads(line), after + 1
                 if entry["bytes"] is None:
                     yield read_statement(entry["statement"])
                 else:
-                    answer.seek(entry["bytes"], io.SEEK_CUR)
+                    response.seek(entry["bytes"], io.SEEK_CUR)
 
     def projections(self, definition: bytes | None = None) -> dict[str, Any]:
         """Return the projections and the entry that they have reached. A `definition` replaces them first."""
         method = "GET" if definition is None else "PUT"
-        answer = self._ask(method, f"/{self.name}", {"personaldb-projections": ""}, body=definition or b"")
-        return dict(json.loads(answer.body))
+        response = self._ask(method, f"/{self.name}", {"personaldb-projections": ""}, body=definition or b"")
+        return dict(json.loads(response.body))
 
-    def _ask(self, method: str, path: str, query: Mapping[str, str] | None = None, **options: Any) -> Reply:
+    def _ask(self, method: str, path: str, query: Mapping[str, str] | None = None, **options: Any) -> BufferedResponse:
         try:
             return self._connection.ask(method, path, query, **options)
-        except RefusedAlways as error:
+        except FatalResponseError as error:
             raise AccessError(str(error)) from error
-        except Refused as error:
-            raise _RefusedError(error) from error
+        except S3ResponseError as error:
+            raise _RequestError(error) from error
         except CommandFailed as error:
             raise SyncError(str(error)) from error
 
     def _page(self, after: int) -> io.BytesIO:
         try:
             return io.BytesIO(self._ask("GET", f"/{self.name}", {"personaldb": "", "after": str(after)}).body)
-        except _RefusedError as refusal:
+        except _RequestError as refusal:
             if refusal.code != "NoSuchKey":
                 raise
             raise SyncError(
                 f"NoSuchKey: there is no group {self.name}. Check the name, or run `anvil personaldb create`"
             ) from refusal
 
-    def _entries(self, answer: io.BytesIO) -> Iterator[Received]:
-        while line := answer.readline():
-            told = json.loads(line)
-            if told["bytes"] is None:
-                statement = read_statement(told["statement"])
-                payload = b"" if statement.kind is Kind.SNAPSHOT else self.payload(statement)
+    def _entries(self, response: io.BytesIO) -> Iterator[ReceivedEntry]:
+        while line := response.readline():
+            document = json.loads(line)
+            if document["bytes"] is None:
+                statement = read_statement(document["statement"])
+                payload = b"" if statement.kind is EntryKind.SNAPSHOT else self.payload(statement)
             else:
-                payload = answer.read(told["bytes"])
-            yield Received(told["statement"], base64.b64decode(told["signature"]), payload)
+                payload = response.read(document["bytes"])
+            yield ReceivedEntry(document["statement"], base64.b64decode(document["signature"]), payload)
 
-    def payload(self, statement: Statement) -> bytes:
+    def payload(self, statement: EntryStatement) -> bytes:
         """Download the object of an entry. Raises `DamagedPayloadError`."""
         body = b""
 
@@ -152,7 +152,7 @@ class HttpGroup(Group):
         path = f"{self.name}/{object_name(statement.kind, statement.payload_hash)}"
         try:
             self._ask("GET", f"/{path}", receive=receive)
-        except _RefusedError as refusal:
+        except _RequestError as refusal:
             if refusal.code not in _UNREADABLE:
                 raise
             problem = f"cannot be read ({refusal.code})"
@@ -166,6 +166,13 @@ class HttpGroup(Group):
         )
 
 
-def _head(told: dict[str, Any]) -> Head:
-    keys = {name: base64.b64decode(key) for name, key in told["keys"].items()}
-    return Head(told["group"], told["index"], told["hash"], keys, frozenset(told["revoked"]), told["snapshot"])
+def _parse_head(document: dict[str, Any]) -> RemoteHead:
+    keys = {name: base64.b64decode(key) for name, key in document["keys"].items()}
+    return RemoteHead(
+        document["group"],
+        document["index"],
+        document["hash"],
+        keys,
+        frozenset(document["revoked"]),
+        document["snapshot"],
+    )

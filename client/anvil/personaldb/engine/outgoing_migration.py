@@ -14,20 +14,20 @@ from anvil.personaldb.engine.base_copy import BaseCopy, copy_rows
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.local_changes import require_keys
-from anvil.personaldb.engine.merging.resurrected_rows import flagged, renamed_places
+from anvil.personaldb.engine.merging.resurrected_rows import flag_resurrected, renamed_row_refs
 from anvil.personaldb.engine.schema_changes.migration_plan import ORIGIN
-from anvil.personaldb.engine.schema_changes.renames import Hints, infer_lineage
+from anvil.personaldb.engine.schema_changes.renames import RenameHints, infer_lineage
 from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile, infer_fills
-from anvil.personaldb.format.changesets import attach, compare_with, difference, opened
+from anvil.personaldb.format.changesets import attach, attach_base_copy, compute_changeset, open_database
 from anvil.personaldb.format.conversion import begin_migration, finish_migration, make_derived
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.layout import layout_of
-from anvil.personaldb.format.lineage import added_volatile_columns, by_name
+from anvil.personaldb.format.lineage import added_volatile_columns, lineage_by_name
 from anvil.personaldb.format.migration import Migration
-from anvil.personaldb.format.schema import Schema, read_schema, tables_of
+from anvil.personaldb.format.schema import SqliteSchema, read_schema, tables_of
 
 
-def prepare_migration(path: Path, agreed: BaseCopy, declarations: Declarations, max_change_bytes: int) -> Migration:
+def prepare_migration(path: Path, base_copy: BaseCopy, declarations: Declarations, max_change_bytes: int) -> Migration:
     """Return the migration that turns the base copy into the live file. Raise `DeclarationNeededError`, `SyncError`.
 
     It includes all unsent row changes, unless they exceed `max_change_bytes`: then they must follow separately.
@@ -36,30 +36,30 @@ def prepare_migration(path: Path, agreed: BaseCopy, declarations: Declarations, 
         trial_path = Path(folder) / "trial"
         with closing(apsw.Connection(str(trial_path))) as trial:
             trial.execute("PRAGMA synchronous = OFF")
-            copy_rows(trial, agreed)
-            with closing(opened(path)) as live:
-                attach(live, ORIGIN, agreed.path)
+            copy_rows(trial, base_copy)
+            with closing(open_database(path)) as live:
+                attach(live, ORIGIN, base_copy.path)
                 live.execute("BEGIN")  # Read the schema and the rows from one snapshot.
-                migration = _infer(live, agreed.schema, declarations)
-                relaxed = begin_migration(trial, agreed.schema, migration)
-                compare_with(live, trial_path)
-                changes = difference(live, tables_of(live))
-            changes = flagged(changes, renamed_places(agreed.brought_back, migration.lineage or {}))
-            is_whole = len(changes) <= max_change_bytes
-            migration = replace(migration, changes=changes if is_whole else b"")
-            _try(trial, migration, relaxed, None if is_whole else len(changes))
-    return Migration(migration.schema) if _is_plain(agreed.schema, migration) else migration
+                migration = _infer(live, base_copy.schema, declarations)
+                relaxed = begin_migration(trial, base_copy.schema, migration)
+                attach_base_copy(live, trial_path)
+                changes = compute_changeset(live, tables_of(live))
+            changes = flag_resurrected(changes, renamed_row_refs(base_copy.brought_back, migration.lineage or {}))
+            fits_entry = len(changes) <= max_change_bytes
+            migration = replace(migration, changes=changes if fits_entry else b"")
+            _dry_run(trial, migration, relaxed, None if fits_entry else len(changes))
+    return Migration(migration.schema) if _is_schema_only(base_copy.schema, migration) else migration
 
 
-def _infer(live: apsw.Connection, former: Schema, declarations: Declarations) -> Migration:
+def _infer(live: apsw.Connection, former: SqliteSchema, declarations: Declarations) -> Migration:
     schema = read_schema(live)
     require_keys(live, tables_of(live))
     old, new = AttachedFile(ORIGIN, layout_of(former)), AttachedFile("main", layout_of(schema))
-    lineage = infer_lineage(live, old, new, declarations, Hints())
+    lineage = infer_lineage(live, old, new, declarations, RenameHints())
     return Migration(schema, lineage, infer_fills(live, old, new, lineage))
 
 
-def _try(trial: apsw.Connection, migration: Migration, relaxed: Collection[str], omitted_bytes: int | None) -> None:
+def _dry_run(trial: apsw.Connection, migration: Migration, relaxed: Collection[str], omitted_bytes: int | None) -> None:
     try:
         trial.execute("BEGIN")
         finish_migration(trial, migration, relaxed)
@@ -74,8 +74,8 @@ def _try(trial: apsw.Connection, migration: Migration, relaxed: Collection[str],
         raise SyncError(f"the new schema was not sent, because others could not apply it: {error}. {remedy}") from error
 
 
-def _is_plain(former: Schema, migration: Migration) -> bool:
+def _is_schema_only(former: SqliteSchema, migration: Migration) -> bool:
     """Return whether the schema document alone has the same effect. Earlier releases can apply that."""
     old, new = layout_of(former), layout_of(migration.schema)
     has_more = migration.fills or migration.changes or added_volatile_columns(old, new)
-    return migration.lineage == by_name(old, new) and not has_more
+    return migration.lineage == lineage_by_name(old, new) and not has_more

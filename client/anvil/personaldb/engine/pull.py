@@ -19,44 +19,44 @@ import apsw
 
 from anvil.personaldb.engine.base_copy import BaseCopy
 from anvil.personaldb.engine.conflict_list import read_merge_marker
-from anvil.personaldb.engine.conflicts import Conflict, Policy, write_conflict
+from anvil.personaldb.engine.conflicts import ConflictPolicy, MergeConflict, write_conflict
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import SyncError
 from anvil.personaldb.engine.merging.merge import merge
 from anvil.personaldb.engine.merging.merge_context import MergeContext, MergeHistory
-from anvil.personaldb.engine.merging.resurrected_rows import inserted_in, renamed_places, returned_in
-from anvil.personaldb.engine.rebase import rebasing
-from anvil.personaldb.engine.remote import Received
-from anvil.personaldb.engine.schema_changes.frameworks import RECORD_TABLES, recorded
-from anvil.personaldb.engine.schema_changes.migration_plan import Plan
+from anvil.personaldb.engine.merging.resurrected_rows import inserted_in, renamed_row_refs, resurrected_in
+from anvil.personaldb.engine.rebase import open_rebase
+from anvil.personaldb.engine.remote import ReceivedEntry
+from anvil.personaldb.engine.schema_changes.frameworks import MIGRATION_TABLES, recorded_migrations
+from anvil.personaldb.engine.schema_changes.migration_plan import MigrationPlan
 from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile
-from anvil.personaldb.format.changesets import in_transaction, joined, opened
-from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.changesets import concat_changesets, in_transaction, open_database
+from anvil.personaldb.format.entries import EntryKind, read_statement
 from anvil.personaldb.format.layout import layout_of
 from anvil.personaldb.format.migration import Migration, read_migration
-from anvil.personaldb.format.schema import Schema, read_schema, tables_of
-from anvil.personaldb.format.sequences import raise_sequences, read_sequences
+from anvil.personaldb.format.schema import SqliteSchema, read_schema, tables_of
+from anvil.personaldb.format.sequences import advance_sequences, read_sequences
 
 _BATCH_BYTES: Final = 64 << 20
 
 
-def open_live(path: Path, agreed: Path | None = None) -> apsw.Connection:
+def open_live(path: Path, base_copy: Path | None = None) -> apsw.Connection:
     """Open the live file, and attach the base copy if one is given. Raises `SyncError` if that fails."""
     try:
-        live = opened(path, agreed=agreed)
+        live = open_database(path, agreed=base_copy)
         live.execute("SELECT 1 FROM main.sqlite_schema LIMIT 1")
     except apsw.Error as error:
         raise SyncError(f"{path} cannot be opened as a SQLite file: {error}") from error
     return live
 
 
-def take(
+def pull_entries(
     path: Path,
-    agreed: BaseCopy,
-    entries: Sequence[Received],
+    base_copy: BaseCopy,
+    entries: Sequence[ReceivedEntry],
     *,
-    later: Iterable[Sequence[Received]],
-    policy: Policy,
+    later: Iterable[Sequence[ReceivedEntry]],
+    policy: ConflictPolicy,
     declarations: Declarations,
 ) -> int:
     """Merge the entries that follow the agreed head, and return how many were changes of others.
@@ -65,96 +65,103 @@ def take(
     """
     live = open_live(path)
     try:
-        if agreed.tables and not read_schema(live).statements:
+        if base_copy.tables and not read_schema(live).statements:
             raise SyncError(
                 f"{path} is empty, and was not when it was synced: remove it, and sync again to get all that was agreed"
             )
         merged, lost = read_merge_marker(live)
         known = [entry for entry in entries if read_statement(entry.statement).index <= merged]
-        if not known and entries and _is_own(agreed, entries[0]):
+        if not known and entries and _is_own(base_copy, entries[0]):
             known = [entries[0]]
         if known:
-            agreed.append(known, lost if read_statement(known[-1].statement).index == merged else ())
+            base_copy.append(known, lost if read_statement(known[-1].statement).index == merged else ())
         new = entries[len(known) :]
-        if _spans_schemas(live, agreed, new):
-            received = _take_across_schemas(path, agreed, chain([new], later), policy, declarations)
+        if _spans_schemas(live, base_copy, new):
+            received = _pull_across_schemas(path, base_copy, chain([new], later), policy, declarations)
         else:
             received = sum(map(_is_changeset, new))
-            schema = declarations.with_references(_with_later_references(agreed.schema, new))
+            schema = declarations.with_references(_with_later_references(base_copy.schema, new))
             for segment in _segments(new):
-                agreed.append(
-                    segment, _bring_in(path, agreed, schema, segment, policy=policy, declarations=declarations)
+                base_copy.append(
+                    segment, _merge_segment(path, base_copy, schema, segment, policy=policy, declarations=declarations)
                 )
-        raise_sequences(live, read_sequences(agreed.database))
-        if agreed.head[0] >= merged:
+        advance_sequences(live, read_sequences(base_copy.database))
+        if base_copy.head[0] >= merged:
             live.execute("DROP TABLE IF EXISTS main._anvil_merged")
         return received
     finally:
         live.close()
 
 
-def _with_later_references(schema: Schema, entries: Sequence[Received]) -> Schema:
+def _with_later_references(schema: SqliteSchema, entries: Sequence[ReceivedEntry]) -> SqliteSchema:
     """Add the references that these entries declare, because they also hold for the changes before them."""
-    documents = (entry.payload for entry in entries if read_statement(entry.statement).kind is Kind.SCHEMA)
+    documents = (entry.payload for entry in entries if read_statement(entry.statement).kind is EntryKind.SCHEMA)
     later = (reference for document in documents for reference in read_migration(document).schema.references)
     return replace(schema, references=(*schema.references, *later))
 
 
-def _has_migrated(live: apsw.Connection, agreed: BaseCopy) -> bool:
+def _has_migrated(live: apsw.Connection, base_copy: BaseCopy) -> bool:
     """Return whether a framework has recorded a migration in the live file that the base copy lacks."""
-    if RECORD_TABLES.isdisjoint(tables_of(live)):
+    if MIGRATION_TABLES.isdisjoint(tables_of(live)):
         return False
-    here, base = (AttachedFile("main", layout_of(schema)) for schema in (read_schema(live), agreed.schema))
-    return any(recorded(live, here, table) - recorded(agreed.database, base, table) for table in RECORD_TABLES)
-
-
-def _spans_schemas(live: apsw.Connection, agreed: BaseCopy, entries: Sequence[Received]) -> bool:
-    """Return whether the entries change the tables, or change rows that the live file has in another schema."""
-    return any(_is_migration(agreed, entry) for entry in entries) or (
-        any(map(_is_changeset, entries)) and read_schema(live) != agreed.schema
+    here, base = (AttachedFile("main", layout_of(schema)) for schema in (read_schema(live), base_copy.schema))
+    return any(
+        recorded_migrations(live, here, table) - recorded_migrations(base_copy.database, base, table)
+        for table in MIGRATION_TABLES
     )
 
 
-def _is_migration(agreed: BaseCopy, entry: Received) -> bool:
-    is_schema = read_statement(entry.statement).kind is Kind.SCHEMA
-    return is_schema and read_migration(entry.payload) != Migration(agreed.schema)
+def _spans_schemas(live: apsw.Connection, base_copy: BaseCopy, entries: Sequence[ReceivedEntry]) -> bool:
+    """Return whether the entries change the tables, or change rows that the live file has in another schema."""
+    return any(_is_migration(base_copy, entry) for entry in entries) or (
+        any(map(_is_changeset, entries)) and read_schema(live) != base_copy.schema
+    )
 
 
-def _take_across_schemas(
-    path: Path, agreed: BaseCopy, batches: Iterable[Sequence[Received]], policy: Policy, declarations: Declarations
+def _is_migration(base_copy: BaseCopy, entry: ReceivedEntry) -> bool:
+    is_schema = read_statement(entry.statement).kind is EntryKind.SCHEMA
+    return is_schema and read_migration(entry.payload) != Migration(base_copy.schema)
+
+
+def _pull_across_schemas(
+    path: Path,
+    base_copy: BaseCopy,
+    batches: Iterable[Sequence[ReceivedEntry]],
+    policy: ConflictPolicy,
+    declarations: Declarations,
 ) -> int:
-    with rebasing(path, agreed) as rebase, closing(open_live(path)) as live:
+    with open_rebase(path, base_copy) as rebase, closing(open_live(path)) as live:
         for batch in batches:
             rebase.add(batch)
-        first, last = agreed.head[0], rebase.theirs.head[0]
-        has_migrated = _has_migrated(live, agreed)
+        first, last = base_copy.head[0], rebase.theirs.head[0]
+        has_migrated = _has_migrated(live, base_copy)
 
-        def merge_changes(theirs: bytes, plan: Plan, schema: Schema) -> list[Conflict]:
+        def merge_changes(theirs: bytes, plan: MigrationPlan, schema: SqliteSchema) -> list[MergeConflict]:
             created_by_both = (plan.mine.to_target.keys() & plan.theirs.to_target.keys()) - plan.origin_to_target.keys()
             history = MergeHistory(
-                renamed_places(agreed.brought_back, plan.mine.to_target, plan.origin_to_target),
-                renamed_places(agreed.displaced, plan.mine.to_target, plan.origin_to_target),
-                renamed_places(rebase.returned, plan.theirs.to_target),
-                renamed_places(rebase.inserted, plan.theirs.to_target),
-                cache(lambda: renamed_places(agreed.changed_since_equal(), plan.origin_to_target)),
+                renamed_row_refs(base_copy.brought_back, plan.mine.to_target, plan.origin_to_target),
+                renamed_row_refs(base_copy.displaced, plan.mine.to_target, plan.origin_to_target),
+                renamed_row_refs(rebase.returned, plan.theirs.to_target),
+                renamed_row_refs(rebase.inserted, plan.theirs.to_target),
+                cache(lambda: renamed_row_refs(base_copy.changed_since_equal(), plan.origin_to_target)),
                 has_migrated or bool(created_by_both),
                 plan.origin_to_target,
             )
             return merge(MergeContext(live, schema, theirs, history, policy=policy, declarations=declarations))
 
-        def work() -> list[Conflict]:
+        def work() -> list[MergeConflict]:
             conflicts = rebase.merge_into(live, declarations, merge_changes)
-            _mark(live, last, conflicts)
+            _write_merge_marker(live, last, conflicts)
             return conflicts
 
         conflicts, received = in_transaction(live, work), 0
         for batch in _batches(entry for _, entry in rebase.theirs.entries(first)):
-            received += sum(_is_changeset(entry) or _is_migration(agreed, entry) for entry in batch)
-            agreed.append(batch, conflicts if read_statement(batch[-1].statement).index == last else ())
+            received += sum(_is_changeset(entry) or _is_migration(base_copy, entry) for entry in batch)
+            base_copy.append(batch, conflicts if read_statement(batch[-1].statement).index == last else ())
         return received
 
 
-def _batches(entries: Iterable[Received]) -> Iterator[list[Received]]:
+def _batches(entries: Iterable[ReceivedEntry]) -> Iterator[list[ReceivedEntry]]:
     batch, size = [], 0
     for entry in entries:
         batch.append(entry)
@@ -166,17 +173,17 @@ def _batches(entries: Iterable[Received]) -> Iterator[list[Received]]:
         yield batch
 
 
-def _is_own(agreed: BaseCopy, entry: Received) -> bool:
+def _is_own(base_copy: BaseCopy, entry: ReceivedEntry) -> bool:
     """Return whether this device submitted the entry but never received the response."""
     statement = read_statement(entry.statement)
-    return agreed.was_sent(statement.index, statement.payload_hash)
+    return base_copy.was_sent(statement.index, statement.payload_hash)
 
 
-def _is_changeset(entry: Received) -> bool:
-    return read_statement(entry.statement).kind is Kind.CHANGESET
+def _is_changeset(entry: ReceivedEntry) -> bool:
+    return read_statement(entry.statement).kind is EntryKind.CHANGESET
 
 
-def _segments(entries: Sequence[Received]) -> Iterator[list[Received]]:
+def _segments(entries: Sequence[ReceivedEntry]) -> Iterator[list[ReceivedEntry]]:
     """Group consecutive changesets, which share a schema and are merged together. Other entries are yielded singly."""
     for are_changes, found in groupby(entries, _is_changeset):
         if are_changes:
@@ -185,40 +192,40 @@ def _segments(entries: Sequence[Received]) -> Iterator[list[Received]]:
             yield from ([entry] for entry in found)
 
 
-def _bring_in(
+def _merge_segment(
     path: Path,
-    agreed: BaseCopy,
-    schema: Schema,
-    segment: Sequence[Received],
+    base_copy: BaseCopy,
+    schema: SqliteSchema,
+    segment: Sequence[ReceivedEntry],
     *,
-    policy: Policy,
+    policy: ConflictPolicy,
     declarations: Declarations,
-) -> list[Conflict]:
+) -> list[MergeConflict]:
     """Merge consecutive changesets into the live file."""
     payloads = [entry.payload for entry in segment if _is_changeset(entry)]
-    if not (theirs := joined(payloads)):
+    if not (theirs := concat_changesets(payloads)):
         return []
 
-    def work() -> list[Conflict]:
+    def work() -> list[MergeConflict]:
         if read_schema(live) != schema:
             raise SyncError(f"a program changed the schema of {path} during the sync: sync again")
         history = MergeHistory(
-            agreed.brought_back,
-            agreed.displaced,
-            returned_in(payloads),
+            base_copy.brought_back,
+            base_copy.displaced,
+            resurrected_in(payloads),
             inserted_in(payloads),
-            cache(agreed.changed_since_equal),
-            _has_migrated(live, agreed),
+            cache(base_copy.changed_since_equal),
+            _has_migrated(live, base_copy),
         )
         conflicts = merge(MergeContext(live, schema, theirs, history, policy=policy, declarations=declarations))
-        _mark(live, read_statement(segment[-1].statement).index, conflicts)
+        _write_merge_marker(live, read_statement(segment[-1].statement).index, conflicts)
         return conflicts
 
-    with closing(open_live(path, agreed.path)) as live:
+    with closing(open_live(path, base_copy.path)) as live:
         return in_transaction(live, work)
 
 
-def _mark(live: apsw.Connection, number: int, conflicts: Sequence[Conflict] = ()) -> None:
+def _write_merge_marker(live: apsw.Connection, number: int, conflicts: Sequence[MergeConflict] = ()) -> None:
     """Record in the live file's transaction how far it is merged, and with which conflicts."""
     documents = json.dumps([write_conflict(conflict) for conflict in conflicts])
     live.execute("DROP TABLE IF EXISTS main._anvil_merged")

@@ -18,18 +18,25 @@ from pathlib import Path
 import apsw
 
 from anvil.personaldb.engine.base_copy import BaseCopy
-from anvil.personaldb.engine.conflicts import Conflict
+from anvil.personaldb.engine.conflicts import MergeConflict
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.merging.constraints import enforce, fill_required_columns
-from anvil.personaldb.engine.merging.resurrected_rows import Place, inserted_in, renamed_places, returned_in
-from anvil.personaldb.engine.remote import Received
+from anvil.personaldb.engine.merging.resurrected_rows import RowRef, inserted_in, renamed_row_refs, resurrected_in
+from anvil.personaldb.engine.remote import ReceivedEntry
 from anvil.personaldb.engine.schema_changes.alignment import align, keep_newer_revision
 from anvil.personaldb.engine.schema_changes.dropped_values import dropped_changes
 from anvil.personaldb.engine.schema_changes.frameworks import ALEMBIC, DJANGO, has_records
-from anvil.personaldb.engine.schema_changes.migration_plan import MINE, ORIGIN, THEIRS, Plan, Step, make_plan
+from anvil.personaldb.engine.schema_changes.migration_plan import (
+    MINE,
+    ORIGIN,
+    THEIRS,
+    MigrationPlan,
+    MigrationStep,
+    make_plan,
+)
 from anvil.personaldb.engine.schema_changes.schema_comparison import is_equivalent
 from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile, infer_fills
-from anvil.personaldb.format.changesets import attach, compare_with, difference, opened
+from anvil.personaldb.format.changesets import attach, attach_base_copy, compute_changeset, open_database
 from anvil.personaldb.format.conversion import (
     changed_tables,
     drop_derived,
@@ -39,14 +46,14 @@ from anvil.personaldb.format.conversion import (
     relax_tables,
     renamed_references,
 )
-from anvil.personaldb.format.entries import Kind, read_statement
+from anvil.personaldb.format.entries import EntryKind, read_statement
 from anvil.personaldb.format.layout import TableLayout, layout_of, same_key
-from anvil.personaldb.format.lineage import Name, renamed, with_same_keys
-from anvil.personaldb.format.migration import Fill, read_migration
-from anvil.personaldb.format.schema import Schema, make_schema, read_schema, tables_of
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.lineage import QualifiedName, rename_keys, with_same_keys
+from anvil.personaldb.format.migration import FillValue, read_migration
+from anvil.personaldb.format.schema import SqliteSchema, make_schema, read_schema, tables_of
+from anvil.personaldb.format.values import quote_identifier
 
-Merge = Callable[[bytes, Plan, Schema], list[Conflict]]
+MergeFunction = Callable[[bytes, MigrationPlan, SqliteSchema], list[MergeConflict]]
 """Merges a changeset into the live file, which has the tables of the schema and the base attached."""
 
 
@@ -61,28 +68,28 @@ class Rebase:
         self.theirs = BaseCopy(self._theirs_path)
         """The base copy as it will be after the new entries."""
         self.theirs.database.execute("PRAGMA synchronous = OFF")
-        self._steps: list[Step] = []
-        self.returned: set[Place] = set()
-        self.inserted: set[Place] = set()
+        self._steps: list[MigrationStep] = []
+        self.returned: set[RowRef] = set()
+        self.inserted: set[RowRef] = set()
         """The rows that the new entries bring back and insert, under the group's newest table names."""
 
-    def add(self, entries: Iterable[Received]) -> None:
+    def add(self, entries: Iterable[ReceivedEntry]) -> None:
         """Apply the next entries to the copy."""
         for kind, found in groupby(entries, lambda entry: read_statement(entry.statement).kind):
             batch = list(found)
-            if kind is Kind.SCHEMA:
+            if kind is EntryKind.SCHEMA:
                 for entry in batch:
                     self._add_migration(entry)
                 continue
             self.theirs.append(batch)
-            if kind is Kind.CHANGESET:
-                self._note_rows([entry.payload for entry in batch])
+            if kind is EntryKind.CHANGESET:
+                self._track_rows([entry.payload for entry in batch])
 
-    def _note_rows(self, changesets: list[bytes]) -> None:
-        self.returned |= returned_in(changesets)
+    def _track_rows(self, changesets: list[bytes]) -> None:
+        self.returned |= resurrected_in(changesets)
         self.inserted |= inserted_in(changesets)
 
-    def _add_migration(self, entry: Received) -> None:
+    def _add_migration(self, entry: ReceivedEntry) -> None:
         """Convert the base too, and give its new columns the values that they have right after the migration."""
         old, migration = self.theirs.schema, read_migration(entry.payload)
         self.theirs.append([entry])
@@ -90,19 +97,27 @@ class Rebase:
             return
         layout = layout_of(migration.schema)
         lineage = with_same_keys(lineage_of(old, migration), layout_of(old), layout)
-        self._steps.append(Step(self.theirs.schema, lineage, migration.fills))
-        self.returned, self.inserted = renamed_places(self.returned, lineage), renamed_places(self.inserted, lineage)
-        self._note_rows([migration.changes])
+        self._steps.append(MigrationStep(self.theirs.schema, lineage, migration.fills))
+        self.returned, self.inserted = (
+            renamed_row_refs(self.returned, lineage),
+            renamed_row_refs(self.inserted, lineage),
+        )
+        self._track_rows([migration.changes])
         with _scratch(self._base_path, {THEIRS: self._theirs_path}) as base:
             relax_tables(base, migration.schema, lineage)
             for name, source in lineage.items():
-                if added := [name_of(column) for column in layout[name].columns if column not in source.columns]:
+                if added := [
+                    quote_identifier(column) for column in layout[name].columns if column not in source.columns
+                ]:
                     base.execute(
-                        f"UPDATE main.{name_of(name)} AS b SET {', '.join(f'{one} = t.{one}' for one in added)} "
-                        f"FROM {THEIRS}.{name_of(name)} t WHERE {same_key(layout[name], 't', 'b')}"
+                        f"UPDATE main.{quote_identifier(name)} AS b SET "
+                        f"{', '.join(f'{one} = t.{one}' for one in added)} "
+                        f"FROM {THEIRS}.{quote_identifier(name)} t WHERE {same_key(layout[name], 't', 'b')}"
                     )
 
-    def merge_into(self, live: apsw.Connection, declarations: Declarations, merge: Merge) -> list[Conflict]:
+    def merge_into(
+        self, live: apsw.Connection, declarations: Declarations, merge: MergeFunction
+    ) -> list[MergeConflict]:
         """Change the live file, whose write lock the caller holds. Raise `DeclarationNeededError`."""
         files = {ORIGIN: self._origin_path, MINE: Path(live.filename), THEIRS: self._theirs_path}
         with _scratch(self._base_path, files) as base:
@@ -115,10 +130,10 @@ class Rebase:
         with _scratch(self._base_path, files, writable=THEIRS) as base:
             conflicts += align(base, plan, fills)
             keep_newer_revision(base, plan)
-        with closing(opened(self._theirs_path, agreed=self._base_path)) as database:
-            changes = difference(database, tables_of(database))
+        with closing(open_database(self._theirs_path, agreed=self._base_path)) as database:
+            changes = compute_changeset(database, tables_of(database))
         relaxed = _convert_live(live, plan)
-        compare_with(live, self._base_path)
+        attach_base_copy(live, self._base_path)
         attach(live, THEIRS, self._theirs_path)
         _copy_new_columns(live, plan)
         conflicts += _drop_duplicate_records(live, plan)
@@ -137,20 +152,20 @@ class Rebase:
         make_derived(live, plan.target)
         return conflicts
 
-    def _fills(self, database: apsw.Connection, plan: Plan) -> dict[Name, Fill]:
+    def _fills(self, database: apsw.Connection, plan: MigrationPlan) -> dict[QualifiedName, FillValue]:
         """Return the values for NOT NULL columns: those of the group's migrations, else those of the file's own."""
-        fills: dict[Name, Fill] = {}
+        fills: dict[QualifiedName, FillValue] = {}
         for step in self._steps:
-            fills = renamed(fills, step.lineage) | dict(step.fills)
+            fills = rename_keys(fills, step.lineage) | dict(step.fills)
         origin = AttachedFile(ORIGIN, layout_of(plan.origin))
         own = infer_fills(database, origin, plan.mine.file, plan.mine.from_origin)
         if plan.is_ahead:
             own |= infer_fills(database, plan.theirs.file, plan.mine.file, plan.theirs.to_target)
-        return renamed(own, plan.mine.to_target) | renamed(fills, plan.theirs.to_target)
+        return rename_keys(own, plan.mine.to_target) | rename_keys(fills, plan.theirs.to_target)
 
 
 @contextmanager
-def rebasing(path: Path, agreed: BaseCopy) -> Iterator[Rebase]:
+def open_rebase(path: Path, agreed: BaseCopy) -> Iterator[Rebase]:
     """Keep the temporary files beside the live file for the duration of the block."""
     with tempfile.TemporaryDirectory(dir=path.absolute().parent, prefix=f".{path.name}-") as folder:
         rebase = Rebase(Path(folder), agreed)
@@ -160,7 +175,7 @@ def rebasing(path: Path, agreed: BaseCopy) -> Iterator[Rebase]:
 
 @contextmanager
 def _scratch(path: Path, files: Mapping[str, Path], writable: str = "") -> Iterator[apsw.Connection]:
-    with closing(opened(path)) as database:
+    with closing(open_database(path)) as database:
         database.execute("PRAGMA synchronous = OFF")
         for alias, file in files.items():
             attach(database, alias, file, writable=alias == writable)
@@ -169,7 +184,7 @@ def _scratch(path: Path, files: Mapping[str, Path], writable: str = "") -> Itera
         database.execute("COMMIT")
 
 
-def _convert_live(live: apsw.Connection, plan: Plan) -> set[str]:
+def _convert_live(live: apsw.Connection, plan: MigrationPlan) -> set[str]:
     """Give the live file the target's tables, and return those that lack their constraints for now."""
     target = layout_of(plan.target)
     relaxed: set[str] = set()
@@ -195,18 +210,20 @@ def _unique(table: TableLayout) -> list[str]:
     return [sql for _, _, sql in table.indexes if sql.upper().startswith("CREATE UNIQUE")]
 
 
-def _copy_new_columns(live: apsw.Connection, plan: Plan) -> None:
+def _copy_new_columns(live: apsw.Connection, plan: MigrationPlan) -> None:
     """Give the columns that the live file has just received the values of the base, so that they are no edits."""
     for name, table in layout_of(plan.target).items():
         own = plan.mine.to_target.get(name)
-        if own is not None and (added := [name_of(one) for one in table.value_columns if one not in own.columns]):
+        if own is not None and (
+            added := [quote_identifier(one) for one in table.value_columns if one not in own.columns]
+        ):
             live.execute(
-                f"UPDATE main.{name_of(name)} AS m SET {', '.join(f'{one} = b.{one}' for one in added)} "
-                f"FROM agreed.{name_of(name)} b WHERE {same_key(table, 'b', 'm')}"
+                f"UPDATE main.{quote_identifier(name)} AS m SET {', '.join(f'{one} = b.{one}' for one in added)} "
+                f"FROM agreed.{quote_identifier(name)} b WHERE {same_key(table, 'b', 'm')}"
             )
 
 
-def _drop_duplicate_records(live: apsw.Connection, plan: Plan) -> Iterator[Conflict]:
+def _drop_duplicate_records(live: apsw.Connection, plan: MigrationPlan) -> Iterator[MergeConflict]:
     """Remove this device's records of migrations that the group has recorded too."""
     layout = layout_of(plan.target)
     if has_records(layout, DJANGO):
@@ -219,5 +236,5 @@ def _drop_duplicate_records(live: apsw.Connection, plan: Plan) -> Iterator[Confl
         if is_equivalent(plan.mine.schema, plan.target):
             for (revision,) in list(live.execute(f"{mine} EXCEPT {base} EXCEPT {theirs}")):
                 what = "the group has another revision with the same schema"
-                yield Conflict(ALEMBIC, (revision,), what, dropped={"version_num": revision})
+                yield MergeConflict(ALEMBIC, (revision,), what, dropped={"version_num": revision})
         live.execute(f"DELETE FROM main.{ALEMBIC}; INSERT INTO main.{ALEMBIC} (version_num) {base}")

@@ -6,19 +6,21 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from anvil.personaldb.engine.base_copy import BaseCopy, beside
+from anvil.personaldb.engine.base_copy import BaseCopy, base_copy_path
 from anvil.personaldb.engine.merging.implicit_references import unexplained_columns
-from anvil.personaldb.engine.merging.row_references import Basis, find_references, referring_columns
+from anvil.personaldb.engine.merging.row_references import ReferenceBasis, find_references, referring_columns
 
 
 def list_references(path: Path) -> list[dict[str, Any]]:
     """Return the references as programs receive them in JSON, and the columns that only look like references."""
-    with closing(BaseCopy(beside(path))) as base:
+    with closing(BaseCopy(base_copy_path(path))) as base:
         found = find_references(base.database, base.schema)
         rows = [
             (one.child, source, one.parent, str(basis)) for one, basis in found.items() for source, _ in one.columns
         ]
-        rows += [(name, column, "", Basis.DECLARED) for name, column, parent in base.schema.references if not parent]
+        rows += [
+            (name, column, "", ReferenceBasis.DECLARED) for name, column, parent in base.schema.references if not parent
+        ]
         rows += [
             (*name, "", "unknown") for name in unexplained_columns(base.tables, base.schema, referring_columns(found))
         ]

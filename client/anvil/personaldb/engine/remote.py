@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from anvil.personaldb.format.entries import Kind, Statement
+from anvil.personaldb.format.entries import EntryKind, EntryStatement
 
 
 @dataclass(frozen=True, slots=True)
-class Head:
+class RemoteHead:
     group: str
     index: int
     hash: str
@@ -22,7 +22,7 @@ class Head:
 
 
 @dataclass(frozen=True, slots=True)
-class Received:
+class ReceivedEntry:
     """An entry as the node sent it, not yet verified."""
 
     statement: str
@@ -31,29 +31,29 @@ class Received:
     """The entry's payload. It is empty for snapshots, which only new devices need."""
 
 
-class Group(Protocol):
+class RemoteGroup(Protocol):
     """The interface to a group on a node. Every method raises `SyncError` if its request is rejected or fails."""
 
     name: str
     """The name of the group, as `BUCKET/GROUP`."""
 
-    def create(self, schema: bytes) -> Head:
+    def create(self, schema: bytes) -> RemoteHead:
         """Create the group with its first schema."""
 
-    def head(self) -> Head:
+    def head(self) -> RemoteHead:
         """Return the state of the group's log."""
 
-    def entries(self, after: int) -> tuple[Head, list[Received]]:
+    def entries(self, after: int) -> tuple[RemoteHead, list[ReceivedEntry]]:
         """Return the head and a batch of the entries that follow. The batch is empty beyond the head."""
 
-    def submit(self, index: int, previous: str, kind: Kind, payload: bytes) -> Received | None:
+    def submit(self, index: int, previous: str, kind: EntryKind, payload: bytes) -> ReceivedEntry | None:
         """Append an entry. Return None if another device appended one first."""
 
-    def upload(self, kind: Kind, payload: bytes) -> None:
+    def upload(self, kind: EntryKind, payload: bytes) -> None:
         """Store a payload as an object."""
 
-    def object_statements(self) -> Iterator[Statement]:
+    def object_statements(self) -> Iterator[EntryStatement]:
         """Yield the statements of all entries whose payload is an object."""
 
-    def payload(self, statement: Statement) -> bytes:
+    def payload(self, statement: EntryStatement) -> bytes:
         """Download the object of an entry. Raises `DamagedPayloadError`."""

@@ -16,58 +16,58 @@ import apsw
 
 from anvil.personaldb.engine.base_copy import (
     BaseCopy,
-    beside,
+    base_copy_path,
+    fsync_path,
     make_base_copy,
-    make_durable,
     make_live_file,
     snapshot_of,
 )
 from anvil.personaldb.engine.conflict_list import count_conflicts, start_reporting, take_unreported
-from anvil.personaldb.engine.conflicts import Conflict, Policy
+from anvil.personaldb.engine.conflicts import ConflictPolicy, MergeConflict
 from anvil.personaldb.engine.declarations import Declarations
-from anvil.personaldb.engine.deletion_guard import check_age, check_changes, check_migration, remember_age
-from anvil.personaldb.engine.entry_checks import check_following
+from anvil.personaldb.engine.deletion_guard import check_age, check_changes, check_migration, record_age
+from anvil.personaldb.engine.entry_checks import verify_chain
 from anvil.personaldb.engine.errors import AccessError, ConfirmationNeededError, DeclarationNeededError, SyncError
 from anvil.personaldb.engine.local_changes import find_changes
-from anvil.personaldb.engine.merging.resurrected_rows import flagged
+from anvil.personaldb.engine.merging.resurrected_rows import flag_resurrected
 from anvil.personaldb.engine.outgoing_migration import prepare_migration
-from anvil.personaldb.engine.pull import open_live, take
-from anvil.personaldb.engine.remote import Group, Head, Received
-from anvil.personaldb.engine.repair import Repair, find_skipped_schema, repair_payloads
-from anvil.personaldb.engine.restore import Moment, bring_back, write_former
-from anvil.personaldb.format.changesets import parts, tagged
+from anvil.personaldb.engine.pull import open_live, pull_entries
+from anvil.personaldb.engine.remote import ReceivedEntry, RemoteGroup, RemoteHead
+from anvil.personaldb.engine.repair import PayloadRepairResult, find_skipped_schema, repair_payloads
+from anvil.personaldb.engine.restore import RestorePoint, restore_in_place, restore_to_file
+from anvil.personaldb.format.changesets import split_changeset, tag_changeset
 from anvil.personaldb.format.entries import (
     GENESIS,
     MAX_PAYLOAD_BYTES,
     BadEntry,
-    Kind,
+    EntryKind,
     read_statement,
     sha256,
 )
-from anvil.personaldb.format.schema import NotShareable, read_document, read_schema, tables_of
+from anvil.personaldb.format.schema import NotShareable, parse_schema_document, read_schema, tables_of
 from anvil.personaldb.format.sequences import read_sequences
 
 _ATTEMPTS: Final = 100
 """The maximum number of attempts to submit changes while other devices keep appending first."""
-_WAIT_SECONDS: Final = 60.0
-LOOK_SECONDS: Final = 2.0
+_LOCK_TIMEOUT_SECONDS: Final = 60.0
+POLL_SECONDS: Final = 2.0
 """The interval at which a watch polls for changes."""
 SNAPSHOT_ENTRIES: Final = 1024
 SNAPSHOT_BYTES: Final = 64 << 20
 """The number of entries or bytes since the last snapshot that triggers a new one."""
 
-MOST_AT_ONCE: Final = 128 << 20
+MAX_CHANGESET_BYTES: Final = 128 << 20
 PART_BYTES: Final = 32 << 20
-"""The size of the parts into which a changeset larger than `MOST_AT_ONCE` is split. Each part is one entry."""
+"""The size of the parts into which a changeset larger than `MAX_CHANGESET_BYTES` is split. Each part is one entry."""
 
 
 @dataclass
-class Report:
+class SyncReport:
     received: int = 0
     """The number of entries received from other devices."""
     sent_bytes: int = 0
     index: int = 0
-    conflicts: list[Conflict] = field(default_factory=list)
+    conflicts: list[MergeConflict] = field(default_factory=list)
     """The conflicts that no earlier sync has reported."""
     kept_conflicts: int = 0
     """The length of the file's conflict list."""
@@ -76,16 +76,16 @@ class Report:
 
 
 class SharedFile:
-    def __init__(self, path: Path, group: Group, declarations: Declarations | None = None) -> None:
+    def __init__(self, path: Path, group: RemoteGroup, declarations: Declarations | None = None) -> None:
         self._path = path
         self._declarations = declarations or Declarations()
         self._group = group
 
-    def create(self) -> Report:
+    def create(self) -> SyncReport:
         """Create a group from the file, and upload its schema and rows."""
-        with _alone(self._path):
-            if beside(self._path).exists():
-                raise SyncError(f"{self._path} already belongs to a group, because {beside(self._path)} exists")
+        with _sync_lock(self._path):
+            if base_copy_path(self._path).exists():
+                raise SyncError(f"{self._path} already belongs to a group, because {base_copy_path(self._path)} exists")
             live = open_live(self._path)
             try:
                 tables_of(live)
@@ -95,12 +95,12 @@ class SharedFile:
             self._declarations.check_references(schema)
             self._group.create(self._declarations.with_references(schema).document())
             self._join()
-            return self._sync(Policy.MINE)
+            return self._sync(ConflictPolicy.MINE)
 
-    def sync(self, policy: Policy = Policy.MINE) -> Report:
+    def sync(self, policy: ConflictPolicy = ConflictPolicy.MINE) -> SyncReport:
         """Exchange changes with the group. Create the file if it does not exist."""
-        with _alone(self._path):
-            if not beside(self._path).exists():
+        with _sync_lock(self._path):
+            if not base_copy_path(self._path).exists():
                 if self._path.exists():
                     raise SyncError(
                         f"{self._path} belongs to no group. To share it, run `anvil personaldb create`. To download "
@@ -109,53 +109,56 @@ class SharedFile:
                 self._join()
             return self._sync(policy)
 
-    def restore(self, moment: Moment) -> Report:
+    def restore(self, moment: RestorePoint) -> SyncReport:
         """Restore all rows to their state at `moment`, on every device. Later changes remain in the history."""
-        with _alone(self._path):
-            before = self._sync(Policy.MINE)
-            agreed = BaseCopy(beside(self._path))
+        with _sync_lock(self._path):
+            before = self._sync(ConflictPolicy.MINE)
+            base_copy = BaseCopy(base_copy_path(self._path))
             try:
-                bring_back(self._path, agreed, self._group, moment, self._declarations)
+                restore_in_place(self._path, base_copy, self._group, moment, self._declarations)
             finally:
-                agreed.close()
+                base_copy.close()
             confirmed = SharedFile(self._path, self._group, replace(self._declarations, allow_deletions=True))
-            after = confirmed._sync(Policy.MINE)
+            after = confirmed._sync(ConflictPolicy.MINE)
             conflicts = [*before.conflicts, *after.conflicts]
             return replace(after, received=before.received, conflicts=conflicts, undo_index=before.index)
 
-    def repair(self) -> Repair:
+    def repair(self) -> PayloadRepairResult:
         """Upload damaged payloads again, then sync, withdraw an inapplicable schema and replace a damaged snapshot."""
-        with _alone(self._path):
-            with closing(BaseCopy(beside(self._path))) as agreed:
-                result = repair_payloads(agreed, self._group)
+        with _sync_lock(self._path):
+            with closing(BaseCopy(base_copy_path(self._path))) as base_copy:
+                result = repair_payloads(base_copy, self._group)
                 skipped = (
-                    None if result.unavailable else find_skipped_schema(self._path, agreed, self._new_batches(agreed))
+                    None
+                    if result.unavailable
+                    else find_skipped_schema(self._path, base_copy, self._new_batches(base_copy))
                 )
             if skipped is not None or result.damaged_snapshot is not None:
-                result.conflicts = self._sync(Policy.MINE).conflicts
-                with closing(BaseCopy(beside(self._path))) as agreed:
-                    if not self._restate_schema(agreed) or not (
-                        result.damaged_snapshot is None or self._submit(agreed, Kind.SNAPSHOT, snapshot_of(agreed))
+                result.conflicts = self._sync(ConflictPolicy.MINE).conflicts
+                with closing(BaseCopy(base_copy_path(self._path))) as base_copy:
+                    if not self._resubmit_schema(base_copy) or not (
+                        result.damaged_snapshot is None
+                        or self._submit(base_copy, EntryKind.SNAPSHOT, snapshot_of(base_copy))
                     ):
                         raise SyncError("the group changed during the repair: try again")
                 result.repaired += filter(None, (skipped, result.damaged_snapshot))
             return result
 
-    def _new_batches(self, agreed: BaseCopy) -> Iterator[Sequence[Received]]:
-        head, entries = self._group.entries(agreed.head[0])
-        self._check(head, entries, *agreed.head)
+    def _new_batches(self, base_copy: BaseCopy) -> Iterator[Sequence[ReceivedEntry]]:
+        head, entries = self._group.entries(base_copy.head[0])
+        self._check(head, entries, *base_copy.head)
         yield entries
         yield from self._batches_after(entries, head.index)
 
-    def write_former(self, moment: Moment, path: Path) -> int:
+    def restore_to_file(self, moment: RestorePoint, path: Path) -> int:
         """Write the state at `moment` to a new file, and return the number of the last entry that it includes."""
-        agreed = BaseCopy(beside(self._path))
+        base_copy = BaseCopy(base_copy_path(self._path))
         try:
-            return write_former(path, agreed, self._group, moment)
+            return restore_to_file(path, base_copy, self._group, moment)
         finally:
-            agreed.close()
+            base_copy.close()
 
-    def watch(self, policy: Policy) -> Iterator[Report | SyncError]:
+    def watch(self, policy: ConflictPolicy) -> Iterator[SyncReport | SyncError]:
         """Sync whenever the file or the group changes, without end. Failures are yielded and retried."""
         while True:
             try:
@@ -169,12 +172,12 @@ class SharedFile:
                     yield report
                     index = report.index
                 while version == self._version() and self._group.head().index == index:
-                    time.sleep(LOOK_SECONDS)
+                    time.sleep(POLL_SECONDS)
             except AccessError:
                 raise
             except SyncError as error:
                 yield error
-                time.sleep(LOOK_SECONDS)
+                time.sleep(POLL_SECONDS)
 
     def _version(self) -> tuple[int, ...]:
         """Return the modification times and sizes of the file and its write-ahead log, to detect commits."""
@@ -190,38 +193,38 @@ class SharedFile:
         start = self._group.head().snapshot or 1
         head, (first, *_) = self._group.entries(start - 1)
         statement, previous = read_statement(first.statement), GENESIS
-        if statement.kind is Kind.SNAPSHOT:
+        if statement.kind is EntryKind.SNAPSHOT:
             first, previous = replace(first, payload=self._group.payload(statement)), statement.previous
         self._check(head, [first], start - 1, previous)
-        make_base_copy(beside(self._path), self._group.name, head.group, first)
+        make_base_copy(base_copy_path(self._path), self._group.name, head.group, first)
 
-    def _sync(self, policy: Policy) -> Report:
-        report = Report()
-        agreed = BaseCopy(beside(self._path))
+    def _sync(self, policy: ConflictPolicy) -> SyncReport:
+        report = SyncReport()
+        base_copy = BaseCopy(base_copy_path(self._path))
         try:
-            start_reporting(agreed)
-            self._check_file(agreed)
+            start_reporting(base_copy)
+            self._check_file(base_copy)
             for _ in range(_ATTEMPTS):
-                self._receive(agreed, report, policy)
-                if (sent := self._send(agreed)) is not None and self._send_references(agreed):
-                    remember_age(self._path, agreed)
+                self._receive(base_copy, report, policy)
+                if (sent := self._send(base_copy)) is not None and self._send_references(base_copy):
+                    record_age(self._path, base_copy)
                     if sent:
-                        self._make_snapshot_if_due(agreed)
-                    report.sent_bytes, report.index = sent, agreed.head[0]
-                    report.conflicts, report.kept_conflicts = take_unreported(agreed), count_conflicts(agreed)
+                        self._make_snapshot_if_due(base_copy)
+                    report.sent_bytes, report.index = sent, base_copy.head[0]
+                    report.conflicts, report.kept_conflicts = take_unreported(base_copy), count_conflicts(base_copy)
                     return report
         finally:
-            agreed.close()
+            base_copy.close()
         raise SyncError("others always sent their changes first: try again")
 
-    def _check_file(self, agreed: BaseCopy) -> None:
+    def _check_file(self, base_copy: BaseCopy) -> None:
         """Refuse a mistaken declaration or an old copy of the file before anything is merged into it."""
         if not self._path.exists():
-            remember_age(self._path, agreed)
+            record_age(self._path, base_copy)
             return
         if any(astuple(self._declarations)):
-            self._check_declarations(agreed)
-        self._guard(lambda: check_age(self._path, agreed))
+            self._check_declarations(base_copy)
+        self._guard(lambda: check_age(self._path, base_copy))
 
     def _guard(self, check: Callable[[], None]) -> None:
         """Run a check of the deletion guard. A confirmation covers only the deletions that its question named."""
@@ -232,52 +235,54 @@ class SharedFile:
             if question.effect not in self._declarations.confirmed:
                 raise
 
-    def _check_declarations(self, agreed: BaseCopy) -> None:
+    def _check_declarations(self, base_copy: BaseCopy) -> None:
         """Validate the names in the declarations.
 
         Names from any schema of the group are accepted, because an interrupted sync may have passed some of those
         schemas.
         """
         with closing(open_live(self._path)) as live:
-            schemas = [read_schema(live), agreed.schema]
+            schemas = [read_schema(live), base_copy.schema]
         self._declarations.check_references(schemas[0])
         try:
             self._declarations.check_names(schemas)
         except SyncError:
-            entries = chain((entry for _, entry in agreed.entries()), chain.from_iterable(self._new_batches(agreed)))
-            documents = (one.payload for one in entries if read_statement(one.statement).kind is Kind.SCHEMA)
-            self._declarations.check_names([*schemas, *map(read_document, documents)])
+            entries = chain(
+                (entry for _, entry in base_copy.entries()), chain.from_iterable(self._new_batches(base_copy))
+            )
+            documents = (one.payload for one in entries if read_statement(one.statement).kind is EntryKind.SCHEMA)
+            self._declarations.check_names([*schemas, *map(parse_schema_document, documents)])
 
-    def _receive(self, agreed: BaseCopy, report: Report, policy: Policy) -> None:
+    def _receive(self, base_copy: BaseCopy, report: SyncReport, policy: ConflictPolicy) -> None:
         while True:
-            index, _ = agreed.head
+            index, _ = base_copy.head
             head, entries = self._group.entries(index)
-            if head.group != agreed.group:
+            if head.group != base_copy.group:
                 raise SyncError(
-                    f"{agreed.name} is another group now: this file belongs to one that was deleted. Move "
-                    f"{agreed.path} away to keep the file as it is"
+                    f"{base_copy.name} is another group now: this file belongs to one that was deleted. Move "
+                    f"{base_copy.path} away to keep the file as it is"
                 )
-            agreed.remember_keys(head)
+            base_copy.store_keys(head)
             if head.index < index:
                 raise SyncError(
-                    f"{agreed.name} ends at entry {head.index}, and this file has {index}: was it restored?"
+                    f"{base_copy.name} ends at entry {head.index}, and this file has {index}: was it restored?"
                 )
-            self._check(head, entries, *agreed.head)
+            self._check(head, entries, *base_copy.head)
             if not self._path.exists():
                 if entries:
-                    agreed.append(entries)
+                    base_copy.append(entries)
                     continue
-                make_live_file(self._path, agreed)
+                make_live_file(self._path, base_copy)
             later = self._batches_after(entries, head.index)
-            before = agreed.schema
-            report.received += take(
-                self._path, agreed, entries, later=later, policy=policy, declarations=self._declarations
+            before = base_copy.schema
+            report.received += pull_entries(
+                self._path, base_copy, entries, later=later, policy=policy, declarations=self._declarations
             )
-            self._declarations = self._declarations.without_renames_between(before, agreed.schema)
-            if not entries or agreed.head[0] >= head.index:
+            self._declarations = self._declarations.without_renames_between(before, base_copy.schema)
+            if not entries or base_copy.head[0] >= head.index:
                 return
 
-    def _batches_after(self, entries: Sequence[Received], last: int) -> Iterator[Sequence[Received]]:
+    def _batches_after(self, entries: Sequence[ReceivedEntry], last: int) -> Iterator[Sequence[ReceivedEntry]]:
         """Fetch and check the entries that follow these, at least up to the entry `last`."""
         while entries and (statement := read_statement(entries[-1].statement)).index < last:
             previous = sha256(entries[-1].statement)
@@ -285,72 +290,72 @@ class SharedFile:
             self._check(replace(head, group=statement.group), entries, statement.index, previous)
             yield entries
 
-    def _check(self, head: Head, entries: Sequence[Received], index: int, previous: str) -> None:
+    def _check(self, head: RemoteHead, entries: Sequence[ReceivedEntry], index: int, previous: str) -> None:
         """Raise `SyncError` unless the entries are validly signed and follow entry `index`."""
         try:
-            check_following(head, entries, index, previous)
+            verify_chain(head, entries, index, previous)
         except BadEntry as error:
             raise SyncError(f"{self._group.name}: {error}. Nothing was changed") from error
 
-    def _send(self, agreed: BaseCopy) -> int | None:
+    def _send(self, base_copy: BaseCopy) -> int | None:
         """Send the local changes and return their size in bytes, or None if another device appended an entry first."""
-        live = open_live(self._path, agreed.path)
+        live = open_live(self._path, base_copy.path)
         try:
-            found = find_changes(live, agreed)
+            found = find_changes(live, base_copy)
         finally:
             live.close()
-        if found.schema != agreed.schema:
-            return self._send_migration(agreed)
+        if found.schema != base_copy.schema:
+            return self._send_migration(base_copy)
         if found.changes:
-            self._guard(lambda: check_changes(self._path, agreed, found.changes))
-            self._make_durable()
-            if not self._restate_schema(agreed):
+            self._guard(lambda: check_changes(self._path, base_copy, found.changes))
+            self._fsync_live_file()
+            if not self._resubmit_schema(base_copy):
                 return None
-        if len(found.changes) > MOST_AT_ONCE:
-            return self._send_parts(agreed, found.changes)
-        if found.changes and not self._submit_changes(agreed, found.changes):
+        if len(found.changes) > MAX_CHANGESET_BYTES:
+            return self._send_parts(base_copy, found.changes)
+        if found.changes and not self._submit_changes(base_copy, found.changes):
             return None
-        agreed.remember_live_pages(found.pages)
+        base_copy.record_live_pages(found.pages)
         return len(found.changes)
 
-    def _send_migration(self, agreed: BaseCopy) -> int | None:
-        migration = prepare_migration(self._path, agreed, self._declarations, MOST_AT_ONCE)
-        self._guard(lambda: check_migration(self._path, agreed, migration, self._declarations.drops))
+    def _send_migration(self, base_copy: BaseCopy) -> int | None:
+        migration = prepare_migration(self._path, base_copy, self._declarations, MAX_CHANGESET_BYTES)
+        self._guard(lambda: check_migration(self._path, base_copy, migration, self._declarations.drops))
         if migration.changes:
-            migration = replace(migration, changes=tagged(migration.changes, agreed.send_tag))
-        self._make_durable()
-        if not self._submit(agreed, Kind.SCHEMA, payload := migration.document()):
+            migration = replace(migration, changes=tag_changeset(migration.changes, base_copy.send_tag))
+        self._fsync_live_file()
+        if not self._submit(base_copy, EntryKind.SCHEMA, payload := migration.document()):
             return None
-        rest = self._send(agreed)
+        rest = self._send(base_copy)
         return None if rest is None else len(payload) + rest
 
-    def _send_references(self, agreed: BaseCopy) -> bool:
+    def _send_references(self, base_copy: BaseCopy) -> bool:
         """Share newly declared references. Return False if the group has moved on meanwhile."""
-        self._declarations.check_references(agreed.schema)
-        schema = self._declarations.with_references(agreed.schema)
-        is_known = set(schema.references) <= set(agreed.schema.references)
-        return is_known or self._submit(agreed, Kind.SCHEMA, schema.document())
+        self._declarations.check_references(base_copy.schema)
+        schema = self._declarations.with_references(base_copy.schema)
+        is_known = set(schema.references) <= set(base_copy.schema.references)
+        return is_known or self._submit(base_copy, EntryKind.SCHEMA, schema.document())
 
-    def _restate_schema(self, agreed: BaseCopy) -> bool:
+    def _resubmit_schema(self, base_copy: BaseCopy) -> bool:
         """Submit the actual schema again after an inapplicable schema entry, so that the node knows the real tables."""
-        if (number := agreed.skipped_entry) is None:
+        if (number := base_copy.skipped_entry) is None:
             return True
         try:
-            return self._submit(agreed, Kind.SCHEMA, agreed.schema.document())
+            return self._submit(base_copy, EntryKind.SCHEMA, base_copy.schema.document())
         except SyncError as error:
             raise SyncError(
-                f"entry {number} of {agreed.name} is a schema that nobody can apply, and this device could not "
+                f"entry {number} of {base_copy.name} is a schema that nobody can apply, and this device could not "
                 f"withdraw it ({error}). Run `anvil personaldb repair` on a device that may write the whole group"
             ) from error
 
-    def _send_parts(self, agreed: BaseCopy, changes: bytes) -> int | None:
-        for part in parts(changes, PART_BYTES):
-            if not self._submit_changes(agreed, part):
+    def _send_parts(self, base_copy: BaseCopy, changes: bytes) -> int | None:
+        for part in split_changeset(changes, PART_BYTES):
+            if not self._submit_changes(base_copy, part):
                 return None
-        rest = self._send(agreed)  # Send the rows that blocked each other across parts.
+        rest = self._send(base_copy)  # Send the rows that blocked each other across parts.
         return None if rest is None else len(changes) + rest
 
-    def _make_durable(self) -> None:
+    def _fsync_live_file(self) -> None:
         """Flush the live file and its write-ahead log to disk before its changes are sent.
 
         A program may commit without fsync. If a power failure then lost rows that the group already has, they would
@@ -358,45 +363,49 @@ class SharedFile:
         """
         for path in (self._path.with_name(self._path.name + "-wal"), self._path):
             with suppress(FileNotFoundError):
-                make_durable(path)
+                fsync_path(path)
 
-    def _submit_changes(self, agreed: BaseCopy, changes: bytes) -> bool:
-        return self._submit(agreed, Kind.CHANGESET, tagged(flagged(changes, agreed.brought_back), agreed.send_tag))
+    def _submit_changes(self, base_copy: BaseCopy, changes: bytes) -> bool:
+        return self._submit(
+            base_copy,
+            EntryKind.CHANGESET,
+            tag_changeset(flag_resurrected(changes, base_copy.brought_back), base_copy.send_tag),
+        )
 
-    def _submit(self, agreed: BaseCopy, kind: Kind, payload: bytes) -> bool:
-        index, previous = agreed.head
-        agreed.remember_sent(index + 1, sha256(payload))
+    def _submit(self, base_copy: BaseCopy, kind: EntryKind, payload: bytes) -> bool:
+        index, previous = base_copy.head
+        base_copy.record_sent(index + 1, sha256(payload))
         entry = self._group.submit(index + 1, previous, kind, payload)
-        if entry is None or read_statement(entry.statement).key not in agreed.keys:
+        if entry is None or read_statement(entry.statement).key not in base_copy.keys:
             return False
-        self._check(Head(agreed.group, index, previous, agreed.keys), [entry], index, previous)
-        agreed.append([entry if kind is not Kind.SNAPSHOT else replace(entry, payload=b"")])
+        self._check(RemoteHead(base_copy.group, index, previous, base_copy.keys), [entry], index, previous)
+        base_copy.append([entry if kind is not EntryKind.SNAPSHOT else replace(entry, payload=b"")])
         return True
 
-    def _make_snapshot_if_due(self, agreed: BaseCopy) -> None:
+    def _make_snapshot_if_due(self, base_copy: BaseCopy) -> None:
         """Submit a snapshot for new devices if one is due. If another entry comes first, the next sender creates it."""
-        entries, size = agreed.since_snapshot()
+        entries, size = base_copy.since_snapshot()
         if entries < SNAPSHOT_ENTRIES and size < SNAPSHOT_BYTES:
             return
-        agreed.remember_snapshot_tried()
-        if agreed.rows_bytes() <= MAX_PAYLOAD_BYTES and len(snapshot := snapshot_of(agreed)) <= MAX_PAYLOAD_BYTES:
+        base_copy.record_snapshot_attempt()
+        if base_copy.rows_bytes() <= MAX_PAYLOAD_BYTES and len(snapshot := snapshot_of(base_copy)) <= MAX_PAYLOAD_BYTES:
             # The changes are already sent, so a missing permission or a network failure is not fatal here.
             with suppress(SyncError):
-                self._submit(agreed, Kind.SNAPSHOT, snapshot)
+                self._submit(base_copy, EntryKind.SNAPSHOT, snapshot)
 
 
 @contextmanager
-def _alone(path: Path) -> Iterator[None]:
+def _sync_lock(path: Path) -> Iterator[None]:
     """Lock the file's directory, so that only one sync runs in it at a time."""
     descriptor = os.open(path.absolute().parent, os.O_RDONLY)
     try:
-        until = time.monotonic() + _WAIT_SECONDS
+        deadline = time.monotonic() + _LOCK_TIMEOUT_SECONDS
         while True:
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 break
             except BlockingIOError:
-                if time.monotonic() > until:
+                if time.monotonic() > deadline:
                     raise SyncError(f"another sync in {path.absolute().parent} has not ended for a minute") from None
                 time.sleep(0.05)
         yield

@@ -14,10 +14,18 @@ from urllib.parse import quote
 import apsw
 
 from anvil.personaldb.format.full_text import reindexing
-from anvil.personaldb.format.schema import Table
-from anvil.personaldb.format.values import Row, bound, equal, mark, name_of, rows_of, selected
+from anvil.personaldb.format.schema import SqliteTable
+from anvil.personaldb.format.values import (
+    Row,
+    bind_values,
+    equality_sql,
+    placeholder,
+    quote_identifier,
+    rows_of,
+    select_rows,
+)
 
-Tables = Mapping[str, Table]
+Tables = Mapping[str, SqliteTable]
 Result = TypeVar("Result")
 
 BUSY_MILLISECONDS: Final = 30_000
@@ -25,18 +33,18 @@ ROW_ERRORS: Final = (apsw.ConstraintError, apsw.MismatchError, apsw.SQLError, ap
 """What SQLite raises for a row that a table does not accept. An expression that fails on a value raises `SQLError`."""
 
 
-class Range(NamedTuple):
+class KeyRange(NamedTuple):
     """An inclusive range of integer primary keys."""
 
     first: int
     last: int
 
 
-Touched = Mapping[str, Sequence[Range] | None]
+DirtyRanges = Mapping[str, Sequence[KeyRange] | None]
 """The tables whose rows may differ, each with the primary key ranges to compare, or None for all rows."""
 
 
-class Change(NamedTuple):
+class RowChange(NamedTuple):
     """A change to one row in a changeset. Columns that an update does not change are `apsw.no_change`."""
 
     table: str
@@ -45,13 +53,13 @@ class Change(NamedTuple):
     old: Row | None
     new: Row | None
 
-    def key(self, table: Table) -> Row:
+    def key(self, table: SqliteTable) -> Row:
         row = self.new if self.old is None else self.old
         assert row is not None, "a change has one of them at least"
         return table.key_of(row)
 
 
-class Reference(NamedTuple):
+class RowReference(NamedTuple):
     """A foreign key."""
 
     child: str
@@ -60,7 +68,7 @@ class Reference(NamedTuple):
     """The pairs of a child column and the parent column that it refers to."""
 
 
-def opened(path: Path, *, agreed: Path | None = None) -> apsw.Connection:
+def open_database(path: Path, *, agreed: Path | None = None) -> apsw.Connection:
     """Open a SQLite file with triggers and foreign keys disabled.
 
     They already took effect on the device that made a change, and their effects are part of the changeset.
@@ -70,12 +78,12 @@ def opened(path: Path, *, agreed: Path | None = None) -> apsw.Connection:
     database.config(apsw.SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
     database.execute("PRAGMA foreign_keys = OFF; PRAGMA synchronous = FULL")
     if agreed is not None:
-        compare_with(database, agreed)
+        attach_base_copy(database, agreed)
     return database
 
 
-def compare_with(database: apsw.Connection, agreed: Path) -> None:
-    """Attach the base copy and the scratch databases that `difference` needs."""
+def attach_base_copy(database: apsw.Connection, agreed: Path) -> None:
+    """Attach the base copy and the scratch databases that `compute_changeset` needs."""
     attach(database, "agreed", agreed)
     attach_scratch(database)
 
@@ -88,7 +96,7 @@ def attach_scratch(database: apsw.Connection) -> None:
     database.execute("ATTACH ':memory:' AS scratch_new; ATTACH ':memory:' AS scratch_old")
 
 
-def difference(database: apsw.Connection, tables: Tables, touched: Touched | None = None) -> bytes:
+def compute_changeset(database: apsw.Connection, tables: Tables, touched: DirtyRanges | None = None) -> bytes:
     """Return the changeset that turns the base copy into the live file, which is empty if they are equal.
 
     `touched` limits the comparison. If it is None, all tables are compared.
@@ -102,10 +110,10 @@ def difference(database: apsw.Connection, tables: Tables, touched: Touched | Non
             found.append(_difference_of_rows(database, name, table, ranges))
     if whole:
         found.append(_difference(database, whole))
-    return joined([changes for changes in found if changes])
+    return concat_changesets([changes for changes in found if changes])
 
 
-def joined(changesets: Sequence[bytes]) -> bytes:
+def concat_changesets(changesets: Sequence[bytes]) -> bytes:
     """Combine consecutive changesets into one with the same effect."""
     if len(changesets) < 2:
         return b"".join(changesets)
@@ -130,17 +138,19 @@ def _difference(database: apsw.Connection, names: Iterable[str]) -> bytes:
         session.close()
 
 
-def _difference_of_rows(database: apsw.Connection, name: str, table: Table, ranges: Sequence[Range] | None) -> bytes:
-    key = name_of(table.columns[table.key[0]])
+def _difference_of_rows(
+    database: apsw.Connection, name: str, table: SqliteTable, ranges: Sequence[KeyRange] | None
+) -> bytes:
+    key = quote_identifier(table.columns[table.key[0]])
     within = "" if ranges is None else f"AND r.{key} BETWEEN ? AND ?"
-    rows = scratch(database, name, table)
+    rows = create_scratch(database, name, table)
     for copy, file, other in (("scratch_new", "main", "agreed"), ("scratch_old", "agreed", "main")):
         database.executemany(rows.differing(copy, file, other) + within, [()] if ranges is None else ranges)
     return rows.difference()
 
 
 @dataclass(frozen=True, slots=True)
-class Scratch:
+class ScratchTables:
     """Temporary tables that hold the differing rows of one table.
 
     SQLite can only compare whole tables, and cannot compare tables with generated columns.
@@ -157,7 +167,7 @@ class Scratch:
 
     def differing(self, copy: str, file: str, other: str) -> str:
         """Return SQL that copies the rows `r` of `file` that differ in `other`. The caller may append conditions."""
-        name = name_of(self.name)
+        name = quote_identifier(self.name)
         return (
             f"INSERT OR IGNORE INTO {copy}.{name} SELECT {self.columns} FROM {file}.{name} r "
             f"WHERE NOT EXISTS (SELECT 1 FROM {other}.{name} o WHERE {self.same}) "
@@ -168,7 +178,7 @@ class Scratch:
 
         It is recorded from statements, because `Session.diff` treats 1 and 1.0 as equal.
         """
-        old, new = (f"{copy}.{name_of(self.name)}" for copy in ("scratch_old", "scratch_new"))
+        old, new = (f"{copy}.{quote_identifier(self.name)}" for copy in ("scratch_old", "scratch_new"))
         session = apsw.Session(self.database, "scratch_old")
         try:
             session.attach(self.name)
@@ -184,20 +194,20 @@ class Scratch:
             session.close()
 
 
-def scratch(database: apsw.Connection, name: str, table: Table) -> Scratch:
+def create_scratch(database: apsw.Connection, name: str, table: SqliteTable) -> ScratchTables:
     """Create the scratch tables for a table. Call it once per table and connection; they last until it closes."""
-    columns = ", ".join(map(name_of, table.columns))
-    key = [name_of(table.columns[place]) for place in table.key]
+    columns = ", ".join(map(quote_identifier, table.columns))
+    key = [quote_identifier(table.columns[index]) for index in table.key]
     same_key = " AND ".join(f"o.{column} = r.{column} COLLATE BINARY" for column in key)
-    values = tuple(column for column in map(name_of, table.columns) if column not in key)
+    values = tuple(column for column in map(quote_identifier, table.columns) if column not in key)
     identical = "(o.{0} IS r.{0} COLLATE BINARY AND typeof(o.{0}) = typeof(r.{0}))"
     same = " AND ".join([same_key, *map(identical.format, values)])
     for copy in ("scratch_new", "scratch_old"):
-        database.execute(f"CREATE TABLE {copy}.{name_of(name)} ({columns}, PRIMARY KEY ({', '.join(key)}))")
-    return Scratch(database, name, columns, same, same_key, values)
+        database.execute(f"CREATE TABLE {copy}.{quote_identifier(name)} ({columns}, PRIMARY KEY ({', '.join(key)}))")
+    return ScratchTables(database, name, columns, same, same_key, values)
 
 
-def parts(changeset: bytes, most: int) -> Iterator[bytes]:
+def split_changeset(changeset: bytes, most: int) -> Iterator[bytes]:
     """Split a changeset into parts of about `most` bytes.
 
     Applied in order they have the same effect, except for rows that block each other through a constraint.
@@ -206,7 +216,7 @@ def parts(changeset: bytes, most: int) -> Iterator[bytes]:
     for change in apsw.Changeset.iter(changeset):
         builder.add_change(change)
         old, new = rows_of(change)
-        size += sum(len(value) if isinstance(value, str | bytes) else 9 for value in bound(new or old or ()))
+        size += sum(len(value) if isinstance(value, str | bytes) else 9 for value in bind_values(new or old or ()))
         if size >= most:
             yield builder.output()
             builder.close()
@@ -216,74 +226,76 @@ def parts(changeset: bytes, most: int) -> Iterator[bytes]:
     builder.close()
 
 
-def tagged(changeset: bytes, tag: str) -> bytes:
+def tag_changeset(changeset: bytes, tag: str) -> bytes:
     """Return a changeset with the same effect and another hash. The tag is the header of a table without changes."""
     return b"T\1\1" + tag.encode() + b"\0" + changeset
 
 
-def changes_in(changeset: bytes) -> list[Change]:
-    return [_copied(change) for change in apsw.Changeset.iter(changeset)]
+def changes_in(changeset: bytes) -> list[RowChange]:
+    return [_copy_change(change) for change in apsw.Changeset.iter(changeset)]
 
 
-def apply(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[Change]:
+def apply(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[RowChange]:
     """Apply a changeset to the main file. Skip the changes that conflict, and return them."""
-    left_out: list[Change] = []
+    skipped: list[RowChange] = []
 
-    def leave_out(_reason: int, change: Any) -> int:
-        left_out.append(_copied(change))
+    def on_conflict(_reason: int, change: Any) -> int:
+        skipped.append(_copy_change(change))
         return int(apsw.SQLITE_CHANGESET_OMIT)
 
-    settling = _settling(tables)
+    row_by_row = _tables_with_conflict_clause(tables)
     try:
-        apsw.Changeset.apply(changeset, database, filter=lambda name: name not in settling, conflict=leave_out)
+        apsw.Changeset.apply(changeset, database, filter=lambda name: name not in row_by_row, conflict=on_conflict)
     except ROW_ERRORS:  # SQLite has rolled back the whole changeset because of one row.
-        left_out, settling = [], set(tables)
-    if not settling:
-        return left_out
-    others = [_copied(change) for change in apsw.Changeset.iter(changeset) if change.name in settling]
-    return left_out + _apply_each(database, tables, others)
+        skipped, row_by_row = [], set(tables)
+    if not row_by_row:
+        return skipped
+    others = [_copy_change(change) for change in apsw.Changeset.iter(changeset) if change.name in row_by_row]
+    return skipped + _apply_each(database, tables, others)
 
 
-def _settling(tables: Tables) -> set[str]:
-    return {name for name, table in tables.items() if table.settles_conflicts}
+def _tables_with_conflict_clause(tables: Tables) -> set[str]:
+    return {name for name, table in tables.items() if table.has_conflict_clause}
 
 
-def _apply_each(database: apsw.Connection, tables: Tables, changes: list[Change]) -> list[Change]:
+def _apply_each(database: apsw.Connection, tables: Tables, changes: list[RowChange]) -> list[RowChange]:
     """Apply changes one by one, with statements that override ON CONFLICT, and return those that conflict.
 
     The clause already took effect on the device that made the change. Here it would remove another device's row.
     """
-    left_out: list[Change] = []
+    skipped: list[RowChange] = []
     while True:
-        in_the_way = []
+        blocked = []
         for change in changes:
             table = tables[change.table]
             row = find_row(database, "main", change.table, table, change.key(table))
-            if not _is_as_it_was(row, change.old):
-                left_out.append(change)
+            if not _matches_old_values(row, change.old):
+                skipped.append(change)
             elif change.new is None:
                 delete_row(database, change.table, table, change.key(table))
-            elif not put_row(database, change.table, table, change.new if row is None else merged(row, change.new)):
-                in_the_way.append(change)
-        if len(in_the_way) == len(changes):
-            return left_out + in_the_way
-        changes = in_the_way[::-1]  # Reverse the order: if each row takes the next one's value, the last must go first.
+            elif not put_row(
+                database, change.table, table, change.new if row is None else apply_update(row, change.new)
+            ):
+                blocked.append(change)
+        if len(blocked) == len(changes):
+            return skipped + blocked
+        changes = blocked[::-1]  # Reverse the order: if each row takes the next one's value, the last must go first.
 
 
-def _is_as_it_was(row: Row | None, old: Row | None) -> bool:
+def _matches_old_values(row: Row | None, old: Row | None) -> bool:
     if row is None or old is None:
         return row is old
     return all(former is apsw.no_change or former == value for former, value in zip(old, row, strict=True))
 
 
-def fits(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
+def try_apply(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
     """Apply a changeset to the main file only if none of its changes conflicts. Return whether it was applied."""
-    if _settling(tables):
+    if _tables_with_conflict_clause(tables):
         database.execute("SAVEPOINT fitting")
-        if left_out := apply(database, tables, changeset):
+        if skipped := apply(database, tables, changeset):
             database.execute("ROLLBACK TO fitting")
         database.execute("RELEASE fitting")
-        return not left_out
+        return not skipped
     try:
         apsw.Changeset.apply(changeset, database, conflict=lambda *_: int(apsw.SQLITE_CHANGESET_ABORT))
     except (apsw.AbortError, *ROW_ERRORS):
@@ -291,64 +303,67 @@ def fits(database: apsw.Connection, tables: Tables, changeset: bytes) -> bool:
     return True
 
 
-def apply_agreed(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[tuple[str, Row]]:
+def apply_accepted(database: apsw.Connection, tables: Tables, changeset: bytes) -> list[tuple[str, Row]]:
     """Apply an accepted changeset with the same result everywhere, and return the rows that a constraint rejects."""
-    left_out = apply(database, tables, changeset)
+    skipped = apply(database, tables, changeset)
     # Rows that swap unique values block each other, so delete them all before inserting them again.
-    coming: list[tuple[Change, Row]] = []
-    for change in left_out:
+    to_insert: list[tuple[RowChange, Row]] = []
+    for change in skipped:
         table = tables[change.table]
         former = find_row(database, "main", change.table, table, change.key(table))
         if change.operation == "DELETE":
-            coming_row = None
+            new_row = None
         elif change.operation == "INSERT" or former is None:
-            coming_row = change.new if change.operation == "INSERT" else None
+            new_row = change.new if change.operation == "INSERT" else None
         else:
-            coming_row = merged(former, change.new)
+            new_row = apply_update(former, change.new)
         if former is not None:
             delete_row(database, change.table, table, change.key(table))
-        if coming_row is not None:
-            coming.append((change, coming_row))
-    return [(one.table, row) for one, row in coming if not put_row(database, one.table, tables[one.table], row)]
+        if new_row is not None:
+            to_insert.append((change, new_row))
+    return [(one.table, row) for one, row in to_insert if not put_row(database, one.table, tables[one.table], row)]
 
 
-def merged(row: Row, new: Row | None) -> Row:
+def apply_update(row: Row, new: Row | None) -> Row:
     """Return the row with the new values of an update applied."""
     assert new is not None, "updates have new values"
     return tuple(old if value is apsw.no_change else value for old, value in zip(row, new, strict=True))
 
 
-def find_row(database: apsw.Connection, file: str, name: str, table: Table, key: Row) -> Row | None:
-    source = f"FROM {file}.{name_of(name)} WHERE {keyed(table, key)}"
-    return next(iter(selected(database, table.columns, source, key)), None)
+def find_row(database: apsw.Connection, file: str, name: str, table: SqliteTable, key: Row) -> Row | None:
+    source = f"FROM {file}.{quote_identifier(name)} WHERE {key_condition(table, key)}"
+    return next(iter(select_rows(database, table.columns, source, key)), None)
 
 
-def delete_row(database: apsw.Connection, name: str, table: Table, key: Row) -> None:
-    database.execute(f"DELETE FROM main.{name_of(name)} WHERE {keyed(table, key)}", bound(key))
+def delete_row(database: apsw.Connection, name: str, table: SqliteTable, key: Row) -> None:
+    database.execute(f"DELETE FROM main.{quote_identifier(name)} WHERE {key_condition(table, key)}", bind_values(key))
 
 
-def put_row(database: apsw.Connection, name: str, table: Table, row: Row) -> bool:
+def put_row(database: apsw.Connection, name: str, table: SqliteTable, row: Row) -> bool:
     """Insert a row, or replace the one with its key. Return False, with no change, if a constraint rejects it."""
-    columns, marks = ", ".join(map(name_of, table.columns)), ", ".join(map(mark, row))
-    changed = [column for place, column in enumerate(table.columns) if place not in table.key]
-    key = ", ".join(name_of(table.columns[place]) for place in table.key)
-    setting = ", ".join(f"{name_of(column)} = excluded.{name_of(column)}" for column in changed)
+    columns, marks = ", ".join(map(quote_identifier, table.columns)), ", ".join(map(placeholder, row))
+    changed = [column for index, column in enumerate(table.columns) if index not in table.key]
+    key = ", ".join(quote_identifier(table.columns[index]) for index in table.key)
+    setting = ", ".join(f"{quote_identifier(column)} = excluded.{quote_identifier(column)}" for column in changed)
     action = f"UPDATE SET {setting}" if changed else "NOTHING"
-    query = f"INSERT OR ABORT INTO main.{name_of(name)} ({columns}) VALUES ({marks}) ON CONFLICT ({key}) DO {action}"
+    query = (
+        f"INSERT OR ABORT INTO main.{quote_identifier(name)} ({columns}) VALUES ({marks}) ON CONFLICT ({key}) "
+        f"DO {action}"
+    )
     try:
-        database.execute(query, bound(row))
+        database.execute(query, bind_values(row))
     except ROW_ERRORS:
         return False
     return True
 
 
-def references(database: apsw.Connection, tables: Tables) -> list[Reference]:
+def references(database: apsw.Connection, tables: Tables) -> list[RowReference]:
     """Return all foreign keys whose parent table exists."""
     names = {name.lower(): name for name in tables}
     found: dict[tuple[str, int], list[tuple[str, str]]] = {}
     parents: dict[tuple[str, int], str] = {}
     for child in tables:
-        for number, place, parent, source, target in list(
+        for number, index, parent, source, target in list(
             database.execute(
                 'SELECT id, seq, "table", "from", "to" FROM pragma_foreign_key_list(?) ORDER BY id, seq', (child,)
             )
@@ -357,9 +372,9 @@ def references(database: apsw.Connection, tables: Tables) -> list[Reference]:
                 continue
             key = tables[name].key
             parents[child, number] = name
-            implied = tables[name].columns[key[min(place, len(key) - 1)]]
+            implied = tables[name].columns[key[min(index, len(key) - 1)]]
             found.setdefault((child, number), []).append((source, target or implied))
-    return [Reference(child, parents[child, number], tuple(columns)) for (child, number), columns in found.items()]
+    return [RowReference(child, parents[child, number], tuple(columns)) for (child, number), columns in found.items()]
 
 
 def in_transaction(database: apsw.Connection, work: Callable[[], Result]) -> Result:
@@ -375,11 +390,11 @@ def in_transaction(database: apsw.Connection, work: Callable[[], Result]) -> Res
     return result
 
 
-def keyed(table: Table, key: Row) -> str:
+def key_condition(table: SqliteTable, key: Row) -> str:
     """Return the SQL condition that selects the row with this key."""
-    return equal((table.columns[place] for place in table.key), key)
+    return equality_sql((table.columns[index] for index in table.key), key)
 
 
-def _copied(change: Any) -> Change:
+def _copy_change(change: Any) -> RowChange:
     """Copy an `apsw.TableChange`, which is valid only during its iteration step or callback."""
-    return Change(change.name, change.op, *rows_of(change))
+    return RowChange(change.name, change.op, *rows_of(change))

@@ -7,14 +7,21 @@ from dataclasses import replace
 
 import apsw
 
-from anvil.personaldb.format.changesets import ROW_ERRORS, apply_agreed
+from anvil.personaldb.format.changesets import ROW_ERRORS, apply_accepted
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.full_text import detach_full_text
-from anvil.personaldb.format.layout import Layout, MisnamedTableError, layout_of
-from anvil.personaldb.format.lineage import Lineage, Name, by_name, new_names
-from anvil.personaldb.format.migration import Fill, Migration
-from anvil.personaldb.format.schema import OWN_PREFIX, Schema, make_schema, read_schema, set_numbers, tables_of
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.layout import MisnamedTableError, SchemaLayout, layout_of
+from anvil.personaldb.format.lineage import Lineage, QualifiedName, lineage_by_name, new_names
+from anvil.personaldb.format.migration import FillValue, Migration
+from anvil.personaldb.format.schema import (
+    INTERNAL_PREFIX,
+    SqliteSchema,
+    make_schema,
+    read_schema,
+    set_version_pragmas,
+    tables_of,
+)
+from anvil.personaldb.format.values import quote_identifier
 
 CopyRows = Callable[[str, str], None]
 """Fills a new table, given its name and the name of the table that has its rows."""
@@ -24,14 +31,14 @@ class InapplicableMigrationError(NotShareable):
     """A migration contradicts the group's tables or rows, so it fails in the same way wherever it is applied."""
 
 
-def apply_migration(database: apsw.Connection, old: Schema, migration: Migration) -> Schema:
+def apply_migration(database: apsw.Connection, old: SqliteSchema, migration: Migration) -> SqliteSchema:
     """Convert a file that has only the tables of `old`, and return its new schema. Raise `NotShareable`."""
     relaxed = begin_migration(database, old, migration)
     finish_migration(database, migration, relaxed)
     return next_schema(old, migration)
 
 
-def next_schema(old: Schema, migration: Migration) -> Schema:
+def next_schema(old: SqliteSchema, migration: Migration) -> SqliteSchema:
     """Return the migration's schema, with the references and former names that it inherits."""
     lineage = lineage_of(old, migration)
     inherited = renamed_references(old, lineage)
@@ -40,7 +47,7 @@ def next_schema(old: Schema, migration: Migration) -> Schema:
     return replace(migration.schema, references=references, former_names=_former_names(old, lineage))
 
 
-def renamed_references(old: Schema, lineage: Lineage) -> tuple[tuple[str, str, str], ...]:
+def renamed_references(old: SqliteSchema, lineage: Lineage) -> tuple[tuple[str, str, str], ...]:
     """Return the declared references under their new names, without those of dropped tables and columns."""
     names = new_names(lineage) | {("", ""): ("", "")}
     return tuple(
@@ -50,7 +57,7 @@ def renamed_references(old: Schema, lineage: Lineage) -> tuple[tuple[str, str, s
     )
 
 
-def apply_or_skip(database: apsw.Connection, old: Schema, migration: Migration) -> Schema | None:
+def apply_or_skip(database: apsw.Connection, old: SqliteSchema, migration: Migration) -> SqliteSchema | None:
     """Apply an accepted entry like `apply_migration`. Return None, with the file unchanged, if it is inapplicable.
 
     Earlier releases accepted such entries. All devices have the same rows at an entry, so all skip the same ones.
@@ -65,7 +72,7 @@ def apply_or_skip(database: apsw.Connection, old: Schema, migration: Migration) 
     return schema
 
 
-def begin_migration(database: apsw.Connection, old: Schema, migration: Migration) -> set[str]:
+def begin_migration(database: apsw.Connection, old: SqliteSchema, migration: Migration) -> set[str]:
     """Convert the rows to the state that the migration's changeset starts from. Return the tables that are relaxed."""
     before, after, lineage = layout_of(old), layout_of(migration.schema), lineage_of(old, migration)
     relaxed = set() if migration.lineage is None else changed_tables(before, after, lineage)
@@ -77,20 +84,20 @@ def begin_migration(database: apsw.Connection, old: Schema, migration: Migration
 def finish_migration(database: apsw.Connection, migration: Migration, relaxed: Collection[str]) -> None:
     """Apply the migration's changeset, and then the constraints."""
     if migration.changes:
-        apply_agreed(database, tables_of(database), migration.changes)
+        apply_accepted(database, tables_of(database), migration.changes)
     if relaxed:
         enforce_constraints(database, migration.schema)
 
 
-def enforce_constraints(database: apsw.Connection, schema: Schema, copy_rows: CopyRows | None = None) -> None:
+def enforce_constraints(database: apsw.Connection, schema: SqliteSchema, copy_rows: CopyRows | None = None) -> None:
     """Rebuild the relaxed tables of a file as the schema defines them."""
     layout = layout_of(schema)
     statements = {name: table.sql for name, table in layout.items()}
-    rebuild_tables(database, schema, by_name(layout, layout), statements, copy_rows=copy_rows)
+    rebuild_tables(database, schema, lineage_by_name(layout, layout), statements, copy_rows=copy_rows)
 
 
 def relax_tables(
-    database: apsw.Connection, schema: Schema, lineage: Lineage, *, volatile_defaults: bool = False
+    database: apsw.Connection, schema: SqliteSchema, lineage: Lineage, *, volatile_defaults: bool = False
 ) -> None:
     """Convert a file to the tables of a schema, all without their constraints."""
     layout = layout_of(schema)
@@ -98,11 +105,11 @@ def relax_tables(
     rebuild_tables(database, schema, lineage, statements)
 
 
-def lineage_of(old: Schema, migration: Migration) -> Lineage:
+def lineage_of(old: SqliteSchema, migration: Migration) -> Lineage:
     """Return the lineage that a migration declares or implies. Raise `InapplicableMigrationError`."""
     before, after = layout_of(old), layout_of(migration.schema)
     if migration.lineage is None:
-        return by_name(before, after)
+        return lineage_by_name(before, after)
     for name, (table, columns) in migration.lineage.items():
         is_known = name in after and table in before and columns.keys() <= after[name].columns.keys()
         if not is_known or not set(columns.values()) <= before[table].columns.keys():
@@ -114,7 +121,7 @@ def lineage_of(old: Schema, migration: Migration) -> Lineage:
     return migration.lineage
 
 
-def changed_tables(old: Layout, new: Layout, lineage: Lineage) -> set[str]:
+def changed_tables(old: SchemaLayout, new: SchemaLayout, lineage: Lineage) -> set[str]:
     """Return the tables that keep their rows, but not their statement or the places of their values."""
     return {
         name
@@ -125,11 +132,11 @@ def changed_tables(old: Layout, new: Layout, lineage: Lineage) -> set[str]:
 
 def rebuild_tables(
     database: apsw.Connection,
-    schema: Schema,
+    schema: SqliteSchema,
     lineage: Lineage,
     statements: Mapping[str, str],
     *,
-    fills: Mapping[Name, Fill] | None = None,
+    fills: Mapping[QualifiedName, FillValue] | None = None,
     copy_rows: CopyRows | None = None,
 ) -> None:
     """Give the main file exactly these tables, with the rows of their sources, and the schema's version numbers.
@@ -145,14 +152,14 @@ def rebuild_tables(
         and current[name] == statements[name]
         and columns == {column: column for column in tables[name].columns}
     }
-    formers = {name: f"{OWN_PREFIX}_former_{number}" for number, name in enumerate(lineage) if name not in kept}
+    formers = {name: f"{INTERNAL_PREFIX}_former_{number}" for number, name in enumerate(lineage) if name not in kept}
     # This keeps SQLite from rewriting foreign keys to point to the renamed old tables.
     database.execute("PRAGMA legacy_alter_table = ON")
     try:
         for name in sorted(current.keys() - {source.table for source in lineage.values()}):
-            database.execute(f"DROP TABLE main.{name_of(name)}")
+            database.execute(f"DROP TABLE main.{quote_identifier(name)}")
         for name, former in formers.items():
-            database.execute(f"ALTER TABLE main.{name_of(lineage[name].table)} RENAME TO {former}")
+            database.execute(f"ALTER TABLE main.{quote_identifier(lineage[name].table)} RENAME TO {former}")
     finally:
         database.execute("PRAGMA legacy_alter_table = OFF")
     created = tuple(("table", name, sql) for name, sql in statements.items() if name not in kept)
@@ -166,7 +173,7 @@ def rebuild_tables(
         if layout_of(schema)[name].autoincrement:
             _copy_sequence(database, name, former)
         database.execute(f"DROP TABLE main.{former}")
-    set_numbers(database, schema)
+    set_version_pragmas(database, schema)
 
 
 def drop_derived(database: apsw.Connection) -> None:
@@ -176,10 +183,10 @@ def drop_derived(database: apsw.Connection) -> None:
     for wanted in ("trigger", "view", "index"):
         for kind, name, _ in statements:
             if kind == wanted:
-                database.execute(f"DROP {kind} IF EXISTS main.{name_of(name)}")
+                database.execute(f"DROP {kind} IF EXISTS main.{quote_identifier(name)}")
 
 
-def make_derived(database: apsw.Connection, schema: Schema) -> None:
+def make_derived(database: apsw.Connection, schema: SqliteSchema) -> None:
     """Create the indexes, views, triggers and full-text indexes that the file lacks. Raise `NotShareable`."""
     existing = {name for (name,) in database.execute("SELECT name FROM main.sqlite_schema WHERE type = 'index'")}
     missing = tuple(one for one in schema.statements if one[0] != "index" or one[1] not in existing)
@@ -187,15 +194,15 @@ def make_derived(database: apsw.Connection, schema: Schema) -> None:
 
 
 def _copy_rows(
-    database: apsw.Connection, name: str, former: str, columns: Mapping[str, str], fills: Mapping[str, Fill]
+    database: apsw.Connection, name: str, former: str, columns: Mapping[str, str], fills: Mapping[str, FillValue]
 ) -> None:
-    values = {new: name_of(old) for new, old in columns.items()}
+    values = {new: quote_identifier(old) for new, old in columns.items()}
     values = {column: value for column, value in values.items() if column not in fills} | {
         column: f"coalesce({values.get(column, 'NULL')}, ?)" for column in fills
     }
     try:
         database.execute(
-            f"INSERT OR ABORT INTO main.{name_of(name)} ({', '.join(map(name_of, values))}) "
+            f"INSERT OR ABORT INTO main.{quote_identifier(name)} ({', '.join(map(quote_identifier, values))}) "
             f"SELECT {', '.join(values.values())} FROM main.{former}",
             [fill.value for fill in fills.values()],
         )
@@ -212,7 +219,7 @@ def _copy_sequence(database: apsw.Connection, name: str, former: str) -> None:
         database.execute("INSERT INTO main.sqlite_sequence VALUES (?, ?)", (name, highest))
 
 
-def _former_names(old: Schema, lineage: Lineage) -> tuple[tuple[str, str, str], ...]:
+def _former_names(old: SqliteSchema, lineage: Lineage) -> tuple[tuple[str, str, str], ...]:
     names = new_names(lineage)
     earlier = [
         (*names[table, column], former) for table, column, former in old.former_names if (table, column) in names

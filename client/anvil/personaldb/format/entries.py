@@ -40,7 +40,7 @@ ROWS: Final = "rows"
 """The decoder operation that lists the names of the rows that a changeset affects. It is not a kind of entry."""
 
 
-class Kind(enum.StrEnum):
+class EntryKind(enum.StrEnum):
     SCHEMA = "schema"
     CHANGESET = "changeset"
     SNAPSHOT = "snapshot"
@@ -54,11 +54,11 @@ class BadEntry(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class EntryStatement:
     group: str
     index: int
     previous: str
-    kind: Kind
+    kind: EntryKind
     payload_hash: str
     size: int
     author: str
@@ -83,13 +83,15 @@ def key_name(public_key: bytes) -> str:
 
 
 @lru_cache(maxsize=2048)  # A device that catches up parses each statement several times.
-def read_statement(text: str) -> Statement:
+def read_statement(text: str) -> EntryStatement:
     """Parse a statement. Raises `BadEntry` if it is malformed or has an unknown format."""
     try:
         name, group, index, previous, kind, payload_hash, size, author, time, key = json.loads(text)
         if name != FORMAT:
             raise BadEntry(f"an entry has the format {name!r}, and this version knows {FORMAT!r}: update Anvil")
-        return Statement(group, int(index), previous, Kind(kind), payload_hash, int(size), author, int(time), key)
+        return EntryStatement(
+            group, int(index), previous, EntryKind(kind), payload_hash, int(size), author, int(time), key
+        )
     except BadEntry:
         raise
     except (TypeError, ValueError) as error:
@@ -98,7 +100,7 @@ def read_statement(text: str) -> Statement:
 
 def check_entry(
     text: str, signature: bytes, keys: Mapping[str, bytes], *, group: str, index: int, previous: str
-) -> Statement:
+) -> EntryStatement:
     """Parse and verify a statement. Raises `BadEntry` unless it follows `previous` and a known key has signed it."""
     try:
         found = read_statement(text)
@@ -123,12 +125,12 @@ def is_signed(text: str, signature: bytes, public_key: bytes) -> bool:
     return True
 
 
-def object_name(kind: Kind, payload_hash: str) -> str:
+def object_name(kind: EntryKind, payload_hash: str) -> str:
     """Return the key of a payload object, relative to the group's prefix."""
     return f"{kind.value}-{payload_hash}"
 
 
-def check_payload(statement: Statement, payload: bytes) -> None:
+def check_payload(statement: EntryStatement, payload: bytes) -> None:
     """Raise `BadEntry` unless the payload matches the hash in the statement."""
     if sha256(payload) != statement.payload_hash:
         raise BadEntry(f"entry {statement.index}: its changes are not those that were agreed")

@@ -14,7 +14,7 @@ from typing import Final
 import apsw
 
 from anvil.personaldb.format.errors import NotShareable
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.values import quote_identifier
 from anvil.personaldb.format.virtual_tables import (
     ROWID_NAMES,
     VirtualTable,
@@ -67,10 +67,10 @@ def create_full_text(database: apsw.Connection, statements: Sequence[SchemaState
     settings = {name: text for kind, name, text in statements if kind == SETTINGS}
     tables = [parse_virtual_table(name, sql) for kind, name, sql in statements if kind == VIRTUAL_TABLE]
     for table in tables:
-        with _explained(table):
+        with _translate_errors(table):
             if table.own_content:
-                with _content_kept(database, table.own_content):
-                    database.execute(f"DROP TABLE main.{name_of(table.own_content)}; {table.sql}")
+                with _preserve_content(database, table.own_content):
+                    database.execute(f"DROP TABLE main.{quote_identifier(table.own_content)}; {table.sql}")
             else:
                 database.execute(table.sql)
             if table.name in settings:
@@ -81,11 +81,11 @@ def create_full_text(database: apsw.Connection, statements: Sequence[SchemaState
 def detach_full_text(database: apsw.Connection) -> None:
     """Drop the virtual tables and keep their text in ordinary tables. `create_full_text` reverses this."""
     for table in virtual_tables(database):
-        drop = f"DROP TABLE main.{name_of(table.name)}"
-        with _explained(table):
+        drop = f"DROP TABLE main.{quote_identifier(table.name)}"
+        with _translate_errors(table):
             if table.own_content:
                 statement = _content_statement(database, table.own_content)
-                with _content_kept(database, table.own_content):
+                with _preserve_content(database, table.own_content):
                     database.execute(f"{drop}; {statement}")
             else:
                 database.execute(drop)
@@ -116,8 +116,8 @@ def reindexing(database: apsw.Connection) -> Iterator[None]:
 def _rebuild(database: apsw.Connection, tables: Iterable[VirtualTable]) -> None:
     for table in tables:
         if table.has_index:
-            name = name_of(table.name)
-            with _explained(table):
+            name = quote_identifier(table.name)
+            with _translate_errors(table):
                 _check_source(database, table)
                 database.execute(f"INSERT INTO main.{name} ({name}) VALUES ('rebuild')")
 
@@ -125,12 +125,12 @@ def _rebuild(database: apsw.Connection, tables: Iterable[VirtualTable]) -> None:
 def _check_source(database: apsw.Connection, table: VirtualTable) -> None:
     """Raise an error that names a missing table or column. A rebuild may only report "SQL logic error"."""
     if table.external_content:
-        columns = ", ".join(f"content.{name_of(column)}" for column in (table.content_rowid, *table.columns))
-        database.execute(f"SELECT {columns} FROM main.{name_of(table.external_content)} AS content LIMIT 0")
+        columns = ", ".join(f"content.{quote_identifier(column)}" for column in (table.content_rowid, *table.columns))
+        database.execute(f"SELECT {columns} FROM main.{quote_identifier(table.external_content)} AS content LIMIT 0")
 
 
 @contextmanager
-def _explained(table: VirtualTable) -> Iterator[None]:
+def _translate_errors(table: VirtualTable) -> Iterator[None]:
     try:
         yield
     except (apsw.SQLError, apsw.ConstraintError, apsw.MismatchError) as error:
@@ -140,29 +140,31 @@ def _explained(table: VirtualTable) -> Iterator[None]:
 
 
 @contextmanager
-def _content_kept(database: apsw.Connection, content: str) -> Iterator[None]:
+def _preserve_content(database: apsw.Connection, content: str) -> Iterator[None]:
     """Keep the rows of a table that the block drops and creates again."""
-    database.execute(f"CREATE TABLE {_SAVED_CONTENT} AS SELECT * FROM main.{name_of(content)}")
+    database.execute(f"CREATE TABLE {_SAVED_CONTENT} AS SELECT * FROM main.{quote_identifier(content)}")
     yield
-    database.execute(f"INSERT INTO main.{name_of(content)} SELECT * FROM {_SAVED_CONTENT}; DROP TABLE {_SAVED_CONTENT}")
+    database.execute(
+        f"INSERT INTO main.{quote_identifier(content)} SELECT * FROM {_SAVED_CONTENT}; DROP TABLE {_SAVED_CONTENT}"
+    )
 
 
 def _content_statement(database: apsw.Connection, content: str) -> str:
     """Return a statement that is the same on every device. SQLite's own text changes when the table is renamed."""
     rows = database.execute("SELECT name, pk FROM pragma_table_info(?, 'main')", (content,))
-    columns = [name_of(name) + (" INTEGER PRIMARY KEY" if is_key else "") for name, is_key in rows]
-    return f"CREATE TABLE {name_of(content)} ({', '.join(columns)})"
+    columns = [quote_identifier(name) + (" INTEGER PRIMARY KEY" if is_key else "") for name, is_key in rows]
+    return f"CREATE TABLE {quote_identifier(content)} ({', '.join(columns)})"
 
 
 def _settings(database: apsw.Connection, table: VirtualTable) -> dict[str, str | int]:
     if table.module != "fts5":
         return {}
-    rows = database.execute(f"SELECT k, v FROM main.{name_of(table.name + '_config')} ORDER BY k")
+    rows = database.execute(f"SELECT k, v FROM main.{quote_identifier(table.name + '_config')} ORDER BY k")
     return {key: value for key, value in rows if key in _SETTING_NAMES}
 
 
 def _apply_settings(database: apsw.Connection, table: VirtualTable, text: str) -> None:
-    name = name_of(table.name)
+    name = quote_identifier(table.name)
     try:
         settings = [(key, value) for key, value in json.loads(text).items() if key in _SETTING_NAMES]
         for setting in settings:

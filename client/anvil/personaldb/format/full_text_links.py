@@ -6,13 +6,15 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import apsw
 
-from anvil.personaldb.format.changesets import Reference, Tables
+from anvil.personaldb.format.changesets import RowReference, Tables
 from anvil.personaldb.format.full_text import virtual_tables
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.values import quote_identifier
 from anvil.personaldb.format.virtual_tables import ROWID_NAMES, CopiedColumn, VirtualTable, copied_columns
 
 
-def full_text_references(database: apsw.Connection, tables: Tables, known: Sequence[Reference]) -> list[Reference]:
+def full_text_references(
+    database: apsw.Connection, tables: Tables, known: Sequence[RowReference]
+) -> list[RowReference]:
     """Return the references from the text of full-text tables to ordinary tables, except those that are `known`.
 
     A column refers to a table if it is a copy of that table's integer key, or of a column that refers to it.
@@ -24,14 +26,14 @@ def full_text_references(database: apsw.Connection, tables: Tables, known: Seque
     for table in virtual_tables(database):
         if table.own_content is None:
             continue
-        for name, source, target in copies(database, tables, table, triggers):
+        for name, source, target in find_copied_columns(database, tables, table, triggers):
             parent = (name, source) if (name, source) in own_keys else parents.get((name, source))
             if parent and (table.own_content, target) not in parents:
                 found.setdefault((table.own_content, target), parent)
-    return [Reference(child, parent, ((column, key),)) for (child, column), (parent, key) in found.items()]
+    return [RowReference(child, parent, ((column, key),)) for (child, column), (parent, key) in found.items()]
 
 
-def copies(
+def find_copied_columns(
     database: apsw.Connection, tables: Tables, table: VirtualTable, triggers: Iterable[str]
 ) -> list[CopiedColumn]:
     """Return the columns that are copied to `table.own_content`, with the names that `tables` uses.
@@ -54,15 +56,18 @@ def copies(
 
 def _copies_by_rows(database: apsw.Connection, tables: Tables, table: VirtualTable) -> Iterator[CopiedColumn]:
     """Find a table that has most rows of the full-text table under the same number, in columns of the same names."""
-    content, rowid = name_of(str(table.own_content)), str(table.stored_column("rowid"))
+    content, rowid = quote_identifier(str(table.own_content)), str(table.stored_column("rowid"))
     for name, origin in tables.items():
         shared = {column: stored for column in origin.columns if (stored := table.stored_column(column))}
         shared = {column: stored for column, stored in shared.items() if stored != rowid}
         if not shared or not origin.integer_key or name == table.own_content:
             continue
         pairs = [(origin.columns[origin.key[0]], rowid), *shared.items()]
-        same = " AND ".join(f"o.{name_of(column)} IS c.{name_of(stored)}" for column, stored in pairs)
-        query = f"SELECT avg(EXISTS (SELECT 1 FROM main.{name_of(name)} o WHERE {same})) > 0.5 FROM main.{content} c"
+        same = " AND ".join(f"o.{quote_identifier(column)} IS c.{quote_identifier(stored)}" for column, stored in pairs)
+        query = (
+            f"SELECT avg(EXISTS (SELECT 1 FROM main.{quote_identifier(name)} o WHERE {same})) > 0.5 FROM "
+            f"main.{content} c"
+        )
         if list(database.execute(query)) == [(1,)]:
             yield from (CopiedColumn(name, column, stored) for column, stored in pairs)
             return

@@ -11,19 +11,19 @@ import apsw
 from anvil.personaldb.format.entries import READER
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.full_text import VIRTUAL_TABLE, create_full_text
-from anvil.personaldb.format.full_text_links import copies
-from anvil.personaldb.format.schema import Schema, tables_of
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.full_text_links import find_copied_columns
+from anvil.personaldb.format.schema import SqliteSchema, tables_of
+from anvil.personaldb.format.values import quote_identifier
 from anvil.personaldb.format.virtual_tables import CopiedColumn, VirtualTable, parse_virtual_table
 
-Definition = Mapping[str, Mapping[str, Any]]
+ProjectionTables = Mapping[str, Mapping[str, Any]]
 """The `columns` and `where` of each table in a projection."""
 
 
-def ordinary_tables(schema: Schema, wanted: Definition) -> Definition:
+def ordinary_tables(schema: SqliteSchema, wanted: ProjectionTables) -> ProjectionTables:
     """Return the definition with each full-text table replaced by the table that has its own text, if any."""
     result = dict(wanted)
-    for table in _wanted_tables(schema, wanted):
+    for table in _projected_virtual_tables(schema, wanted):
         definition = result.pop(table.name)
         if definition.get("columns") or (definition.get("where") and not table.own_content):
             raise NotShareable(
@@ -42,9 +42,9 @@ def ordinary_tables(schema: Schema, wanted: Definition) -> Definition:
     return result
 
 
-def with_full_text(database: apsw.Connection, schema: Schema, wanted: Definition) -> bytes:
+def with_full_text(database: apsw.Connection, schema: SqliteSchema, wanted: ProjectionTables) -> bytes:
     """Return the attached file `derived`, which has the `ordinary_tables`, with its full-text tables added."""
-    if not (tables := _wanted_tables(schema, wanted)):
+    if not (tables := _projected_virtual_tables(schema, wanted)):
         return database.serialize("derived")
     for table in tables:
         if table.own_content:
@@ -57,7 +57,7 @@ def with_full_text(database: apsw.Connection, schema: Schema, wanted: Definition
         return projection.serialize("main")
 
 
-def _wanted_tables(schema: Schema, wanted: Definition) -> list[VirtualTable]:
+def _projected_virtual_tables(schema: SqliteSchema, wanted: ProjectionTables) -> list[VirtualTable]:
     return [
         parse_virtual_table(name, sql)
         for kind, name, sql in schema.statements
@@ -65,17 +65,21 @@ def _wanted_tables(schema: Schema, wanted: Definition) -> list[VirtualTable]:
     ]
 
 
-def _remove_hidden_rows(database: apsw.Connection, schema: Schema, table: VirtualTable, wanted: Definition) -> None:
+def _remove_hidden_rows(
+    database: apsw.Connection, schema: SqliteSchema, table: VirtualTable, wanted: ProjectionTables
+) -> None:
     """Remove the text that was copied from rows which the projection leaves out."""
     if not any(one.get("where") or one.get("columns") for name, one in wanted.items() if name != table.name):
         return
     triggers = [sql for kind, _, sql in schema.statements if kind == "trigger"]
-    copied = copies(database, tables_of(database), table, triggers)
+    copied = find_copied_columns(database, tables_of(database), table, triggers)
     if _identifies_projected_rows(database, table, copied, wanted):
-        same = " AND ".join(f"o.{name_of(source)} IS c.{name_of(target)}" for _, source, target in copied)
+        same = " AND ".join(
+            f"o.{quote_identifier(source)} IS c.{quote_identifier(target)}" for _, source, target in copied
+        )
         database.execute(
-            f"DELETE FROM derived.{name_of(str(table.own_content))} AS c "
-            f"WHERE NOT EXISTS (SELECT 1 FROM derived.{name_of(copied[0].table)} o WHERE {same})"
+            f"DELETE FROM derived.{quote_identifier(str(table.own_content))} AS c "
+            f"WHERE NOT EXISTS (SELECT 1 FROM derived.{quote_identifier(copied[0].table)} o WHERE {same})"
         )
     elif "where" not in wanted[table.name]:
         raise NotShareable(
@@ -85,7 +89,7 @@ def _remove_hidden_rows(database: apsw.Connection, schema: Schema, table: Virtua
 
 
 def _identifies_projected_rows(
-    database: apsw.Connection, table: VirtualTable, copied: list[CopiedColumn], wanted: Definition
+    database: apsw.Connection, table: VirtualTable, copied: list[CopiedColumn], wanted: ProjectionTables
 ) -> bool:
     """Return whether the text comes from one projected table, includes its key, and has only projected columns."""
     origins = {one.table for one in copied}
@@ -94,5 +98,5 @@ def _identifies_projected_rows(
     origin, sources = tables_of(database)[name], {one.source for one in copied}
     projected = {column for (column,) in database.execute("SELECT name FROM pragma_table_info(?, 'derived')", (name,))}
     is_all_copied = {table.stored_column(column) for column in table.columns} <= {one.target for one in copied}
-    has_key = {origin.columns[place] for place in origin.key} <= sources
+    has_key = {origin.columns[index] for index in origin.key} <= sources
     return has_key and sources <= projected and (is_all_copied or not wanted[name].get("columns"))

@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 import apsw
 
 from anvil.personaldb.format.errors import NotShareable
-from anvil.personaldb.format.schema import ROW_NUMBER, Schema, Table, make_schema, tables_of
+from anvil.personaldb.format.schema import ROW_NUMBER, SqliteSchema, SqliteTable, make_schema, tables_of
 from anvil.personaldb.format.sql_text import split_list, tokenize
-from anvil.personaldb.format.values import name_of
+from anvil.personaldb.format.values import quote_identifier
 
 _AFFINITIES: Final = (
     ("INT", ("INT",)),
@@ -24,7 +24,7 @@ _AFFINITIES: Final = (
 """SQLite's rules for the affinity of a declared type, in the order in which they apply."""
 
 
-class Column(NamedTuple):
+class ColumnLayout(NamedTuple):
     declared_type: str
     affinity: str
     """A type name that has the column's affinity."""
@@ -52,8 +52,8 @@ class ForeignKey(NamedTuple):
 class TableLayout:
     name: str
     sql: str
-    table: Table
-    columns: Mapping[str, Column]
+    table: SqliteTable
+    columns: Mapping[str, ColumnLayout]
     """The columns that changesets have, in their order."""
     foreign_keys: tuple[ForeignKey, ...]
     unique_constraints: tuple[tuple[str, ...], ...]
@@ -82,34 +82,36 @@ class TableLayout:
         for name, column in self.columns.items():
             if name == ROW_NUMBER:
                 continue
-            line = f"{name_of(name)} {column.affinity}"
+            line = f"{quote_identifier(name)} {column.affinity}"
             if self.table.integer_key and (name,) == self.key:
-                line = f"{name_of(name)} INTEGER PRIMARY KEY" + " AUTOINCREMENT" * self.autoincrement
+                line = f"{quote_identifier(name)} INTEGER PRIMARY KEY" + " AUTOINCREMENT" * self.autoincrement
             elif column.default is not None and (volatile_defaults or not column.has_volatile_default):
                 line += f" DEFAULT {column.default}"
             lines.append(line)
         if not self.table.integer_key:
-            lines.append(f"PRIMARY KEY ({_listed(self.key)})")
+            lines.append(f"PRIMARY KEY ({_column_list(self.key)})")
         for columns, parent, targets, on_update, on_delete in self.foreign_keys:
             if set(columns) <= self.columns.keys():
-                target = name_of(parent) + (f" ({_listed(targets)})" if targets else "")
+                target = quote_identifier(parent) + (f" ({_column_list(targets)})" if targets else "")
                 actions = f"ON UPDATE {on_update} ON DELETE {on_delete}"
-                lines.append(f"FOREIGN KEY ({_listed(columns)}) REFERENCES {target} {actions}")
-        return f"CREATE TABLE {name_of(self.name)} ({', '.join(lines)})" + " WITHOUT ROWID" * self.without_rowid
+                lines.append(f"FOREIGN KEY ({_column_list(columns)}) REFERENCES {target} {actions}")
+        return (
+            f"CREATE TABLE {quote_identifier(self.name)} ({', '.join(lines)})" + " WITHOUT ROWID" * self.without_rowid
+        )
 
 
-Layout = Mapping[str, TableLayout]
+SchemaLayout = Mapping[str, TableLayout]
 
 
-def layout_of(schema: Schema) -> Layout:
+def layout_of(schema: SqliteSchema) -> SchemaLayout:
     """Return the tables of a schema by name. Raise `NotShareable` if they cannot be created."""
     return _layout(tuple(statement for statement in schema.statements if statement[0] in ("table", "index")))
 
 
 @lru_cache(maxsize=16)
-def _layout(statements: tuple[tuple[str, str, str], ...]) -> Layout:
+def _layout(statements: tuple[tuple[str, str, str], ...]) -> SchemaLayout:
     with closing(apsw.Connection(":memory:")) as database:
-        make_schema(database, Schema(statements, 0, 0))
+        make_schema(database, SqliteSchema(statements, 0, 0))
         tables = tables_of(database)
         texts = {name: sql for kind, name, sql in statements if kind == "table"}
         if texts.keys() != tables.keys():
@@ -125,11 +127,11 @@ class MisnamedTableError(NotShareable):
 
 
 def _table_layout(
-    database: apsw.Connection, name: str, sql: str, table: Table, indexes: Mapping[str, tuple[str, str, str]]
+    database: apsw.Connection, name: str, sql: str, table: SqliteTable, indexes: Mapping[str, tuple[str, str, str]]
 ) -> TableLayout:
     ((without_rowid, is_strict),) = database.execute("SELECT wr, strict FROM pragma_table_list(?)", (name,))
     declared = {
-        column: Column(kind, _affinity(kind, is_strict=is_strict), bool(not_null), _default(default))
+        column: ColumnLayout(kind, _affinity(kind, is_strict=is_strict), bool(not_null), _default(default))
         for column, kind, not_null, default in database.execute(
             'SELECT name, type, "notnull", dflt_value FROM pragma_table_info(?)', (name,)
         )
@@ -145,7 +147,7 @@ def _table_layout(
         name,
         sql,
         table,
-        {column: declared.get(column, Column("INTEGER", "INT", True, None)) for column in table.columns},
+        {column: declared.get(column, ColumnLayout("INTEGER", "INT", True, None)) for column in table.columns},
         tuple(_foreign_keys(database, name)),
         unique_columns("u"),
         tuple(indexes[index] for index, _, _ in listed if index in indexes),
@@ -188,15 +190,17 @@ def definitions(sql: str) -> tuple[list[list[str]], list[str]]:
     return items, tokens[end + 1 :]
 
 
-def _listed(columns: tuple[str, ...]) -> str:
-    return ", ".join(map(name_of, columns))
+def _column_list(columns: tuple[str, ...]) -> str:
+    return ", ".join(map(quote_identifier, columns))
 
 
 def same_key(table: TableLayout, one: str, other: str) -> str:
     """Return the SQL condition that two rows have the same primary key."""
-    return " AND ".join(f"{one}.{column} = {other}.{column}" for column in map(name_of, table.key))
+    return " AND ".join(f"{one}.{column} = {other}.{column}" for column in map(quote_identifier, table.key))
 
 
 def same_row(table: TableLayout, one: str, other: str) -> str:
-    values = (f"{one}.{column} IS {other}.{column} COLLATE BINARY" for column in map(name_of, table.value_columns))
+    values = (
+        f"{one}.{column} IS {other}.{column} COLLATE BINARY" for column in map(quote_identifier, table.value_columns)
+    )
     return " AND ".join([same_key(table, one, other), *values])

@@ -19,13 +19,13 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from anvil.personaldb.format.errors import NotShareable
-from anvil.personaldb.format.lineage import Lineage, Name, Source
-from anvil.personaldb.format.schema import Schema, read_document
+from anvil.personaldb.format.lineage import Lineage, QualifiedName, TableSource
+from anvil.personaldb.format.schema import SqliteSchema, parse_schema_document
 
 _FORMAT: Final = 2
 
 
-class Fill(NamedTuple):
+class FillValue(NamedTuple):
     """The value that a migration gave to the rows that had none for a NOT NULL column."""
 
     value: int | float | str | bytes
@@ -35,10 +35,10 @@ class Fill(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Migration:
-    schema: Schema
+    schema: SqliteSchema
     lineage: Lineage | None = None
     """The source of each table and column, or None if the payload is a plain schema document."""
-    fills: Mapping[Name, Fill] = field(default_factory=dict)
+    fills: Mapping[QualifiedName, FillValue] = field(default_factory=dict)
     changes: bytes = b""
 
     def document(self) -> bytes:
@@ -58,17 +58,19 @@ class Migration:
 
 def read_migration(payload: bytes) -> Migration:
     """Parse the payload of a schema entry. Raise `NotShareable` if it is malformed."""
-    schema, fields = read_document(payload), json.loads(payload)
+    schema, fields = parse_schema_document(payload), json.loads(payload)
     if fields["format"] < _FORMAT or "migration" not in fields:
         return Migration(schema)
     try:
         found = fields["migration"]
         lineage = {
-            _text(name): Source(_text(one["from"]), {_text(new): _text(old) for new, old in one["columns"].items()})
+            _text(name): TableSource(
+                _text(one["from"]), {_text(new): _text(old) for new, old in one["columns"].items()}
+            )
             for name, one in found["tables"].items()
         }
         fills = {
-            (_text(table), _text(column)): Fill(_value(value), bool(is_certain))
+            (_text(table), _text(column)): FillValue(_value(value), bool(is_certain))
             for table, column, value, is_certain in found["fills"]
         }
         return Migration(schema, lineage, fills, base64.b64decode(found["changes"], validate=True))

@@ -22,7 +22,7 @@ def row_name(table: str, key: Sequence[Any]) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Shared:
+class SharedRows:
     """A set of a group's rows."""
 
     folders: frozenset[str]
@@ -30,5 +30,5 @@ class Shared:
     rows: frozenset[str]
 
     def __contains__(self, name: str) -> bool:
-        ends = (place + 1 for place, letter in enumerate(name) if letter == "/")
+        ends = (index + 1 for index, letter in enumerate(name) if letter == "/")
         return name in self.rows or any(name[:end] in self.folders for end in (0, *ends))

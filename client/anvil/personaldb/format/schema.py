@@ -19,39 +19,39 @@ from anvil.personaldb.format.values import Row
 
 FORMAT: Final = 2
 """The newest format of schema documents. One that needs nothing from it is written in format 1."""
-OWN_PREFIX: Final = "_anvil"
+INTERNAL_PREFIX: Final = "_anvil"
 """The name prefix of Anvil's internal tables, which are not synced."""
-SNAPSHOT_TABLE: Final = f"{OWN_PREFIX}_schema"
+SNAPSHOT_TABLE: Final = f"{INTERNAL_PREFIX}_schema"
 MAX_SCHEMA_BYTES: Final = 1 << 20
 ROW_NUMBER: Final = "_rowid_"
 """SQLite's name for the rowid. It serves as the key of tables without a primary key, although VACUUM may change it."""
-_MADE_FIRST: Final = ("table", "index", "view", "trigger", full_text.VIRTUAL_TABLE, full_text.SETTINGS)
-_REFUSED: Final = frozenset(
+_CREATION_ORDER: Final = ("table", "index", "view", "trigger", full_text.VIRTUAL_TABLE, full_text.SETTINGS)
+_DENIED_ACTIONS: Final = frozenset(
     (apsw.SQLITE_ATTACH, apsw.SQLITE_DETACH, apsw.SQLITE_PRAGMA, apsw.SQLITE_CREATE_VTABLE, apsw.SQLITE_DROP_TABLE)
 )
 _NO_AFFINITY: Final = re.compile(r"^$|BLOB|^ANY$", re.IGNORECASE)
 _CONFLICT: Final = re.compile(r"\bCONFLICT\b", re.IGNORECASE)
 _TABLE_STATEMENTS: Final = (
     "SELECT sql FROM main.sqlite_schema WHERE type = 'table' "
-    f"AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '{OWN_PREFIX}*' ORDER BY name"
+    f"AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '{INTERNAL_PREFIX}*' ORDER BY name"
 )
-_described: Final[dict[tuple[Any, ...], dict[str, Table]]] = {}
+_tables_cache: Final[dict[tuple[Any, ...], dict[str, SqliteTable]]] = {}
 """The last result of `tables_of`, cached by the tables' SQL. A sync needs it several times, a replay for each entry."""
 
 
 @dataclass(frozen=True, slots=True)
-class Table:
+class SqliteTable:
     columns: tuple[str, ...]
     """The column names in changeset order, without generated columns."""
     key: tuple[int, ...]
     """The positions of the primary key's columns, in key order."""
     integer_key: bool
     """Whether SQLite assigns the keys of new rows, so that two clients may assign the same key."""
-    may_lack_key: bool
+    has_nullable_key: bool
     """Whether SQLite allows a NULL primary key, as it does for most keys that are not INTEGER."""
     has_generated: bool
     """Whether the table also has generated columns."""
-    settles_conflicts: bool
+    has_conflict_clause: bool
     """Whether a constraint may have an ON CONFLICT clause, which can silently drop rows or end the transaction."""
     compares_loosely: bool
     """Whether SQL may take different values for equal: 1 and 1.0 in a column without affinity, or under a collation."""
@@ -62,11 +62,11 @@ class Table:
         return self.columns[self.key[0]]
 
     def key_of(self, row: Row) -> Row:
-        return tuple(row[place] for place in self.key)
+        return tuple(row[position] for position in self.key)
 
 
 @dataclass(frozen=True, slots=True)
-class Schema:
+class SqliteSchema:
     statements: tuple[tuple[str, str, str], ...]
     """Kind, name and SQL of each table, index, view and trigger."""
     user_version: int
@@ -94,7 +94,7 @@ class Schema:
         return json.dumps(fields, ensure_ascii=False, separators=(",", ":")).encode()
 
 
-def read_document(data: bytes) -> Schema:
+def parse_schema_document(data: bytes) -> SqliteSchema:
     """Parse a JSON schema document. Raises `NotShareable` if it is malformed or has an unknown format."""
     try:
         fields = json.loads(data)
@@ -105,7 +105,7 @@ def read_document(data: bytes) -> Schema:
         formers = tuple((str(name), str(column), str(old)) for name, column, old in fields.get("former_names", ()))
         sequences = tuple((str(name), int(number)) for name, number in fields.get("sequences", ()))
         versions = int(fields["user_version"]), int(fields["application_id"])
-        schema = Schema(statements, *versions, declared, formers, sequences)
+        schema = SqliteSchema(statements, *versions, declared, formers, sequences)
         schema.document()  # This fails for a lone surrogate, which JSON can express but SQLite cannot store.
         return schema
     except (KeyError, TypeError, ValueError, OverflowError, RecursionError) as error:
@@ -114,36 +114,36 @@ def read_document(data: bytes) -> Schema:
         raise NotShareable(f"the schema cannot be read: {type(error).__name__}") from error
 
 
-def read_schema(database: apsw.Connection) -> Schema:
+def read_schema(database: apsw.Connection) -> SqliteSchema:
     """Return the schema of the main file. Raises `NotShareable` if it cannot be shared."""
     found: list[tuple[str, str, str]] = []
     for kind, name, sql in database.execute("SELECT type, name, sql FROM main.sqlite_schema WHERE sql IS NOT NULL"):
-        if not name.startswith(("sqlite_", OWN_PREFIX)):
+        if not name.startswith(("sqlite_", INTERNAL_PREFIX)):
             found.append((kind, name, sql))
     found = full_text.shared_statements(database, found)
-    found.sort(key=lambda statement: (_MADE_FIRST.index(statement[0]), statement[1]))
-    schema = Schema(tuple(found), _pragma(database, "user_version"), _pragma(database, "application_id"))
+    found.sort(key=lambda statement: (_CREATION_ORDER.index(statement[0]), statement[1]))
+    schema = SqliteSchema(tuple(found), _pragma(database, "user_version"), _pragma(database, "application_id"))
     if len(schema.document()) > MAX_SCHEMA_BYTES:
         raise NotShareable(f"the schema has more than {MAX_SCHEMA_BYTES} bytes")
     return schema
 
 
-def write_snapshot_schema(database: apsw.Connection, schema: Schema) -> None:
+def write_snapshot_schema(database: apsw.Connection, schema: SqliteSchema) -> None:
     """Store the schema document in a snapshot, which otherwise has no record of indexes, views and triggers."""
     database.execute(f"CREATE TABLE {SNAPSHOT_TABLE} (document BLOB)")
     database.execute(f"INSERT INTO {SNAPSHOT_TABLE} VALUES (?)", (schema.document(),))
 
 
-def read_snapshot_schema(database: apsw.Connection) -> Schema:
+def read_snapshot_schema(database: apsw.Connection) -> SqliteSchema:
     """Return the schema stored in a snapshot. Raises `NotShareable` if it is missing or malformed."""
     try:
         ((document,),) = list(database.execute(f"SELECT document FROM main.{SNAPSHOT_TABLE}"))
     except (apsw.Error, ValueError) as error:
         raise NotShareable(f"the snapshot has no schema: {error}") from error
-    return read_document(document)
+    return parse_schema_document(document)
 
 
-def make_schema(database: apsw.Connection, schema: Schema, kinds: tuple[str, ...] = _MADE_FIRST[:4]) -> None:
+def make_schema(database: apsw.Connection, schema: SqliteSchema, kinds: tuple[str, ...] = _CREATION_ORDER[:4]) -> None:
     """Create the schema's objects of the given kinds.
 
     Full-text tables are created with the indexes. Raises `NotShareable` if a statement fails.
@@ -164,35 +164,35 @@ def make_schema(database: apsw.Connection, schema: Schema, kinds: tuple[str, ...
         database.authorizer = None
     if "index" in kinds:
         full_text.create_full_text(database, schema.statements)
-    set_numbers(database, schema)
+    set_version_pragmas(database, schema)
 
 
-def set_numbers(database: apsw.Connection, schema: Schema) -> None:
+def set_version_pragmas(database: apsw.Connection, schema: SqliteSchema) -> None:
     """Set the file's `user_version` and `application_id`, by which programs identify its contents."""
     database.execute(f"PRAGMA user_version = {schema.user_version:d}")
     database.execute(f"PRAGMA application_id = {schema.application_id:d}")
 
 
-def tables_of(database: apsw.Connection) -> dict[str, Table]:
+def tables_of(database: apsw.Connection) -> dict[str, SqliteTable]:
     """Return the synced tables of the main file. Raises `NotShareable` if a table cannot be synced."""
     statements = tuple(database.execute(_TABLE_STATEMENTS))
-    if (found := _described.get(statements)) is None:
+    if (found := _tables_cache.get(statements)) is None:
         found = dict(_tables(database))
-        _described.clear()
-        _described[statements] = found
+        _tables_cache.clear()
+        _tables_cache[statements] = found
     return dict(found)
 
 
-def _tables(database: apsw.Connection) -> Iterator[tuple[str, Table]]:
+def _tables(database: apsw.Connection) -> Iterator[tuple[str, SqliteTable]]:
     unsynced = full_text.unsynced_tables(database)
     for name, kind, without_rowid in list(
         database.execute("SELECT name, type, wr FROM pragma_table_list WHERE schema = 'main' ORDER BY name")
     ):
-        if kind == "view" or name in unsynced or name.startswith(("sqlite_", OWN_PREFIX)):
+        if kind == "view" or name in unsynced or name.startswith(("sqlite_", INTERNAL_PREFIX)):
             continue
         listed = list(database.execute('SELECT name, type, pk, "notnull", hidden FROM pragma_table_xinfo(?)', (name,)))
         columns = [found for *found, hidden in listed if not hidden]
-        key = sorted((place, number) for number, (_, _, place, _) in enumerate(columns) if place)
+        key = sorted((position, number) for number, (_, _, position, _) in enumerate(columns) if position)
         if not key:
             if any(column.lower() == ROW_NUMBER for column, *_ in listed):
                 raise NotShareable(
@@ -209,7 +209,7 @@ def _tables(database: apsw.Connection) -> Iterator[tuple[str, Table]]:
         )
         settles = _CONFLICT.search(sql) is not None
         loose = "COLLATE" in sql.upper() or any(_NO_AFFINITY.search(kind) for _, kind, *_ in columns)
-        yield name, Table(names, numbers, integer_key, may_lack_key, len(columns) < len(listed), settles, loose)
+        yield name, SqliteTable(names, numbers, integer_key, may_lack_key, len(columns) < len(listed), settles, loose)
 
 
 def _pragma(database: apsw.Connection, name: str) -> int:
@@ -217,4 +217,4 @@ def _pragma(database: apsw.Connection, name: str) -> int:
 
 
 def _authorize(code: int, *_: Any) -> int:
-    return int(apsw.SQLITE_DENY if code in _REFUSED else apsw.SQLITE_OK)
+    return int(apsw.SQLITE_DENY if code in _DENIED_ACTIONS else apsw.SQLITE_OK)

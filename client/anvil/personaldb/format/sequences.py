@@ -16,7 +16,7 @@ def read_sequences(database: apsw.Connection, file: str = "main") -> dict[str, i
     return dict(list(database.execute(f"SELECT name, CAST(seq AS INT) FROM {file}.sqlite_sequence WHERE seq NOT NULL")))
 
 
-def raise_sequences(database: apsw.Connection, sequences: Mapping[str, int]) -> None:
+def advance_sequences(database: apsw.Connection, sequences: Mapping[str, int]) -> None:
     """Keep the tables of the main file from using numbers up to these. Writes only if a sequence is lower."""
     if not sequences or not _has_sequences(database, "main"):
         return

@@ -23,12 +23,12 @@ def split_list(
     """Split a list at its commas. Return the items, and the position of the token that ends the list."""
     items: list[list[str]] = [[]]
     depth = 0
-    for place in range(start, len(tokens)):
-        token = tokens[place]
+    for index in range(start, len(tokens)):
+        token = tokens[index]
         if not depth and token.lower() in ends:
-            return items, place
+            return items, index
         depth += {"(": 1, ")": -1}.get(token, 0)
-        if tokens[place] == "," and not depth:
+        if tokens[index] == "," and not depth:
             items.append([])
         else:
             items[-1].append(token)

@@ -17,7 +17,7 @@ Row = tuple[Any, ...]
 _UNDEFINED, _INTEGER, _REAL, _TEXT, _BLOB, _NULL = range(6)
 """The type bytes that precede the values in a changeset."""
 _NUMBERS: Final = {_INTEGER: struct.Struct(">q"), _REAL: struct.Struct(">d")}
-_WITH_LETTER: Final = (
+_WITH_TYPE_PREFIX: Final = (
     "CASE typeof({0}) WHEN 'text' THEN CAST('t' || {0} AS BLOB) WHEN 'blob' THEN CAST('b' || {0} AS BLOB) ELSE {0} END"
 )
 """Selects the texts and blobs of a column as blobs, prefixed with a letter for the original type."""
@@ -48,42 +48,48 @@ def is_identical(one: Any, other: Any) -> bool:
     return type(one) is type(other) and bool(one == other)
 
 
-def name_of(text: str) -> str:
+def quote_identifier(text: str) -> str:
     """Quote an SQL identifier."""
     return '"' + text.replace('"', '""') + '"'
 
 
-def mark(value: Any) -> str:
-    """Return the SQL placeholder for a value that is passed through `bound`."""
+def placeholder(value: Any) -> str:
+    """Return the SQL placeholder for a value that is passed through `bind_values`."""
     return "CAST(? AS TEXT)" if isinstance(value, RawText) else "?"
 
 
-def bound(values: Iterable[Any]) -> Row:
+def bind_values(values: Iterable[Any]) -> Row:
     return tuple(value.data if isinstance(value, RawText) else value for value in values)
 
 
-def equal(columns: Iterable[str], values: Iterable[Any], between: str = " AND ") -> str:
-    """Return `column = ?` for each column, joined by `between`."""
-    return between.join(f"{name_of(column)} = {mark(value)}" for column, value in zip(columns, values, strict=True))
+def equality_sql(columns: Iterable[str], values: Iterable[Any], separator: str = " AND ") -> str:
+    """Return `column = ?` for each column, joined by `separator`."""
+    return separator.join(
+        f"{quote_identifier(column)} = {placeholder(value)}" for column, value in zip(columns, values, strict=True)
+    )
 
 
-def selected(database: apsw.Connection, columns: Iterable[str], source: str, values: Sequence[Any] = ()) -> list[Row]:
+def select_rows(
+    database: apsw.Connection, columns: Iterable[str], source: str, values: Sequence[Any] = ()
+) -> list[Row]:
     """Return the rows of a query. `source` is the rest of the query, beginning with FROM."""
-    names = [name_of(column) for column in columns]
+    names = [quote_identifier(column) for column in columns]
     try:
-        return list(database.execute(f"SELECT {', '.join(names)} {source}", bound(values)))
+        return list(database.execute(f"SELECT {', '.join(names)} {source}", bind_values(values)))
     except UnicodeDecodeError:
-        rows = database.execute(f"SELECT {', '.join(map(_WITH_LETTER.format, names))} {source}", bound(values))
-        return [tuple(map(_without_letter, row)) for row in rows]
+        rows = database.execute(
+            f"SELECT {', '.join(map(_WITH_TYPE_PREFIX.format, names))} {source}", bind_values(values)
+        )
+        return [tuple(map(_strip_type_prefix, row)) for row in rows]
 
 
-def _without_letter(value: Any) -> Any:
+def _strip_type_prefix(value: Any) -> Any:
     if not isinstance(value, bytes):
         return value
     return _text(value[1:]) if value.startswith(b"t") else value[1:]
 
 
-def alone(change: Any) -> tuple[bytes, int]:
+def single_changeset(change: Any) -> tuple[bytes, int]:
     """Return a changeset of this one change, and the offset of its indirect flag. The rows follow that flag."""
     builder = apsw.ChangesetBuilder()  # type: ignore[no-untyped-call]
     try:
@@ -112,32 +118,32 @@ def row_with_key(change: Any) -> Row:
 
 def read_rows(change: Any) -> tuple[Row | None, Row | None]:
     """Like `rows_of`, but decode the bytes of the change. SQLite has just written them, so they are well formed."""
-    changeset, place = alone(change)
-    values, count = _values(changeset, place + 1), change.column_count
+    changeset, offset = single_changeset(change)
+    values, count = _values(changeset, offset + 1), change.column_count
     if change.op == "UPDATE":
         return values[:count], values[count:]
     return (None, values) if change.op == "INSERT" else (values, None)
 
 
-def _values(changeset: bytes, place: int) -> Row:
+def _values(changeset: bytes, offset: int) -> Row:
     values: list[Any] = []
-    while place < len(changeset):
-        kind, place = changeset[place], place + 1
+    while offset < len(changeset):
+        kind, offset = changeset[offset], offset + 1
         if kind in _NUMBERS:
-            values += _NUMBERS[kind].unpack_from(changeset, place)
-            place += _NUMBERS[kind].size
+            values += _NUMBERS[kind].unpack_from(changeset, offset)
+            offset += _NUMBERS[kind].size
         elif kind in (_TEXT, _BLOB):
-            size, start = _varint(changeset, place)
-            place = start + size
-            values.append(_text(changeset[start:place]) if kind == _TEXT else changeset[start:place])
+            size, start = _varint(changeset, offset)
+            offset = start + size
+            values.append(_text(changeset[start:offset]) if kind == _TEXT else changeset[start:offset])
         else:
             values.append(apsw.no_change if kind == _UNDEFINED else None)
     return tuple(values)
 
 
-def _varint(data: bytes, place: int) -> tuple[int, int]:
+def _varint(data: bytes, offset: int) -> tuple[int, int]:
     """Decode a varint below 2^56. Return it and the offset that follows it."""
     number = 0
-    while data[place] >= 0x80:
-        number, place = number << 7 | data[place] & 0x7F, place + 1
-    return number << 7 | data[place], place + 1
+    while data[offset] >= 0x80:
+        number, offset = number << 7 | data[offset] & 0x7F, offset + 1
+    return number << 7 | data[offset], offset + 1

@@ -52,9 +52,9 @@ class VirtualTable:
     def stored_column(self, column: str) -> str | None:
         """Return the name that a column has in `own_content`, or None if there is no such column."""
         is_fts5 = self.module == "fts5"
-        for place, name in enumerate(self.columns):
+        for index, name in enumerate(self.columns):
             if name.lower() == column.lower():
-                return f"c{place}" if is_fts5 else f"c{place}{name}"
+                return f"c{index}" if is_fts5 else f"c{index}{name}"
         if column.lower() in ROWID_NAMES:
             return "id" if is_fts5 else "docid"
         return None
@@ -105,12 +105,12 @@ def copied_columns(table: VirtualTable, trigger_sql: str) -> Iterator[CopiedColu
     words = [token.lower() for token in tokens]
     if "on" not in words[:-3]:
         return
-    place = words.index("on") + 1
-    source_table = unquoted(tokens[place + 2 if tokens[place + 1] == "." else place])
-    for place, word in enumerate(words[:-3]):
-        if word != "into" or unquoted(words[place + 1]) != table.name.lower():
+    index = words.index("on") + 1
+    source_table = unquoted(tokens[index + 2 if tokens[index + 1] == "." else index])
+    for index, word in enumerate(words[:-3]):
+        if word != "into" or unquoted(words[index + 1]) != table.name.lower():
             continue
-        targets, start = list(table.columns), place + 2
+        targets, start = list(table.columns), index + 2
         if tokens[start] == "(":
             names, start = split_list(tokens, start + 1)
             targets, start = [unquoted("".join(name)) for name in names], start + 1

@@ -29,14 +29,14 @@ class DocumentField(serializers.Field[str, Any, Any, Any]):
 
 
 @extend_schema_field({"type": "object", "additionalProperties": _OBJECT})
-class InlinePolicies(serializers.Field[Any, Any, Any, Any]):
+class InlinePoliciesField(serializers.Field[Any, Any, Any, Any]):
     """The inline policy documents, keyed by policy name."""
 
     def to_representation(self, value: Any) -> dict[str, Any]:
         return {policy.name: json.loads(policy.text) for policy in value.all()}
 
 
-class PolicyName(serializers.CharField):
+class PolicyNameField(serializers.CharField):
     """The name of a managed policy: `TENANT/NAME`, or `aws/NAME` for an AWS managed policy."""
 
     def to_representation(self, value: Any) -> str:

@@ -11,17 +11,17 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import number_or_name
-from control.api.strict_fields import StrictFields
+from control.api.name_lookup import id_or_name_regex
+from control.api.strict_fields import StrictFieldsMixin
 from control.api.v1.iam.owners import (
     COMMON_FIELDS,
     FILTERS,
     POLICY_ACTIONS,
-    TENANT,
+    READ_ONLY_TENANT,
     OwnerSerializer,
     OwnerViewSet,
-    changed,
-    given_in,
+    changed_fields,
+    validate_body,
 )
 from control.models import App, IamGroup
 from control.services.iam import entities, groups, users
@@ -38,10 +38,10 @@ class IamGroupSerializer(OwnerSerializer):
 
 
 class IamGroupChangeSerializer(IamGroupSerializer):
-    tenant = TENANT
+    tenant = READ_ONLY_TENANT
 
 
-class MemberSerializer(StrictFields, serializers.Serializer[Any]):
+class MemberSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     user = serializers.CharField(max_length=users.MAX_NAME, help_text="Its name within the tenant.")
 
 
@@ -51,18 +51,18 @@ class IamGroupViewSet(OwnerViewSet):
     queryset = IamGroup.objects.select_related("tenant").prefetch_related("policies__tenant", "inline_policies")
     serializer_class = IamGroupSerializer
     change_serializer = IamGroupChangeSerializer
-    lookup_value_regex = number_or_name(*POLICY_ACTIONS, "add-user", "remove-user")
+    lookup_value_regex = id_or_name_regex(*POLICY_ACTIONS, "add-user", "remove-user")
     filterset_fields: Any = FILTERS
 
     def perform_create(self, serializer: serializers.BaseSerializer[IamGroup]) -> None:
         given = serializer.validated_data
-        made = groups.create(given["tenant"].pk, given["name"], path=given["path"], origin=origin_of(self.request))
-        serializer.instance = self.get_queryset().get(pk=made.pk)
+        created = groups.create(given["tenant"].pk, given["name"], path=given["path"], origin=origin_of(self.request))
+        serializer.instance = self.get_queryset().get(pk=created.pk)
 
     def perform_update(self, serializer: serializers.BaseSerializer[IamGroup]) -> None:
         group = serializer.instance
         assert group is not None
-        if names := changed(group, serializer.validated_data, "name", "path"):
+        if names := changed_fields(group, serializer.validated_data, "name", "path"):
             groups.update(group, name=names.get("name"), path=names.get("path"), origin=origin_of(self.request))
 
     def perform_destroy(self, instance: IamGroup) -> None:
@@ -87,5 +87,5 @@ class IamGroupViewSet(OwnerViewSet):
 
 def _user_of(group: IamGroup, request: Request) -> App:
     """Return the user that the request names in the group's tenant. Raises `NoSuchResource` if there is none."""
-    name = given_in(MemberSerializer, request)["user"]
-    return entities.named(group.tenant.apps.exclude(name=ROOT_APP), "user", name)
+    name = validate_body(MemberSerializer, request)["user"]
+    return entities.get_by_name(group.tenant.apps.exclude(name=ROOT_APP), "user", name)

@@ -16,15 +16,15 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import NamedLookup, number_or_name
-from control.api.strict_fields import StrictFields
+from control.api.name_lookup import NameLookupMixin, id_or_name_regex
+from control.api.strict_fields import StrictFieldsMixin
 from control.api.v1.iam.fields import DocumentField, TagsField
-from control.api.v1.iam.owners import changed, given_in
+from control.api.v1.iam.owners import changed_fields, validate_body
 from control.models import IamPolicy, IamPolicyVersion, Tenant
 from control.services.iam import entities, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
 
-_IN_FORCE: Final = Case(
+_DEFAULT_VERSION_TEXT: Final = Case(
     *(When(tenant=None, name=name, then=Value(text)) for name, text in AWS_POLICIES.items()),
     default=Subquery(
         IamPolicyVersion.objects.filter(policy=OuterRef("pk"), number=OuterRef("default_version")).values("text")
@@ -33,15 +33,15 @@ _IN_FORCE: Final = Case(
 )
 
 
-class OwningTenant(serializers.SlugRelatedField[Tenant]):
+class PolicyTenantField(serializers.SlugRelatedField[Tenant]):
     """The name of the tenant that owns a policy, or `aws` for an AWS managed policy."""
 
     def get_attribute(self, instance: Any) -> Any:
         return super().get_attribute(instance) or Tenant(name=managed_policies.AWS)
 
 
-class IamPolicySerializer(StrictFields, serializers.ModelSerializer[IamPolicy]):
-    tenant: Any = OwningTenant(slug_field="name", queryset=Tenant.objects.all())
+class IamPolicySerializer(StrictFieldsMixin, serializers.ModelSerializer[IamPolicy]):
+    tenant: Any = PolicyTenantField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(max_length=managed_policies.MAX_NAME)
     path = serializers.CharField(default="/", max_length=entities.MAX_PATH, help_text="Part of the ARN.")
     description = serializers.CharField(default="", allow_blank=True, max_length=1000)
@@ -58,7 +58,7 @@ class IamPolicySerializer(StrictFields, serializers.ModelSerializer[IamPolicy]):
 
 
 class IamPolicyChangeSerializer(IamPolicySerializer):
-    tenant = OwningTenant(slug_field="name", read_only=True)
+    tenant = PolicyTenantField(slug_field="name", read_only=True)
     name = serializers.CharField(read_only=True)
     path = serializers.CharField(read_only=True)
     description = serializers.CharField(read_only=True)
@@ -68,7 +68,7 @@ class IamPolicyChangeSerializer(IamPolicySerializer):
     )
 
 
-class VersionNumberSerializer(StrictFields, serializers.Serializer[Any]):
+class VersionNumberSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     version = serializers.IntegerField(min_value=1, max_value=2**31 - 1)
 
 
@@ -89,30 +89,30 @@ class IamPolicyFilter(FilterSet):  # type: ignore[misc]
         fields = {"name": ["exact", "startswith"]}
 
 
-class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
+class IamPolicyViewSet(NameLookupMixin, viewsets.ModelViewSet[IamPolicy]):
     """Managed policies can be attached to users, groups and roles.
 
     A policy has up to five versions and cannot be deleted while it is attached.
     """
 
     queryset = IamPolicy.objects.select_related("tenant").annotate(
-        document=_IN_FORCE, tenant_name=Coalesce("tenant__name", Value(managed_policies.AWS))
+        document=_DEFAULT_VERSION_TEXT, tenant_name=Coalesce("tenant__name", Value(managed_policies.AWS))
     )
     serializer_class = IamPolicySerializer
-    lookup_value_regex = number_or_name("versions", "delete-version")
+    lookup_value_regex = id_or_name_regex("versions", "delete-version")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_class = IamPolicyFilter
 
     def get_queryset(self) -> QuerySet[IamPolicy]:
         if self.action == "list":
             for name in AWS_POLICIES:
-                managed_policies.of_aws(name)
+                managed_policies.get_aws_policy(name)
         return super().get_queryset()
 
     def get_object(self) -> IamPolicy:
         tenant, _, name = str(self.kwargs["pk"]).partition("/")
         if tenant == managed_policies.AWS and name in AWS_POLICIES:
-            return self._as_it_is(managed_policies.of_aws(name))
+            return self._as_it_is(managed_policies.get_aws_policy(name))
         found: IamPolicy = super().get_object()
         return found
 
@@ -121,7 +121,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
 
     def perform_create(self, serializer: serializers.BaseSerializer[IamPolicy]) -> None:
         given = serializer.validated_data
-        made = managed_policies.create(
+        created = managed_policies.create(
             given["tenant"].pk,
             given["name"],
             given["document"],
@@ -130,7 +130,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
             tags=given["tags"],
             origin=origin_of(self.request),
         )
-        serializer.instance = self._as_it_is(made)
+        serializer.instance = self._as_it_is(created)
 
     @transaction.atomic
     def perform_update(self, serializer: serializers.BaseSerializer[IamPolicy]) -> None:
@@ -139,9 +139,9 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
         present = json.loads(policy.document)  # type: ignore[attr-defined]
         if "document" in given and json.loads(given["document"]) != present:
             managed_policies.add_version(policy, given["document"], as_default=True, origin=origin)
-        elif changed(policy, given, "default_version"):
+        elif changed_fields(policy, given, "default_version"):
             managed_policies.set_default(policy, given["default_version"], origin=origin)
-        if changed(policy, given, "tags"):
+        if changed_fields(policy, given, "tags"):
             managed_policies.set_tags(policy, given["tags"], origin=origin)
         serializer.instance = self._as_it_is(policy)
 
@@ -163,7 +163,7 @@ class IamPolicyViewSet(NamedLookup, viewsets.ModelViewSet[IamPolicy]):
     @action(detail=True, methods=["post"], url_path="delete-version")
     def delete_version(self, request: Request, pk: str | None = None) -> Response:
         """Delete a policy version other than the default one."""
-        number = given_in(VersionNumberSerializer, request)["version"]
+        number = validate_body(VersionNumberSerializer, request)["version"]
         managed_policies.delete_version(self.get_object(), number, origin=origin_of(request))
         return Response(status=204)
 

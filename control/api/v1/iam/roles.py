@@ -8,20 +8,20 @@ from django.db import transaction
 from rest_framework import serializers
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import number_or_name
+from control.api.name_lookup import id_or_name_regex
 from control.api.v1.iam.fields import DocumentField
 from control.api.v1.iam.owners import (
     COMMON_FIELDS,
     FILTERS,
     POLICY_ACTIONS,
-    TENANT,
+    READ_ONLY_TENANT,
     LimitedSerializer,
     OwnerViewSet,
     boundary_of,
     change_boundary,
-    changed,
+    changed_fields,
 )
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import IamRole
 from control.services.iam import roles
 
@@ -43,7 +43,7 @@ class IamRoleSerializer(LimitedSerializer):
 
 
 class IamRoleChangeSerializer(IamRoleSerializer):
-    tenant = TENANT
+    tenant = READ_ONLY_TENANT
     name = serializers.CharField(read_only=True)
     path = serializers.CharField(read_only=True)
 
@@ -59,28 +59,28 @@ class IamRoleViewSet(OwnerViewSet):
     )
     serializer_class = IamRoleSerializer
     change_serializer = IamRoleChangeSerializer
-    lookup_value_regex = number_or_name(*POLICY_ACTIONS)
+    lookup_value_regex = id_or_name_regex(*POLICY_ACTIONS)
     filterset_fields: Any = FILTERS
 
     def perform_create(self, serializer: serializers.BaseSerializer[IamRole]) -> None:
         given = serializer.validated_data
-        made = roles.create(
+        created = roles.create(
             given["tenant"].pk,
             given["name"],
             path=given["path"],
             boundary=boundary_of(given, given["tenant"]),
-            accountless=bool(installed().accountless_tenant),
+            accountless=bool(get_deployment().accountless_tenant),
             origin=origin_of(self.request),
             **{field: given[field] for field in _CHANGEABLE},
         )
-        serializer.instance = self.get_queryset().get(pk=made.pk)
+        serializer.instance = self.get_queryset().get(pk=created.pk)
 
     @transaction.atomic
     def perform_update(self, serializer: serializers.BaseSerializer[IamRole]) -> None:
         role, given, origin = serializer.instance, serializer.validated_data, origin_of(self.request)
         assert role is not None
-        if changes := changed(role, given, *_CHANGEABLE):
-            roles.update(role, **changes, accountless=bool(installed().accountless_tenant), origin=origin)
+        if changes := changed_fields(role, given, *_CHANGEABLE):
+            roles.update(role, **changes, accountless=bool(get_deployment().accountless_tenant), origin=origin)
         change_boundary(role, given, origin)
 
     def perform_destroy(self, instance: IamRole) -> None:

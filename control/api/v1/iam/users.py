@@ -12,20 +12,20 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
-from control.api.name_lookup import number_or_name
-from control.api.v1.apps import IssuedCredentialSerializer, shown_once
+from control.api.name_lookup import id_or_name_regex
+from control.api.v1.apps import IssuedCredentialSerializer, serialize_issued_credential
 from control.api.v1.iam.owners import (
     COMMON_FIELDS,
     FILTERS,
     POLICY_ACTIONS,
-    TENANT,
+    READ_ONLY_TENANT,
     LimitedSerializer,
     OwnerViewSet,
     boundary_of,
     change_boundary,
-    changed,
+    changed_fields,
 )
-from control.deployment import installed
+from control.deployment import get_deployment
 from control.models import App, IamGroup
 from control.services.accounts import credentials
 from control.services.iam import users
@@ -43,7 +43,7 @@ class IamUserSerializer(LimitedSerializer):
 
 
 class IamUserChangeSerializer(IamUserSerializer):
-    tenant = TENANT
+    tenant = READ_ONLY_TENANT
 
 
 class IamUserViewSet(OwnerViewSet):
@@ -56,13 +56,13 @@ class IamUserViewSet(OwnerViewSet):
     )
     serializer_class = IamUserSerializer
     change_serializer = IamUserChangeSerializer
-    lookup_value_regex = number_or_name(*POLICY_ACTIONS, "create-access-key")
+    lookup_value_regex = id_or_name_regex(*POLICY_ACTIONS, "create-access-key")
     filterset_fields: Any = {**FILTERS, "iam_groups__name": ["exact"]}
 
     def perform_create(self, serializer: serializers.BaseSerializer[App]) -> None:
         given = serializer.validated_data
         tenant = given["tenant"]
-        made = users.create(
+        created = users.create(
             tenant.pk,
             given["name"],
             path=given["path"],
@@ -70,15 +70,15 @@ class IamUserViewSet(OwnerViewSet):
             boundary=boundary_of(given, tenant),
             origin=origin_of(self.request),
         )
-        serializer.instance = self.get_queryset().get(pk=made.pk)
+        serializer.instance = self.get_queryset().get(pk=created.pk)
 
     @transaction.atomic
     def perform_update(self, serializer: serializers.BaseSerializer[App]) -> None:
         user, given, origin = serializer.instance, serializer.validated_data, origin_of(self.request)
         assert user is not None
-        if names := changed(user, given, "name", "path"):
+        if names := changed_fields(user, given, "name", "path"):
             users.update(user, name=names.get("name"), path=names.get("path"), origin=origin)
-        if changed(user, given, "tags"):
+        if changed_fields(user, given, "tags"):
             users.set_tags(user, given["tags"], origin=origin)
         change_boundary(user, given, origin)
 
@@ -89,5 +89,5 @@ class IamUserViewSet(OwnerViewSet):
     @action(detail=True, methods=["post"], url_path="create-access-key")
     def create_access_key(self, request: Request, pk: str | None = None) -> Response:
         """Create an access key. Its secret is shown only in this response."""
-        issued = credentials.issue(self.get_object(), key_ring=installed().key_ring, origin=origin_of(request))
-        return Response(shown_once(issued), status=status.HTTP_201_CREATED)
+        issued = credentials.issue(self.get_object(), key_ring=get_deployment().key_ring, origin=origin_of(request))
+        return Response(serialize_issued_credential(issued), status=status.HTTP_201_CREATED)

@@ -13,19 +13,19 @@ import pytest
 from django.core.management import call_command
 from django.test.utils import CaptureQueriesContext
 
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.directory.lookups import load_bucket
 from control.models import App, Bucket, Region, Tenant
 from control.relations import checks, relationships, schemas
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.contracts.values import DocumentKind
 from dataplane.errors import OverLimit
-from dataplane.relations.api_types import Change, Filter, Question, Update
-from dataplane.relations.bucket_schema import things_of
-from dataplane.relations.relationship import Subject, Thing, parse_relationship
-from dataplane.relations.tree import Leaf, Tree
+from dataplane.relations.api_types import CheckRequest, RelationshipFilter, RelationshipUpdate, UpdateKind
+from dataplane.relations.bucket_schema import refs_for_key
+from dataplane.relations.relationship import ObjectRef, Subject, parse_relationship
+from dataplane.relations.tree import ExpansionTree, Leaf
 
 OTHERS = "definition user {} definition folder { relation reader: user permission view = reader }"
 """A schema that speaks of other folders."""
@@ -39,12 +39,12 @@ def run(command: str, *arguments: str) -> Any:
 
 
 def add(tenant: Tenant, *texts: str) -> None:
-    updates = [Update(Change.TOUCH, parse_relationship(text)) for text in texts]
-    relationships.write(tenant, updates, origin=Origin("test"))
+    updates = [RelationshipUpdate(UpdateKind.TOUCH, parse_relationship(text)) for text in texts]
+    relationships.write(tenant, updates, origin=AuditOrigin("test"))
 
 
 @pytest.fixture
-def photos(tenant: Tenant, region: Region, regional: RegionalSide, origin: Origin) -> Bucket:
+def photos(tenant: Tenant, region: Region, regional: RegionalServices, origin: AuditOrigin) -> Bucket:
     return buckets.create(
         "photos", tenant_id=tenant.pk, region=region.name, object_lock=False, origin=origin, regional=regional
     )
@@ -56,7 +56,7 @@ def switched_on(name: str) -> bool:
     return DocumentKind.RELATIONS in record.documents
 
 
-def test_the_switch_brings_a_schema_where_there_is_none(photos: Bucket, tenant: Tenant, origin: Origin) -> None:
+def test_the_switch_brings_a_schema_where_there_is_none(photos: Bucket, tenant: Tenant, origin: AuditOrigin) -> None:
     assert run("buckets_show", "--bucket", "photos")[0]["relations"] is False
     shown, said = run("buckets_set_relations", "--bucket", "photos", "--allow", "true")
     assert (shown["relations"], said, switched_on("photos")) == (True, "", True)
@@ -64,7 +64,7 @@ def test_the_switch_brings_a_schema_where_there_is_none(photos: Bucket, tenant: 
     run("buckets_set_relations", "--bucket", "photos", "--allow", "false")
     assert not switched_on("photos")
 
-    relationships.delete(tenant, Filter(), origin=origin)
+    relationships.delete(tenant, RelationshipFilter(), origin=origin)
     schemas.write(tenant, OTHERS, origin=origin)
     said = run("buckets_set_relations", "--bucket", "photos", "--allow", "true")[1]
     assert "anvil relation schema --tenant-name acme --for-buckets" in said
@@ -78,19 +78,19 @@ def test_one_statement_says_what_somebody_may_do(photos: Bucket, tenant: Tenant)
 
     run("buckets_set_relations", "--bucket", "photos", "--allow")
     add(tenant, "folder:photos/2026#reader@group:family#member", "group:family#member@user:ann")
-    things = things_of("photos", "2026/trips/sea.jpg")
+    things = refs_for_key("photos", "2026/trips/sea.jpg")
     assert list(map(str, things)) == [
         "bucket:photos",
         "folder:photos/2026",
         "folder:photos/2026/trips",
         "object:photos/2026/trips/sea=2Ejpg",
     ]
-    schemas.renewed(tenant.pk)
+    schemas.reload(tenant.pk)
     with CaptureQueriesContext(connection) as statements:
-        held = checks.held(tenant.pk, ANN, things, ["read", "write", "fly"])
+        held = checks.held_permissions(tenant.pk, ANN, things, ["read", "write", "fly"])
     assert held == [frozenset(), {"read"}, frozenset(), frozenset()]
     assert len(statements) == 1
-    assert checks.held(tenant.pk, Subject("robot", "r2"), things, ["read"]) == [frozenset()] * 4
+    assert checks.held_permissions(tenant.pk, Subject("robot", "r2"), things, ["read"]) == [frozenset()] * 4
 
 
 def test_what_somebody_may_list(photos: Bucket, tenant: Tenant) -> None:
@@ -100,7 +100,9 @@ def test_what_somebody_may_list(photos: Bucket, tenant: Tenant) -> None:
 
     def found(prefix: str, limit: int = 9) -> list[str]:
         types = ("folder", "object")
-        return list(map(str, checks.things_with(tenant.pk, ANN, "list", types=types, id_prefix=prefix, limit=limit)))
+        return list(
+            map(str, checks.permitted_objects(tenant.pk, ANN, "list", types=types, id_prefix=prefix, limit=limit))
+        )
 
     assert found("photos/") == [
         "folder:photos/2025",
@@ -130,7 +132,7 @@ def test_the_explanation_names_the_relationship(photos: Bucket, issued: IssuedCr
     assert (listing["allowed"], "shows only" in listing["note"]) == (True, True)
 
 
-def leaves(tree: Tree) -> set[str]:
+def leaves(tree: ExpansionTree) -> set[str]:
     return set(map(str, tree.subjects)) if isinstance(tree, Leaf) else set().union(*map(leaves, tree.children))
 
 
@@ -138,10 +140,10 @@ def test_objects_and_folders_inherit_only_in_buckets_that_are_switched_on(photos
     run("buckets_set_relations", "--bucket", "photos", "--allow")
     add(tenant, "folder:photos/2026#reader@user:ann", "bucket:photos#writer@user:bob")
     add(tenant, "folder:elsewhere/2026#reader@user:ann", "object:photos/2026/trips/a=2Etxt#reader@user:eve")
-    picture = Thing("object", "photos/2026/trips/a=2Etxt")
+    picture = ObjectRef("object", "photos/2026/trips/a=2Etxt")
 
     def holds(text: str, name: str = "read") -> bool | None:
-        return checks.check(tenant.pk, Question(Thing(*text.split(":")), name, ANN)).holds
+        return checks.check(tenant.pk, CheckRequest(ObjectRef(*text.split(":")), name, ANN)).holds
 
     assert holds(str(picture))
     assert holds("folder:photos/2026/trips", "list")
@@ -150,8 +152,12 @@ def test_objects_and_folders_inherit_only_in_buckets_that_are_switched_on(photos
     for outside in ("object:photos/2026", "object:photos/20261/a", "bucket:photos", "object:elsewhere/2026/a"):
         assert not holds(outside), outside
     assert not holds("object:pho=00tos/2026/a")
-    assert [each.id for each in checks.subjects(tenant.pk, Question(picture, "read", ANN))] == ["ann", "bob", "eve"]
-    assert leaves(checks.expanded(tenant.pk, picture, "read")) == {"user:ann", "user:bob", "user:eve"}
+    assert [each.id for each in checks.lookup_subjects(tenant.pk, CheckRequest(picture, "read", ANN))] == [
+        "ann",
+        "bob",
+        "eve",
+    ]
+    assert leaves(checks.expand_permission(tenant.pk, picture, "read")) == {"user:ann", "user:bob", "user:eve"}
 
     run("buckets_set_relations", "--bucket", "photos", "--allow", "false")
     assert not holds(str(picture))
@@ -168,4 +174,4 @@ def test_the_manual_works_in_the_order_of_its_examples(
         given = [tenant.name if each == "default" else each for each in arguments]
         assert run(f"{group}_{verb}".replace("-", "_"), *given)[1] == ""  # A check that fails exits with 1.
     assert sum(command.startswith("relation check") for command in commands) == 2
-    assert any(checks.held(tenant.pk, ANN, things_of("photos", "2026/cat.jpg"), ["read"]))
+    assert any(checks.held_permissions(tenant.pk, ANN, refs_for_key("photos", "2026/cat.jpg"), ["read"]))

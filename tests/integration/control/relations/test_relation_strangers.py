@@ -18,7 +18,7 @@ from google.protobuf.message_factory import GetMessageClass
 from control.models import Tenant
 from control.relations.adapter import DjangoRelations
 from control.services.accounts import tenants
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from dataplane.native.interceptors import native_interceptors
 from dataplane.native.services import native_services
 from dataplane.runtime.clock import SYSTEM_CLOCK
@@ -73,7 +73,7 @@ async def answer(channel: grpc.aio.Channel, app: str, name: str) -> tuple[str, l
 
 
 @pytest.fixture
-def other(tenant: Tenant, origin: Origin) -> Tenant:
+def other(tenant: Tenant, origin: AuditOrigin) -> Tenant:
     return tenants.create("other", origin=origin)
 
 

@@ -27,11 +27,11 @@ from anvil_site.node.features.relations import relation_writers_job
 from control.models import RelationChange, Tenant
 from control.relations.adapter import DjangoRelations
 from control.services.accounts import tenants
-from control.services.origin import Origin
-from dataplane.native.authentication import Callers
+from control.services.origin import AuditOrigin
+from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authz_messages import relationship_message
 from dataplane.native.interceptors import native_interceptors
-from dataplane.native.servicers.permissions import PAGE, PermissionsServicer
+from dataplane.native.servicers.permissions import PAGE_SIZE, PermissionsServicer
 from dataplane.native.servicers.relation_watch import RelationWatchServicer
 from dataplane.native.servicers.schema import SchemaServicer
 from dataplane.relations.relationship import parse_relationship
@@ -129,7 +129,7 @@ async def refused(watch: Any) -> grpc.StatusCode:
 
 
 @pytest.fixture
-def other(tenant: Tenant, origin: Origin) -> Tenant:
+def other(tenant: Tenant, origin: AuditOrigin) -> Tenant:
     return tenants.create("other", origin=origin)
 
 
@@ -143,7 +143,7 @@ def serve(tenant: Tenant, tmp_path: Path) -> Callable[..., Any]:
         if other is not None:
             directory.add_app("OTHER", "secret", tenant_id=other.pk, tenant_name=other.name)
         relations = DjangoRelations()
-        callers = Callers(directory, "a secret of more than thirty-two bytes", SYSTEM_CLOCK)
+        callers = CallAuthenticator(directory, "a secret of more than thirty-two bytes", SYSTEM_CLOCK)
         server = grpc.aio.server(interceptors=native_interceptors())
         permission_service_pb2_grpc.add_PermissionsServiceServicer_to_server(
             PermissionsServicer(relations, callers), server
@@ -221,10 +221,10 @@ async def test_whoever_reads_and_then_watches_knows_everything(serve: Callable[.
 async def test_more_relationships_than_are_read_at_once(serve: Callable[..., Any]) -> None:
     async with serve() as (client, _):
         await client.write_schema(SCHEMA)
-        many = {f"folder:f{number}#reader@user:ann" for number in range(PAGE + 1)}
+        many = {f"folder:f{number}#reader@user:ann" for number in range(PAGE_SIZE + 1)}
         ordered = [f"+{each}" for each in sorted(many)]
-        await client.write(*ordered[:PAGE])
-        await client.write(*ordered[PAGE:])
+        await client.write(*ordered[:PAGE_SIZE])
+        await client.write(*ordered[PAGE_SIZE:])
         assert (await client.read())[0] == many
 
 
@@ -251,7 +251,7 @@ async def test_tokens_that_are_no_good(serve: Callable[..., Any], monkeypatch: p
         filters = [authzed.RelationshipFilter(optional_resource_id="ab", optional_resource_id_prefix="a")]
         twice = client.watch(optional_relationship_filters=filters)
         assert await refused(twice) is grpc.StatusCode.INVALID_ARGUMENT
-        monkeypatch.setattr("control.relations.adapter.KEPT", timedelta(days=-1))
+        monkeypatch.setattr("control.relations.adapter.RETENTION", timedelta(days=-1))
         assert await refused(client.watch(token)) is grpc.StatusCode.OUT_OF_RANGE
 
 
@@ -260,7 +260,7 @@ async def test_old_changes_are_dropped_by_the_next(serve: Callable[..., Any], mo
         await client.write_schema(SCHEMA)
         for person in ("ann", "bob"):
             await client.write(f"+folder:a#reader@user:{person}")
-        monkeypatch.setattr("control.relations.change_log.KEPT", timedelta(days=-1))
+        monkeypatch.setattr("control.relations.change_log.RETENTION", timedelta(days=-1))
         await client.write("-folder:a#reader@user:ann")
         assert await asyncio.to_thread(count_changes) == 1
 

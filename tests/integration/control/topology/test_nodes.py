@@ -13,32 +13,32 @@ from django.core.management import call_command
 from django.core.management.base import CommandError
 
 from control import deployment
-from control.deployment import RegionalSide
+from control.deployment import RegionalServices
 from control.management.cluster_rows import cluster_document
 from control.management.commands import nodes_drain
 from control.models import AuditEntry, Node, Region, Store
 from control.services import cluster_status
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.repair import redundancy as redundancy_service
 from control.services.repair import repair_pause, repair_totals
 from control.services.repair.redundancy import Redundancy
-from control.services.repair.repair_totals import Tally
+from control.services.repair.repair_totals import RepairTotals
 from control.services.topology import node_lifecycle, shard_counts, stateful_sets, stores
 from control.services.topology.nodes import register_node, register_store
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 from dataplane.crypto.keys import KeyRing
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NodeRemoved, NoSuchResource
 from dataplane.metadata.models import BlobRow, LeaseRow, TaskRow
 from dataplane.transport.base import StoreSpace
-from gossip.discovery.kubernetes_api import CannotAsk
-from gossip.view import SeenMember, View
+from gossip.discovery.kubernetes_api import KubernetesApiError
+from gossip.view import MembershipView, MemberView
 
 MakeNodes = Callable[[int], list[Node]]
 
 
 @pytest.fixture
-def make_nodes(region: Region, origin: Origin) -> MakeNodes:
+def make_nodes(region: Region, origin: AuditOrigin) -> MakeNodes:
     """Each with two stores."""
 
     def make(count: int) -> list[Node]:
@@ -58,12 +58,12 @@ def members() -> dict[str, str]:
 
 
 @pytest.fixture(autouse=True)
-def installed(region: Region, key_ring: KeyRing, regional: RegionalSide, members: dict[str, str]) -> Iterator[None]:
-    def view() -> View:
+def installed(region: Region, key_ring: KeyRing, regional: RegionalServices, members: dict[str, str]) -> Iterator[None]:
+    def view() -> MembershipView:
         apart = tuple(node for node, state in members.items() if state == "apart")
         heard = [(node, state) for node, state in members.items() if node not in apart]
-        seen = [SeenMember(node, state, 0.0, (), region.name, "", "1", 0, 0, 0) for node, state in heard]
-        return View(tuple(seen), apart=apart)
+        seen = [MemberView(node, state, 0.0, (), region.name, "", "1", 0, 0, 0) for node, state in heard]
+        return MembershipView(tuple(seen), apart=apart)
 
     deployment.install(deployment.Deployment(key_ring, regional, members=lambda: view() if members else None))
     yield
@@ -80,7 +80,7 @@ def states(node: Node) -> list[str]:
     return list(Store.objects.filter(node=node).order_by("number").values_list("state", flat=True))
 
 
-def empty(node: Node, origin: Origin) -> None:
+def empty(node: Node, origin: AuditOrigin) -> None:
     """As the pass over all blobs does it."""
     for number in Store.objects.filter(node=node, state="leaving").values_list("number", flat=True):
         assert stores.end_removal(number, region=node.region.name, origin=origin)
@@ -89,10 +89,12 @@ def empty(node: Node, origin: Origin) -> None:
 def write_blob(*numbers: int, size: int = 3 << 20) -> int:
     """The length of its shards."""
     BlobRow.objects.create(id=uuid4(), size=size, segment_bytes=1 << 20, k=len(numbers) - 1, m=1, stores=list(numbers))
-    return Stripes(size, 1 << 20, Profile(len(numbers) - 1, 1), sealed=True).shard_bytes
+    return StripeLayout(size, 1 << 20, ErasureProfile(len(numbers) - 1, 1), sealed=True).shard_bytes
 
 
-def test_a_node_is_drained_then_removed_then_refused_then_taken_back(make_nodes: MakeNodes, origin: Origin) -> None:
+def test_a_node_is_drained_then_removed_then_refused_then_taken_back(
+    make_nodes: MakeNodes, origin: AuditOrigin
+) -> None:
     node = make_nodes(5)[0]
     with pytest.raises(NodeNotEmpty, match="Drain it first: anvil admin nodes drain --node node-1"):
         node_lifecycle.remove(node, origin=origin)
@@ -115,7 +117,7 @@ def test_a_node_is_drained_then_removed_then_refused_then_taken_back(make_nodes:
 
 
 def test_a_pod_is_drained_before_it_ends_for_good_and_not_when_it_restarts(
-    make_nodes: MakeNodes, origin: Origin, monkeypatch: pytest.MonkeyPatch
+    make_nodes: MakeNodes, origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = make_nodes(5)[0]
     command = ("nodes_drain", "--node", "anvil1", "--if-scaled-down", "anvil", "--wait")
@@ -137,11 +139,16 @@ def test_a_pod_that_is_needed_again_ends_its_drain(
     make_nodes: MakeNodes, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     node = make_nodes(5)[0]
-    answers: list[bool | CannotAsk] = [True, True, CannotAsk("the Kubernetes API did not answer within 10 s"), False]
+    answers: list[bool | KubernetesApiError] = [
+        True,
+        True,
+        KubernetesApiError("the Kubernetes API did not answer within 10 s"),
+        False,
+    ]
 
     def asked(*_: object) -> bool:
         answer = answers.pop(0)
-        if isinstance(answer, CannotAsk):
+        if isinstance(answer, KubernetesApiError):
             raise answer
         return answer
 
@@ -152,7 +159,7 @@ def test_a_pod_that_is_needed_again_ends_its_drain(
     assert "did not answer" in capsys.readouterr().err, "which does not end the wait"
 
 
-def test_what_was_removed_before_stays_removed(make_nodes: MakeNodes, origin: Origin) -> None:
+def test_what_was_removed_before_stays_removed(make_nodes: MakeNodes, origin: AuditOrigin) -> None:
     node = make_nodes(5)[0]
     first, second = Store.objects.filter(node=node).order_by("number")
     stores.begin_removal(first, origin=origin)
@@ -164,7 +171,7 @@ def test_what_was_removed_before_stays_removed(make_nodes: MakeNodes, origin: Or
     assert states(node) == ["leaving", "active"]
 
 
-def test_drives_that_come_and_go_while_a_node_is_drained(make_nodes: MakeNodes, origin: Origin) -> None:
+def test_drives_that_come_and_go_while_a_node_is_drained(make_nodes: MakeNodes, origin: AuditOrigin) -> None:
     node, other = make_nodes(5)[:2]
     drained = node_lifecycle.drain(node, origin=origin)
     register_store("store-new", node=drained, origin=origin)
@@ -173,7 +180,7 @@ def test_drives_that_come_and_go_while_a_node_is_drained(make_nodes: MakeNodes, 
     assert Store.objects.get(store_id="store-1a").state == "active"
 
 
-def test_shards_need_other_nodes_to_go_to(make_nodes: MakeNodes, origin: Origin) -> None:
+def test_shards_need_other_nodes_to_go_to(make_nodes: MakeNodes, origin: AuditOrigin) -> None:
     nodes = make_nodes(6)
     with pytest.raises(InvalidArgument, match=r"5 nodes would be left.*profile 4\+2.*on 6.*Add a node"):
         node_lifecycle.drain(nodes[0], origin=origin)
@@ -184,20 +191,20 @@ def test_shards_need_other_nodes_to_go_to(make_nodes: MakeNodes, origin: Origin)
         node_lifecycle.drain(nodes[5], force=True, origin=origin)
 
 
-def test_nodes_are_found_as_people_name_them(make_nodes: MakeNodes, region: Region, origin: Origin) -> None:
+def test_nodes_are_found_as_people_name_them(make_nodes: MakeNodes, region: Region, origin: AuditOrigin) -> None:
     make_nodes(2)
     register_node("abcdefgh", region=region.name, origin=origin, hostname="anvil2")
-    assert node_lifecycle.node_named("anvil1").node_id == "node-1"
-    assert node_lifecycle.node_named("abcd").node_id == "abcdefgh"
-    assert node_lifecycle.node_named("node-2").node_id == "node-2"
+    assert node_lifecycle.get_node("anvil1").node_id == "node-1"
+    assert node_lifecycle.get_node("abcd").node_id == "abcdefgh"
+    assert node_lifecycle.get_node("node-2").node_id == "node-2"
     for ambiguous in ("anvil2", "node"):
         with pytest.raises(InvalidArgument, match="2 nodes are called so"):
-            node_lifecycle.node_named(ambiguous)
+            node_lifecycle.get_node(ambiguous)
     with pytest.raises(NoSuchResource):
-        node_lifecycle.node_named("abc")
+        node_lifecycle.get_node("abc")
 
 
-def test_a_weight_outlives_restarts_until_it_is_given_back(make_nodes: MakeNodes, origin: Origin) -> None:
+def test_a_weight_outlives_restarts_until_it_is_given_back(make_nodes: MakeNodes, origin: AuditOrigin) -> None:
     node = make_nodes(1)[0]
     assert run_json("stores_reweight", "--number", "1", "--weight", "0.25")["weight"] == 0.25
     register_store("store-1a", node=node, origin=origin, capacity_bytes=2 << 40)
@@ -209,11 +216,11 @@ def test_a_weight_outlives_restarts_until_it_is_given_back(make_nodes: MakeNodes
         assert refused.value.returncode == 2
 
 
-def test_a_pause_is_shown_until_it_ends(make_nodes: MakeNodes, region: Region, origin: Origin) -> None:
+def test_a_pause_is_shown_until_it_ends(make_nodes: MakeNodes, region: Region, origin: AuditOrigin) -> None:
     make_nodes(3)
     paused = run_json("repair_pause", "--reason", "the switch is replaced")
     assert (paused["paused"], paused["reason"]) == (True, "the switch is replaced")
-    again = repair_pause.pause(region.name, origin=Origin("user:bob", reason="another"))
+    again = repair_pause.pause(region.name, origin=AuditOrigin("user:bob", reason="another"))
     assert again.reason == "the switch is replaced"
     concerns = run_json("repair_status")["concerns"]
     assert "the switch is replaced" in concerns[0]["text"] and "anvil repair resume" in concerns[0]["advice"]
@@ -226,7 +233,7 @@ def test_a_pause_is_shown_until_it_ends(make_nodes: MakeNodes, region: Region, o
 
 
 def test_status_says_what_is_short_what_moves_and_who_is_gone(
-    make_nodes: MakeNodes, members: dict[str, str], origin: Origin
+    make_nodes: MakeNodes, members: dict[str, str], origin: AuditOrigin
 ) -> None:
     nodes = make_nodes(5)
     members |= {"node-1": "alive", "node-2": "dead", "node-3": "alive", "node-4": "alive"}
@@ -236,9 +243,9 @@ def test_status_says_what_is_short_what_moves_and_who_is_gone(
         kind="RepairBlob", key="a", payload={"blob_id": str(blob.id), "shards": {"1": "missing", "2": "corrupt"}}
     )
     node_lifecycle.drain(nodes[0], origin=origin)
-    shard_counts.look(frozenset({3, 4}))
-    repair_totals.add(Tally(repaired=2, moved=3, written_bytes=100))
-    repair_totals.add(Tally(moved=1))
+    shard_counts.refresh(frozenset({3, 4}))
+    repair_totals.add(RepairTotals(repaired=2, moved=3, written_bytes=100))
+    repair_totals.add(RepairTotals(moved=1))
     status = cluster_status.status()
     healing = run_json("nodes_show", "--node", "anvil1")
     assert (healing["state"], healing["held_shards"], healing["stores"]) == ("draining", 1, [1, 2])
@@ -263,14 +270,14 @@ def test_a_dead_node_degrades_objects_at_once(make_nodes: MakeNodes, members: di
     for stores_of_it in ((1, 3, 5), (1, 3, 5), (2, 4, 5, 7), (3, 5), (5, 7)):
         write_blob(*stores_of_it)
     BlobRow.objects.create(id=uuid4(), size=1, segment_bytes=1 << 20, k=2, m=2, stores=[1, 3, 5, 7])
-    shard_counts.look()
+    shard_counts.refresh()
     assert cluster_status.status().redundancy == Redundancy()
     members["node-1"] = "dead"  # stores 1 and 2
     found = run_cluster_document()
     assert found["redundancy"] == {"degraded": 4, "no_redundancy": 4, "unreadable": 3, "exact": False}
     assert (found["healing"]["missing"], found["healing"]["unreachable"]) == (0, 4)
     LeaseRow.objects.all().delete()
-    redundancy_service.watch(region.name)
+    redundancy_service.refresh_metrics(region.name)
     assert run_cluster_document()["redundancy"] == {"degraded": 4, "no_redundancy": 3, "unreadable": 0, "exact": True}
     blob = BlobRow.objects.get(stores=[1, 3, 5, 7])
     TaskRow.objects.create(kind="RepairBlob", key="a", payload={"blob_id": str(blob.id), "shards": {"1": "missing"}})
@@ -284,7 +291,7 @@ def run_cluster_document() -> Any:
 
 
 def test_a_node_that_runs_and_is_not_reached_is_named_with_its_address(
-    make_nodes: MakeNodes, members: dict[str, str], region: Region, origin: Origin
+    make_nodes: MakeNodes, members: dict[str, str], region: Region, origin: AuditOrigin
 ) -> None:
     make_nodes(2)
     address = "/dns4/anvil2/udp/7443/quic-v1"
@@ -298,8 +305,8 @@ def test_a_node_that_runs_and_is_not_reached_is_named_with_its_address(
 def test_stores_on_one_drive_share_its_room(make_nodes: MakeNodes, region: Region) -> None:
     make_nodes(2)
     one, two = StoreSpace(100 << 30, 40 << 30, device=7), StoreSpace(50 << 30, 10 << 20, device=8)
-    stores.seen({1: one, 2: one, 3: one}, region=region.name, machine="a")
-    stores.seen({4: two}, region=region.name, machine="a")
+    stores.record_heartbeat({1: one, 2: one, 3: one}, region=region.name, machine="a")
+    stores.record_heartbeat({4: two}, region=region.name, machine="a")
     status = cluster_status.status()
     assert (status.room.capacity_bytes, status.room.drives) == (150 << 30, 2)
     assert status.room.free_bytes == (40 << 30) + (10 << 20)
@@ -311,7 +318,7 @@ def test_shard_lengths_are_those_of_the_files(region: Region) -> None:
     for size in (0, 1, 70_000, (2 << 20) + 1):
         BlobRow.objects.all().delete()
         shard_bytes = write_blob(1, 2, 3, size=size)
-        held = shard_counts.counted_now([1], region=region.name)
+        held = shard_counts.count_now([1], region=region.name)
         assert held is not None
         assert held.shards == 1
         assert abs(held.bytes - shard_bytes) <= 3, "to a byte for each segment"

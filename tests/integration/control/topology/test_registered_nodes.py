@@ -11,19 +11,19 @@ from django.db.models import F
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.cluster.registered_nodes import RegisteredNodes
 from control.models import Region, Store
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import node_lifecycle, regions
 from control.services.topology.nodes import register_node, register_store
-from control.services.topology.stores import seen
+from control.services.topology.stores import record_heartbeat
 from dataplane.transport.base import StoreSpace
-from gossip.view import SeenMember, View
+from gossip.view import MembershipView, MemberView
 
 
 def address(name: str) -> str:
     return f"/dns4/{name}/udp/7443/quic-v1"
 
 
-def join(name: str, region: Region, origin: Origin, *addresses: str) -> None:
+def join(name: str, region: Region, origin: AuditOrigin, *addresses: str) -> None:
     """As a start does it, with one store."""
     node = register_node(name, region=region.name, origin=origin, cluster_addresses=addresses)
     see(register_store(f"store-{name}", node=node, origin=origin), region)
@@ -31,15 +31,17 @@ def join(name: str, region: Region, origin: Origin, *addresses: str) -> None:
 
 def see(number: int, region: Region) -> None:
     """As a node that works does it every minute."""
-    seen({number: StoreSpace(100, 50)}, region=region.name)
+    record_heartbeat({number: StoreSpace(100, 50)}, region=region.name)
 
 
-def view(*members: str) -> View:
-    return View(tuple(SeenMember(name, "alive", 0.0, (address(name),), "", "", "1", 1, 0, 0) for name in members))
+def view(*members: str) -> MembershipView:
+    return MembershipView(
+        tuple(MemberView(name, "alive", 0.0, (address(name),), "", "", "1", 1, 0, 0) for name in members)
+    )
 
 
 @pytest.fixture
-def nodes(region: Region, origin: Origin) -> None:
+def nodes(region: Region, origin: AuditOrigin) -> None:
     for name in ("me", "b", "c"):
         join(name, region, origin, address(name), "/ip9/of-a-later-version")
     join("alone", region, origin)
@@ -47,7 +49,7 @@ def nodes(region: Region, origin: Origin) -> None:
     for name in ("gone", "removed"):
         join(name, region, origin, address(name))
     Store.objects.filter(node__node_id="gone").update(last_seen_at=F("last_seen_at") - timedelta(minutes=4))
-    node = node_lifecycle.node_named("removed")
+    node = node_lifecycle.get_node("removed")
     node_lifecycle.drain(node, force=True, origin=origin)
     Store.objects.filter(node=node).update(state="removed")
     node_lifecycle.remove(node, origin=origin)
@@ -66,7 +68,7 @@ async def test_nodes_that_live_and_are_no_members_are_tried(region: Region) -> N
 
 @pytest.mark.usefixtures("nodes")
 async def test_who_lives_and_is_not_reached_is_said(region: Region, caplog: pytest.LogCaptureFixture) -> None:
-    shown: list[View] = []
+    shown: list[MembershipView] = []
     registered = RegisteredNodes(region.name, "me", shown.append)
     registered.show(view("me"))
     with caplog.at_level(logging.WARNING):

@@ -157,7 +157,7 @@ def test_what_failed_is_hastened_and_nothing_else(stores: list[Store]) -> None:
     failed = add_repair(last_error="x", due=later)
     running = add_repair(last_error="x", due=later, holder="steward")
     fresh = add_repair(due=later)
-    assert repair.hasten() == 1
+    assert repair.retry_now() == 1
     for row, stays in ((failed, False), (running, True), (fresh, True)):
         row.refresh_from_db()
         assert (row.due == later) is stays
@@ -166,14 +166,14 @@ def test_what_failed_is_hastened_and_nothing_else(stores: list[Store]) -> None:
 def test_the_rate_counts_what_was_done_not_what_came(stores: list[Store]) -> None:
     rows = [add_repair() for _ in range(40)]
     began = now() - timedelta(seconds=15)
-    repair_rate.look(began)
+    repair_rate.sample(began)
     assert repair_rate.per_second(began) is None
     TaskRow.objects.filter(pk__in=[row.pk for row in rows[:30]]).delete()
     for _ in range(100):
         TaskRow.objects.create(kind="RepairBlob", payload={})
-    repair_rate.look(began + timedelta(seconds=2))
+    repair_rate.sample(began + timedelta(seconds=2))
     assert repair_rate.per_second(began) is None, "too soon after the first look"
-    repair_rate.look(began + timedelta(seconds=15))
+    repair_rate.sample(began + timedelta(seconds=15))
     assert repair_rate.per_second(began + timedelta(seconds=15)) == pytest.approx(2.0)
     assert status_of("here").left_seconds == pytest.approx(110 / 2.0)
     assert repair_rate.per_second(began + timedelta(seconds=500)) is None, "nobody looks any more"
@@ -225,7 +225,7 @@ def test_waiting_ends_when_passes_and_repairs_do(
 ) -> None:
     monkeypatch.setattr(repair_wait, "QUIET_SECONDS", 0.0)
     monkeypatch.setattr(repair_wait, "RETRY_SECONDS", 0.0)
-    waiting = repair_wait.WaitForRepair("here", origin=ORIGIN, numbers=[1])
+    waiting = repair_wait.RepairTracker("here", origin=ORIGIN, numbers=[1])
     names = ["scrub/1", "losses", "orphans/1"]
     assert not waiting.look()
     assert all(name in waiting.standing() for name in names)
@@ -255,7 +255,7 @@ def test_a_pass_under_way_is_asked_for_when_it_has_ended(stores: list[Store], le
         " VALUES ('scrub/1', 'steward', 1, now() + interval '1 h', %s)",
         [json.dumps({"began": 1.0})],
     )
-    waiting = repair_wait.WaitForRepair("here", origin=ORIGIN, numbers=[1])
+    waiting = repair_wait.RepairTracker("here", origin=ORIGIN, numbers=[1])
     assert not waiting.look()
     leases.execute("UPDATE lease SET expires = now(), cursor = NULL WHERE name = 'scrub/1'")
     assert not waiting.look()
@@ -266,7 +266,7 @@ def test_stores_that_are_away_are_not_waited_for(
     stores: list[Store], leases: psycopg.Connection[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(repair_wait, "QUIET_SECONDS", 0.0)
-    waiting = repair_wait.WaitForRepair("here", origin=ORIGIN, numbers=[1, 2])
+    waiting = repair_wait.RepairTracker("here", origin=ORIGIN, numbers=[1, 2])
     waiting.look(skipped=[2])
     for name in ("scrub/1", "losses", "orphans/1"):
         play_steward(leases, name, requested=None)

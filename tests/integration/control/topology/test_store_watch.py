@@ -11,9 +11,9 @@ from django.db import OperationalError
 from django.db.models import F
 
 from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.drives.store_states import StoreSightings, StoreWatch
+from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
 from control.models import Region, Store
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import stores as service
 from control.services.topology.nodes import register_node, register_store
 from tests.support.doubles.memory_tasks import ManualClock
@@ -21,7 +21,7 @@ from tests.support.engine import Stores, make_stores
 
 
 @pytest.fixture
-def stores(tmp_path: Path, region: Region, origin: Origin) -> Iterator[Stores]:
+def stores(tmp_path: Path, region: Region, origin: AuditOrigin) -> Iterator[Stores]:
     made = make_stores(tmp_path, 3)
     node = register_node("node", region=region.name, origin=origin)
     for record in made.records:
@@ -34,8 +34,8 @@ async def writable(stores: Stores) -> list[int]:
     return [record.number for record in await stores.transport.writable(0)]
 
 
-async def test_states_reach_the_transport(stores: Stores, region: Region, origin: Origin) -> None:
-    watch = StoreWatch(region.name, stores.transport, grace_seconds=600)
+async def test_states_reach_the_transport(stores: Stores, region: Region, origin: AuditOrigin) -> None:
+    watch = StoreStateCache(region.name, stores.transport, grace_seconds=600)
     await watch.refresh()
     assert await writable(stores) == [1, 2, 3]
     first, second, _ = await in_thread(lambda: list(Store.objects.order_by("number")))
@@ -43,7 +43,7 @@ async def test_states_reach_the_transport(stores: Stores, region: Region, origin
     await in_thread(lambda: service.begin_removal(second, force=True, origin=origin))
     await watch.refresh()
     assert await writable(stores) == [3]
-    assert [watch.conditions()[number].takes_shards for number in (1, 2, 3)] == [False, False, True]
+    assert [watch.conditions()[number].accepts_shards for number in (1, 2, 3)] == [False, False, True]
     await in_thread(lambda: service.set_read_only(first, read_only=False, origin=origin))
     await in_thread(lambda: service.cancel_removal(second, origin=origin))
     await watch.refresh()
@@ -53,8 +53,8 @@ async def test_states_reach_the_transport(stores: Stores, region: Region, origin
 async def test_what_works_is_seen_and_what_does_not_is_away_after_the_grace(stores: Stores, region: Region) -> None:
     stores.paths[1].rename(stores.paths[1].with_name("away"))
     clock = ManualClock()
-    watch = StoreWatch(region.name, stores.transport, grace_seconds=600, clock=clock)
-    await StoreSightings(region.name, stores.transport, grace_seconds=600).run()
+    watch = StoreStateCache(region.name, stores.transport, grace_seconds=600, clock=clock)
+    await StoreHeartbeat(region.name, stores.transport, grace_seconds=600).run()
     rows = await in_thread(lambda: {row.number: row for row in Store.objects.all()})
     assert rows[1].last_seen_at is not None
     assert rows[1].capacity_bytes > rows[1].free_bytes > 0
@@ -72,7 +72,7 @@ async def test_what_works_is_seen_and_what_does_not_is_away_after_the_grace(stor
 async def test_a_database_that_is_away_leaves_what_was_heard(
     stores: Stores, region: Region, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    watch = StoreWatch(region.name, stores.transport, grace_seconds=600)
+    watch = StoreStateCache(region.name, stores.transport, grace_seconds=600)
     await watch.refresh()
     before = watch.conditions()
 

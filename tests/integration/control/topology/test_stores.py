@@ -13,7 +13,7 @@ from django.core.management.base import CommandError
 from django.db.models import F
 
 from control.models import AuditEntry, Region, Store
-from control.services.origin import Origin
+from control.services.origin import AuditOrigin
 from control.services.topology import stores
 from control.services.topology.nodes import register_node, register_store, stores_of
 from dataplane.contracts.values import StoreState
@@ -22,7 +22,7 @@ from dataplane.transport.base import StoreSpace
 
 
 @pytest.fixture
-def make_stores(region: Region, origin: Origin) -> Any:
+def make_stores(region: Region, origin: AuditOrigin) -> Any:
     def make(count: int) -> list[Store]:
         node = register_node("node-1", region=region.name, origin=origin)
         for number in range(count):
@@ -42,28 +42,28 @@ def test_a_new_store_is_active_and_not_seen_yet(make_stores: Any, region: Region
     [store] = make_stores(1)
     assert (store.state, store.read_only, store.last_seen_at) == ("active", False, None)
     condition = stores.conditions(region.name, grace_seconds=600)[store.number]
-    assert condition.takes_shards
+    assert condition.accepts_shards
     assert not condition.away
 
 
 def test_a_store_unseen_for_longer_than_the_grace_is_away(make_stores: Any, region: Region) -> None:
     first, second = make_stores(2)
     space = StoreSpace(1 << 40, 1 << 30)
-    stores.seen({first.number: space, second.number: space}, region=region.name)
+    stores.record_heartbeat({first.number: space, second.number: space}, region=region.name)
     first.refresh_from_db()
     assert (first.capacity_bytes, first.free_bytes) == (1 << 40, 1 << 30)
     Store.objects.filter(pk=first.pk).update(last_seen_at=F("last_seen_at") - timedelta(seconds=700))
     found = stores.conditions(region.name, grace_seconds=600)
     assert (found[first.number].away, found[second.number].away) == (True, False)
-    stores.seen({first.number: space}, region=region.name)
+    stores.record_heartbeat({first.number: space}, region=region.name)
     assert not stores.conditions(region.name, grace_seconds=600)[first.number].away
 
 
-def test_read_only_is_told_and_audited(make_stores: Any, region: Region, origin: Origin) -> None:
+def test_read_only_is_told_and_audited(make_stores: Any, region: Region, origin: AuditOrigin) -> None:
     store = make_stores(2)[0]
     changed = stores.set_read_only(store, read_only=True, origin=origin)
     assert changed.read_only
-    assert not stores.conditions(region.name, grace_seconds=600)[store.number].takes_shards
+    assert not stores.conditions(region.name, grace_seconds=600)[store.number].accepts_shards
     assert [record.read_only for record in stores_of(region.name)] == [True, False]
     entry = AuditEntry.objects.order_by("-pk")[0]
     assert (entry.action, entry.target, entry.reason) == ("store.set_read_only", store.store_id, "because")
@@ -74,12 +74,12 @@ def test_read_only_is_told_and_audited(make_stores: Any, region: Region, origin:
     assert AuditEntry.objects.count() == count
 
 
-def test_removal_goes_from_active_to_leaving_to_removed(make_stores: Any, region: Region, origin: Origin) -> None:
+def test_removal_goes_from_active_to_leaving_to_removed(make_stores: Any, region: Region, origin: AuditOrigin) -> None:
     store = make_stores(7)[0]
     leaving = stores.begin_removal(store, origin=origin)
     assert leaving.state == StoreState.LEAVING
     assert stores.begin_removal(leaving, origin=origin).state == StoreState.LEAVING
-    assert not stores.conditions(region.name, grace_seconds=600)[store.number].takes_shards
+    assert not stores.conditions(region.name, grace_seconds=600)[store.number].accepts_shards
     assert stores_of(region.name)[0].read_only
     assert stores.end_removal(store.number, region=region.name, origin=origin)
     assert not stores.end_removal(store.number, region=region.name, origin=origin)
@@ -92,13 +92,13 @@ def test_removal_goes_from_active_to_leaving_to_removed(make_stores: Any, region
     ]
 
 
-def test_a_removal_can_be_ended(make_stores: Any, region: Region, origin: Origin) -> None:
+def test_a_removal_can_be_ended(make_stores: Any, region: Region, origin: AuditOrigin) -> None:
     store = stores.begin_removal(make_stores(7)[0], origin=origin)
     assert stores.cancel_removal(store, origin=origin).state == StoreState.ACTIVE
     assert not stores.end_removal(store.number, region=region.name, origin=origin)
 
 
-def test_shards_need_somewhere_to_go(make_stores: Any, origin: Origin) -> None:
+def test_shards_need_somewhere_to_go(make_stores: Any, origin: AuditOrigin) -> None:
     store = make_stores(6)[0]
     with pytest.raises(InvalidArgument, match=r"5 stores would be left.*profile 4\+2.*on 6.*get the profile 2\+2"):
         stores.begin_removal(store, origin=origin)
@@ -107,21 +107,21 @@ def test_shards_need_somewhere_to_go(make_stores: Any, origin: Origin) -> None:
     assert stores.begin_removal(store, force=True, origin=origin).state == StoreState.LEAVING
 
 
-def test_stores_that_are_leaving_do_not_count(make_stores: Any, origin: Origin) -> None:
+def test_stores_that_are_leaving_do_not_count(make_stores: Any, origin: AuditOrigin) -> None:
     first, second, *_ = make_stores(7)
     stores.begin_removal(first, origin=origin)
     with pytest.raises(InvalidArgument, match="5 stores would be left"):
         stores.begin_removal(second, origin=origin)
 
 
-def test_the_last_store_is_never_removed(make_stores: Any, origin: Origin) -> None:
+def test_the_last_store_is_never_removed(make_stores: Any, origin: AuditOrigin) -> None:
     first, second = make_stores(2)
     stores.begin_removal(first, force=True, origin=origin)
     with pytest.raises(InvalidArgument, match="last store"):
         stores.begin_removal(second, force=True, origin=origin)
 
 
-def test_a_store_registers_again_in_the_state_it_had(make_stores: Any, region: Region, origin: Origin) -> None:
+def test_a_store_registers_again_in_the_state_it_had(make_stores: Any, region: Region, origin: AuditOrigin) -> None:
     store = stores.begin_removal(make_stores(7)[0], origin=origin)
     number = register_store(store.store_id, node=store.node, origin=origin, capacity_bytes=5)
     store.refresh_from_db()
@@ -146,13 +146,13 @@ def test_the_commands(make_stores: Any, region: Region) -> None:
         run_json("stores_remove", "--number", "99")
 
 
-def test_a_number_may_need_its_region(make_stores: Any, origin: Origin) -> None:
+def test_a_number_may_need_its_region(make_stores: Any, origin: AuditOrigin) -> None:
     make_stores(1)
     other = Region.objects.create(name="eu-west-1")
     node = register_node("node-2", region=other.name, origin=origin)
     register_store("store-elsewhere", node=node, origin=origin)
     with pytest.raises(InvalidArgument, match="name the region too"):
-        stores.store_numbered(1)
-    assert stores.store_numbered(1, region="eu-west-1").store_id == "store-elsewhere"
+        stores.get_store(1)
+    assert stores.get_store(1, region="eu-west-1").store_id == "store-elsewhere"
     with pytest.raises(NoSuchResource):
-        stores.store_numbered(2, region="eu-west-1")
+        stores.get_store(2, region="eu-west-1")

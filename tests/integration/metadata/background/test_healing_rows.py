@@ -11,7 +11,7 @@ import pytest
 
 from dataplane.contracts.values import DeleteItem
 from dataplane.errors import OperationAborted
-from dataplane.metadata.redundancy.sweep_rows import HealingRows, KnownBlob
+from dataplane.metadata.redundancy.sweep_rows import KnownBlob, RepairScanRows
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import assert_consistent, make_blob, make_bucket, make_joined, make_part, make_sharded, rows
 from tests.support.postgres import Databases
@@ -25,7 +25,7 @@ def regional_url(databases: Databases) -> str:
 
 
 async def test_blobs_are_found_with_their_references(store: MetadataStore, regional_url: str) -> None:
-    healing, bucket = HealingRows(store.pool), make_bucket(regional_url)
+    healing, bucket = RepairScanRows(store.pool), make_bucket(regional_url)
     live, dead = make_blob(), make_blob()
     await store.put(bucket, make_sharded(bucket, "live", live))
     await store.put(bucket, make_sharded(bucket, "dead", dead))
@@ -39,7 +39,7 @@ async def test_blobs_are_found_with_their_references(store: MetadataStore, regio
 
 
 async def test_pages_go_over_all_blobs_once(store: MetadataStore, regional_url: str) -> None:
-    healing, bucket = HealingRows(store.pool), make_bucket(regional_url)
+    healing, bucket = RepairScanRows(store.pool), make_bucket(regional_url)
     blobs = [make_blob() for _ in range(23)]
     for number, blob in enumerate(blobs):
         await store.put(bucket, make_sharded(bucket, f"key-{number}", blob))
@@ -53,7 +53,7 @@ async def test_pages_go_over_all_blobs_once(store: MetadataStore, regional_url: 
 
 
 async def test_a_commit_finds_a_barred_id_taken(store: MetadataStore, regional_url: str) -> None:
-    healing, bucket = HealingRows(store.pool), make_bucket(regional_url)
+    healing, bucket = RepairScanRows(store.pool), make_bucket(regional_url)
     old, late, part = make_blob(), make_blob(), make_part(1)
     await store.put(bucket, make_sharded(bucket, "key", old))
     assert await healing.bar([late.id, part.blob.id], keep_seconds=60) == {late.id, part.blob.id}
@@ -67,7 +67,7 @@ async def test_a_commit_finds_a_barred_id_taken(store: MetadataStore, regional_u
 
 
 async def test_a_known_id_cannot_be_barred(store: MetadataStore, regional_url: str) -> None:
-    healing, bucket, blob = HealingRows(store.pool), make_bucket(regional_url), make_blob()
+    healing, bucket, blob = RepairScanRows(store.pool), make_bucket(regional_url), make_blob()
     await store.put(bucket, make_sharded(bucket, "key", blob))
     unknown = uuid.uuid4()
     assert await healing.bar([blob.id, unknown], keep_seconds=60) == {unknown}
@@ -76,7 +76,7 @@ async def test_a_known_id_cannot_be_barred(store: MetadataStore, regional_url: s
 
 
 async def test_barring_waits_for_a_commit_under_way(store: MetadataStore, regional_url: str) -> None:
-    healing, blob_id = HealingRows(store.pool), uuid.uuid4()
+    healing, blob_id = RepairScanRows(store.pool), uuid.uuid4()
     with psycopg.connect(regional_url) as writer:
         writer.execute(
             "INSERT INTO blob (id, size, segment_bytes, k, m, stores) VALUES (%s, 1, 1, 1, 0, '{1}')", [blob_id]
@@ -89,32 +89,32 @@ async def test_barring_waits_for_a_commit_under_way(store: MetadataStore, region
 
 
 async def test_barred_ids_are_forgotten_in_time(store: MetadataStore, regional_url: str) -> None:
-    healing, blob_id = HealingRows(store.pool), uuid.uuid4()
+    healing, blob_id = RepairScanRows(store.pool), uuid.uuid4()
     await healing.bar([blob_id], keep_seconds=7200)
     query = "SELECT kind, payload, key, due > now() + interval '1 hour' FROM task"
     assert rows(regional_url, query) == [("DeleteObject", {"blob_id": str(blob_id)}, str(blob_id), True)]
     released = await store.released_blob(blob_id)
     assert released is not None
     assert released.stores == ()
-    await store.forget_blob(blob_id)
+    await store.delete_blob_row(blob_id)
     assert rows(regional_url, "SELECT count(*) FROM blob") == [(0,)]
 
 
 async def test_dead_blobs_get_the_task_they_lack(store: MetadataStore, regional_url: str) -> None:
-    healing, bucket = HealingRows(store.pool), make_bucket(regional_url)
+    healing, bucket = RepairScanRows(store.pool), make_bucket(regional_url)
     live, dead, lost = make_blob(), make_blob(), make_blob()
     for blob in (live, dead, lost):
         await store.put(bucket, make_sharded(bucket, str(blob.id), blob))
     await store.delete(bucket, [DeleteItem(str(dead.id)), DeleteItem(str(lost.id))])
     with psycopg.connect(regional_url, autocommit=True) as connection:
         connection.execute("DELETE FROM task WHERE key = %s", [str(lost.id)])
-    assert await healing.delete_again([live.id, dead.id, lost.id]) == 1
-    assert await healing.delete_again([live.id, dead.id, lost.id]) == 0
+    assert await healing.requeue_deletion([live.id, dead.id, lost.id]) == 1
+    assert await healing.requeue_deletion([live.id, dead.id, lost.id]) == 0
     assert_consistent(regional_url)
 
 
 async def test_waiting_repairs_are_counted_up_to_a_limit(store: MetadataStore, regional_url: str) -> None:
-    healing = HealingRows(store.pool)
+    healing = RepairScanRows(store.pool)
     assert await healing.waiting_repairs(10) == 0
     with psycopg.connect(regional_url, autocommit=True) as connection:
         connection.execute("INSERT INTO task (kind, payload) SELECT 'RepairBlob', '{}' FROM generate_series(1, 7)")

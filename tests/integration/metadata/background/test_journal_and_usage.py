@@ -10,13 +10,13 @@ from functools import partial
 import psycopg
 import pytest
 
-from dataplane.contracts.tenant_limits import Held
+from dataplane.contracts.tenant_limits import QuotaUsage
 from dataplane.contracts.values import NO_CONDITIONS, DeleteItem, ObjectAttributes, Versioning
-from dataplane.metadata.journal.horizon import HOLDER, made_since
+from dataplane.metadata.journal.horizon import OLDEST_WRITER, with_time_bounds
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.journal.journal_periods import PERIODS_AHEAD, Period
-from dataplane.metadata.journal.open_transactions import OpenWriters
-from dataplane.metadata.journal.usage_rows import HELD, SINCE, BucketUsage, UsageRows
+from dataplane.metadata.journal.open_transactions import OpenTransactionMonitor
+from dataplane.metadata.journal.usage_rows import CURRENT_USAGE, SINCE, BucketUsage, UsageRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
 from dataplane.telemetry import metrics
@@ -174,11 +174,11 @@ async def test_what_quotas_count_is_known_to_the_moment(store: MetadataStore, re
     await store.delete(two, [DeleteItem("k")])
     upload = await store.create_upload(one, "big", ObjectAttributes(), None, None)
     parts = tuple([await store.put_part(one, upload.upload_id, make_part(number, 100)) for number in (1, 2)])
-    assert await usage.held([one.id]) == Held(1, 205)
-    assert await usage.held([one.id, two.id, -1]) == Held(3, 208)
+    assert await usage.held([one.id]) == QuotaUsage(1, 205)
+    assert await usage.held([one.id, two.id, -1]) == QuotaUsage(3, 208)
     await store.complete_upload(one, upload.upload_id, make_joined(one, "big", parts), NO_CONDITIONS)
     for _ in range(2):
-        assert await usage.held([one.id]) == Held(2, 205)
+        assert await usage.held([one.id]) == QuotaUsage(2, 205)
         await usage.catch_up(lease)
 
 
@@ -190,7 +190,7 @@ async def test_a_look_at_a_quota_opens_the_latest_partitions_only(store: Metadat
     await store.put(bucket, make_inline(bucket, "k"))
     await usage.catch_up(lease)
     [(since, now)] = await store.pool.read(SINCE, {})
-    query = made_since(HELD, since, now, until_now=True).decode().replace("%(bucket_ids)s", "'{1}'")
+    query = with_time_bounds(CURRENT_USAGE, since, now, until_now=True).decode().replace("%(bucket_ids)s", "'{1}'")
     plan = "\n".join(line for (line,) in rows(regional_url, f"EXPLAIN {query}"))
     partitions_read = set(re.findall(r"journal_(?:rest|\d{8}\w*?)(?=_xid)", plan))
     assert 1 <= len(partitions_read) <= 4, plan
@@ -244,8 +244,8 @@ async def test_a_job_without_its_lease_changes_nothing(store: MetadataStore, reg
 async def test_who_holds_readers_back_is_named_once(
     store: MetadataStore, regional_url: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    find = partial(store.pool.read, HOLDER, {})
-    patient, strict = OpenWriters(find), OpenWriters(find, long_seconds=0)
+    find = partial(store.pool.read, OLDEST_WRITER, {})
+    patient, strict = OpenTransactionMonitor(find), OpenTransactionMonitor(find, long_seconds=0)
     with psycopg.connect(regional_url, application_name="nightly report") as slow:
         slow.execute("SELECT pg_current_xact_id()")
         await patient.look()

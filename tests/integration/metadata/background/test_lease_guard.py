@@ -11,7 +11,7 @@ import pytest
 
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.store import MetadataStore
-from dataplane.metadata.tasks.lease_guard import LeaseLostError, write_under
+from dataplane.metadata.tasks.lease_guard import LeaseLostError, write_under_lease
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from tests.support.metadata import rows
 from tests.support.postgres import Databases, django_connected_to
@@ -45,7 +45,7 @@ async def write(store: MetadataStore, lease: Held, name: str) -> None:
     async def work(connection: Connection) -> None:
         await connection.execute(WRITE, {"name": name})
 
-    await write_under(store.pool, lease, work, what="a test")
+    await write_under_lease(store.pool, lease, work, what="a test")
 
 
 def written(regional_url: str) -> set[str]:
@@ -78,7 +78,7 @@ async def test_a_write_under_way_holds_off_who_takes_over(
         await go_on.wait()
         await connection.execute(WRITE, {"name": "late"})
 
-    writing = asyncio.create_task(write_under(store.pool, held, work, what="a test"))
+    writing = asyncio.create_task(write_under_lease(store.pool, held, work, what="a test"))
     await begun.wait()
     with psycopg.connect(regional_url) as connection, pytest.raises(psycopg.errors.LockNotAvailable):
         connection.execute("SET lock_timeout = '1ms'")
@@ -100,7 +100,7 @@ async def test_who_waits_to_take_over_gives_up_in_time(
         begun.set()
         await go_on.wait()
 
-    writing = asyncio.create_task(write_under(store.pool, held, work, what="a test"))
+    writing = asyncio.create_task(write_under_lease(store.pool, held, work, what="a test"))
     await begun.wait()
     over = "SELECT FROM lease WHERE name = 'expiring' AND expires <= clock_timestamp()"
     await until(lambda: rows(regional_url, over), "the lease has run out")

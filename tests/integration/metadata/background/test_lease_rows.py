@@ -122,7 +122,7 @@ async def test_an_advisory_lock_that_nobody_gives_back_does_not_keep_a_lease_for
 async def test_who_stands_still_inside_its_transaction_is_in_the_way_for_a_moment(
     regional_url: str, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(session_settings, "STANDSTILL", "300ms")
+    monkeypatch.setattr(session_settings, "IDLE_TRANSACTION_TIMEOUT", "300ms")
     stopped, second = (LeaseRows(lock_mode=LeaseLockMode.XACT) for _ in range(2))
     lock = stopped._alone(f"lease:{name}")
     assert stopped._thread.submit(lock.__enter__).result()

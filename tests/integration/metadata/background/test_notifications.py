@@ -10,19 +10,19 @@ import psycopg
 import pytest
 
 from dataplane.contracts.values import BucketRecord, DeleteItem, Versioning, WriteKind
-from dataplane.jobs.steward_jobs import region_periodic
+from dataplane.jobs.steward_jobs import region_periodic_jobs
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
 from dataplane.metadata.tasks.lease_rows import LeaseRows
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.notifications import job as notifications_job
 from dataplane.notifications.document import write_subscriptions
-from dataplane.notifications.job import Notifications, SubscribedBucket
+from dataplane.notifications.job import NotificationJob, SubscribedBucket
 from dataplane.notifications.rows import NotificationRows
-from dataplane.notifications.subscriptions import Destination, Subscription
+from dataplane.notifications.subscriptions import NotificationDestination, Subscription
 from dataplane.tasks.changes import SNAPSHOT
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 from tests.support.postgres import Databases, django_connected_to
@@ -32,7 +32,7 @@ EVER = datetime(2020, 1, 1, tzinfo=UTC)
 
 
 class Subscriptions:
-    """`dataplane.notifications.job.Subscriptions` in memory: all that happens in its buckets, to webhook 1."""
+    """`dataplane.notifications.job.SubscriptionSource` in memory: all that happens in its buckets, to webhook 1."""
 
     def __init__(self, *buckets: BucketRecord) -> None:
         self.buckets = buckets
@@ -44,7 +44,7 @@ class Subscriptions:
     async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]:
         def document(tenant: str) -> str:
             arn = f"arn:aws:sns::{tenant}:hook"
-            return write_subscriptions([Subscription("all", Destination(arn), self.events, EVER)])
+            return write_subscriptions([Subscription("all", NotificationDestination(arn), self.events, EVER)])
 
         return [
             SubscribedBucket(each, document(each.tenant_name), {"hook": 1})
@@ -74,7 +74,7 @@ def told(regional_url: str) -> list[list[str]]:
 
 async def test_each_event_becomes_a_record_once(store: MetadataStore, regional_url: str) -> None:
     bucket, silent = make_bucket(regional_url), make_bucket(regional_url)
-    job, lease = Notifications(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
+    job, lease = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
     await store.put(bucket, make_inline(bucket, "a"))
     await store.put(silent, make_inline(silent, "a"))
     await store.put(bucket, make_inline(bucket, "b", kind=WriteKind.COPY))
@@ -89,7 +89,7 @@ async def test_each_event_becomes_a_record_once(store: MetadataStore, regional_u
 
 async def test_copies_into_versioned_buckets_are_called_so(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url, Versioning.ENABLED)
-    job, lease = Notifications(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
+    job, lease = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
     await store.put(bucket, make_inline(bucket, "a"))
     await store.put(bucket, make_inline(bucket, "a", kind=WriteKind.COPY))
     await job.run(lease)
@@ -98,7 +98,7 @@ async def test_copies_into_versioned_buckets_are_called_so(store: MetadataStore,
 
 async def test_who_commits_late_is_not_passed_over(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
-    job, lease = Notifications(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
+    job, lease = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
     with psycopg.connect(regional_url) as slow:
         slow.execute(
             "INSERT INTO journal (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)"
@@ -119,7 +119,7 @@ async def test_a_transaction_in_another_database_holds_nothing_back(
     store: MetadataStore, regional_url: str, module_databases: Databases
 ) -> None:
     bucket = make_bucket(regional_url)
-    job, lease = Notifications(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
+    job, lease = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
     with psycopg.connect(module_databases.global_url) as elsewhere:
         elsewhere.execute("SELECT pg_current_xact_id()")
         await store.put(bucket, make_inline(bucket, "a"))
@@ -134,8 +134,8 @@ async def test_nothing_is_written_while_nobody_listens_and_nothing_missed_then(
     subscriptions = Subscriptions()
     with django_connected_to(module_databases):
         leases = LeaseRows()
-        job = Notifications(NotificationRows(store.pool), subscriptions, clock=clock)
-        periodic = job.periodic_job(LeaseKeeper(leases, "test"))
+        job = NotificationJob(NotificationRows(store.pool), subscriptions, clock=clock)
+        periodic = job.periodic_job(LeaseManager(leases, "test"))
         await store.put(bucket, make_inline(bucket, "before"))
         await periodic.run()
         before = rows(regional_url, "SELECT token FROM lease WHERE name = 'notifications'")
@@ -159,7 +159,7 @@ async def test_nothing_is_written_while_nobody_listens_and_nothing_missed_then(
 async def test_pages_meet_without_a_gap(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
     journal, lease = NotificationRows(store.pool), take_lease(regional_url, "n")
-    await Notifications(journal, Subscriptions()).run(lease)
+    await NotificationJob(journal, Subscriptions()).run(lease)
     for number in range(7):
         await store.put(bucket, make_inline(bucket, str(number)))
     stretch, keys = await journal.stretch(), []
@@ -172,7 +172,7 @@ async def test_pages_meet_without_a_gap(store: MetadataStore, regional_url: str)
 
 async def test_a_lost_lease_moves_nothing(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
-    job, lost = Notifications(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
+    job, lost = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
     await store.put(bucket, make_inline(bucket, "a"))
     lease = take_lease(regional_url, "n")
     with pytest.raises(LeaseLostError):
@@ -186,9 +186,9 @@ async def test_what_nobody_fetches_has_an_end(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(notifications_job, "UNSENT_LIMIT", 2)
-    monkeypatch.setattr(notifications_job, "RECORDS_OF_A_MESSAGE", 1)
+    monkeypatch.setattr(notifications_job, "RECORDS_PER_MESSAGE", 1)
     bucket = make_bucket(regional_url)
-    job, lease = Notifications(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
+    job, lease = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
     for key in "abc":
         await store.put(bucket, make_inline(bucket, key))
     await job.run(lease)
@@ -205,12 +205,12 @@ async def test_a_database_at_rest_is_only_read(
     await store.put(bucket, make_inline(bucket, "a"))
     with django_connected_to(module_databases):
         leases = LeaseRows()
-        keeper, uploads = LeaseKeeper(leases, "test"), UploadUpkeep(store.pool)
+        keeper, uploads = LeaseManager(leases, "test"), UploadCleanup(store.pool)
         journal = Journal(store.pool, retention=timedelta(days=7), max_bytes=1 << 40)
-        jobs = region_periodic(
+        jobs = region_periodic_jobs(
             store.pool, uploads, keeper, journal=journal, abandoned_upload_seconds=0, completed_upload_seconds=60
         )
-        jobs.append(Notifications(NotificationRows(store.pool), Subscriptions(bucket)).periodic_job(keeper))
+        jobs.append(NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)).periodic_job(keeper))
         resting = [job for job in jobs if job.rest_seconds > job.every_seconds]
         assert {"usage", "notifications"} <= {job.name for job in resting}
 

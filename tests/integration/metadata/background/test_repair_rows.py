@@ -32,20 +32,20 @@ async def put(store: MetadataStore, regional_url: str, blob: BlobRecord) -> None
 async def test_a_shard_moves_by_compare_and_set(store: MetadataStore, repairs: RepairRows, regional_url: str) -> None:
     blob = make_blob()
     await put(store, regional_url, blob)
-    assert await repairs.living_blob(blob.id) == blob
+    assert await repairs.live_blob(blob.id) == blob
     assert await repairs.move_shards(blob, (3, 7, 4, 5, 9, 2))
     moved = replace(blob, stores=(3, 7, 4, 5, 9, 2))
-    assert await repairs.living_blob(blob.id) == moved
+    assert await repairs.live_blob(blob.id) == moved
     # Who still has the old row is refused.
     assert not await repairs.move_shards(blob, (3, 1, 4, 5, 9, 8))
-    assert await repairs.living_blob(blob.id) == moved
+    assert await repairs.live_blob(blob.id) == moved
 
 
 async def test_a_dying_blob_is_left_alone(store: MetadataStore, repairs: RepairRows, regional_url: str) -> None:
     blob, bucket = make_blob(), make_bucket(regional_url)
     await store.put(bucket, make_sharded(bucket, "key", blob))
     await store.delete(bucket, [DeleteItem("key")])
-    assert await repairs.living_blob(blob.id) is None
+    assert await repairs.live_blob(blob.id) is None
     assert not await repairs.move_shards(blob, (3, 7, 4, 5, 9, 2))
 
 

@@ -7,7 +7,7 @@ import asyncio
 import psycopg
 import pytest
 
-from dataplane.contracts.tenant_limits import Held
+from dataplane.contracts.tenant_limits import QuotaUsage
 from dataplane.contracts.values import BucketRecord, DeleteItem
 from dataplane.metadata.journal.usage_rows import BucketUsage, UsageRows
 from dataplane.metadata.store import MetadataStore
@@ -62,14 +62,14 @@ async def test_all_readers_of_the_journal_go_on(url: str) -> None:
 
     stores = await asyncio.gather(*(opened(url) for _ in range(4)))
     store, usage = stores[0], UsageRows(stores[0].pool)
-    assert await usage.held([bucket.id]) == Held(3, 15)
+    assert await usage.held([bucket.id]) == QuotaUsage(3, 15)
     await store.delete(bucket, [DeleteItem("counted")])
     await stores[1].put(bucket, make_inline(bucket, "new", b"1"))
-    assert await usage.held([bucket.id]) == Held(3, 11)
+    assert await usage.held([bucket.id]) == QuotaUsage(3, 11)
     for _ in range(2):
         await usage.catch_up(take_lease(url, "usage"))
         assert (await usage.of([bucket.id]))[bucket.id] == BucketUsage(bucket.id, 3, 11)
-        assert await usage.held([bucket.id]) == Held(3, 11)
+        assert await usage.held([bucket.id]) == QuotaUsage(3, 11)
     assert await unread(store, url, bucket) == ["unread", "counted", "new"]
     assert await unread(store, url, bucket) == []
     await asyncio.gather(*(each.close() for each in stores))

@@ -13,7 +13,7 @@ from dataplane.errors import DomainError
 from dataplane.metadata.database import session_settings
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.store import MetadataStore
-from dataplane.metadata.tasks.task_rows import ALONE, CLAIM, ClaimedTask, NewTask, TaskCount, TaskRows
+from dataplane.metadata.tasks.task_rows import CLAIM, LOCK_KIND, ClaimedTask, NewTask, TaskCount, TaskRows
 from tests.support.metadata import rows
 
 
@@ -116,11 +116,11 @@ async def test_a_failure_may_tell_how_urgent_the_task_is_now(queue: TaskRows, re
 async def test_a_task_that_is_given_back_is_due_and_unspent(queue: TaskRows, regional_url: str) -> None:
     enqueue(regional_url, "A")
     [task] = await queue.claim("A", 1, 60)
-    assert await queue.give_back(task)
+    assert await queue.release(task)
     [again] = await queue.claim("A", 1, 60)
     assert (again.attempts, again.tries) == (2, 1)
-    assert not await queue.give_back(task)
-    assert await queue.give_back(again, "it has to wait", 60)
+    assert not await queue.release(task)
+    assert await queue.release(again, "it has to wait", 60)
     assert await queue.claim("A", 1, 60) == []
 
 
@@ -269,13 +269,13 @@ async def test_a_kind_is_bounded_across_processes(
 async def test_a_process_stopped_while_it_claims_holds_up_the_others_for_a_moment(
     queue: TaskRows, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(session_settings, "STANDSTILL", "300ms")
+    monkeypatch.setattr(session_settings, "IDLE_TRANSACTION_TIMEOUT", "300ms")
     enqueue(regional_url, "A")
     stopped = MetadataPool(regional_url, size=1)
     await stopped.open()
 
     async def claim_and_stand_still(connection: Connection) -> None:
-        await connection.execute(ALONE, {"kind": "A"})
+        await connection.execute(LOCK_KIND, {"kind": "A"})
         assert len(await queue.claim("A", 1, 60, total=1)) == 1
 
     with pytest.raises(DomainError):

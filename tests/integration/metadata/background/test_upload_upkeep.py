@@ -9,11 +9,11 @@ import pytest
 
 from dataplane.contracts.values import BucketRecord, ObjectAttributes, UploadRecord
 from dataplane.errors import NoSuchUpload
-from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploads
-from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
+from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploadsJob
+from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
-from dataplane.metadata.uploads.upload_cleanup import UploadUpkeep
+from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.runtime import failpoints
 from tests.support.metadata import assert_consistent, make_bucket, make_joined, make_part, rows, take_lease
 
@@ -57,7 +57,7 @@ async def test_only_abandoned_uploads_are_aborted(store: MetadataStore, regional
     for each in (empty, full, completed):
         age(regional_url, each)
     before = rows(regional_url, "SELECT count(*) FROM task WHERE kind = 'DeleteObject'")[0][0]
-    job = AbandonedUploads(UploadUpkeep(store.pool), IDLE_SECONDS)
+    job = AbandonedUploadsJob(UploadCleanup(store.pool), IDLE_SECONDS)
     await job.run(take_lease(regional_url, "abandoned-uploads"))
     assert await open_keys(store, bucket) == ["going on", "young"]
     assert rows(regional_url, "SELECT count(*) FROM task WHERE kind = 'DeleteObject'") == [(before + 3,)]
@@ -71,12 +71,14 @@ async def test_only_abandoned_uploads_are_aborted(store: MetadataStore, regional
 async def test_many_are_aborted_page_by_page(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dataplane.jobs.cleanup.abandoned_uploads.UPLOADS_AT_ONCE", 3)
+    monkeypatch.setattr("dataplane.jobs.cleanup.abandoned_uploads.BATCH_SIZE", 3)
     bucket = make_bucket(regional_url)
     for number in range(10):
         upload = await upload_of(store, bucket, f"k{number}", 1)
         age(regional_url, upload, parts=number % 2 == 0)
-    await AbandonedUploads(UploadUpkeep(store.pool), IDLE_SECONDS).run(take_lease(regional_url, "abandoned-uploads"))
+    await AbandonedUploadsJob(UploadCleanup(store.pool), IDLE_SECONDS).run(
+        take_lease(regional_url, "abandoned-uploads")
+    )
     assert await open_keys(store, bucket) == [f"k{number}" for number in range(1, 10, 2)]
 
 
@@ -86,7 +88,7 @@ async def test_without_the_lease_nothing_is_aborted(store: MetadataStore, region
     lost = take_lease(regional_url, "abandoned-uploads")
     take_lease(regional_url, "abandoned-uploads")
     with pytest.raises(LeaseLostError):
-        await AbandonedUploads(UploadUpkeep(store.pool), IDLE_SECONDS).run(lost)
+        await AbandonedUploadsJob(UploadCleanup(store.pool), IDLE_SECONDS).run(lost)
     assert await open_keys(store, bucket) == ["k"]
 
 
@@ -95,7 +97,7 @@ async def test_a_part_that_comes_in_time_wins(
 ) -> None:
     """Either the part is kept and the upload goes on, or the part is refused: never an acknowledged part gone."""
     bucket = make_bucket(regional_url)
-    job = AbandonedUploads(UploadUpkeep(store.pool), IDLE_SECONDS)
+    job = AbandonedUploadsJob(UploadCleanup(store.pool), IDLE_SECONDS)
     lease = take_lease(regional_url, "abandoned-uploads")
     for turn in range(20):
         upload = await upload_of(store, bucket, f"k{turn}", 1)
@@ -111,7 +113,7 @@ async def test_a_part_that_comes_in_time_wins(
 async def test_a_living_bucket_keeps_its_uploads(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
     await upload_of(store, bucket, "k")
-    await DeleteBucket(UploadUpkeep(store.pool)).run({"bucket_id": bucket.id})
+    await DeleteBucketHandler(UploadCleanup(store.pool)).run({"bucket_id": bucket.id})
     assert await open_keys(store, bucket) == ["k"]
 
 
@@ -121,7 +123,7 @@ async def test_the_end_of_a_retired_bucket_survives_failures(store: MetadataStor
         await upload_of(store, bucket, f"k{number}")
     with psycopg.connect(regional_url, autocommit=True) as connection:
         connection.execute("UPDATE bucket_state SET deleted = true WHERE bucket_id = %s", [bucket.id])
-    job = DeleteBucket(UploadUpkeep(store.pool))
+    job = DeleteBucketHandler(UploadCleanup(store.pool))
     failing_once = failpoints.on_hit(3, failpoints.failing(5))
     with failpoints.armed("metadata.before_commit", failing_once), pytest.raises(OSError, match="Input"):
         await job.run({"bucket_id": bucket.id})

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from dataplane.contracts.guards import Fence, Guards
+from dataplane.contracts.guards import Fence, WriteGuards
 from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, Versioning
 from dataplane.errors import LeaseHeld, LeaseLost, QuotaExceeded
 from dataplane.metadata.database.pool import Connection
@@ -38,8 +38,8 @@ def expire(regional_url: str, bucket: BucketRecord) -> Callable[[float], None]:
     return end
 
 
-def held(lease: UserLease) -> Guards:
-    return Guards(fence=Fence(lease.name, lease.token))
+def held(lease: UserLease) -> WriteGuards:
+    return WriteGuards(fence=Fence(lease.name, lease.token))
 
 
 async def test_one_of_many_gets_the_lease(
@@ -126,7 +126,7 @@ async def test_a_former_holder_writes_nothing(
     assert_consistent(regional_url)
 
 
-async def _writes_nothing(store: MetadataStore, bucket: BucketRecord, guards: Guards) -> None:
+async def _writes_nothing(store: MetadataStore, bucket: BucketRecord, guards: WriteGuards) -> None:
     with pytest.raises(LeaseLost):
         await store.put(bucket, make_inline(bucket, "a"), guards)
     for key in ("a", "none"):
@@ -174,7 +174,7 @@ async def test_there_are_bounds(
         await leases.acquire(bucket, name, "w", 30)
     with pytest.raises(QuotaExceeded):
         await leases.acquire(bucket, "d", "w", 30)
-    expire(user_lease_rows.KEPT_SECONDS + 1)
+    expire(user_lease_rows.RETENTION_SECONDS + 1)
     await leases.acquire(bucket, "d", "w", 30)
     assert rows(regional_url, "SELECT name FROM user_lease WHERE bucket_id = %s", [bucket.id]) == [("d",)]
 
@@ -188,6 +188,6 @@ async def test_an_upload_is_completed_by_the_holder_only(
     await store.put(bucket, make_inline(bucket, "a"))  # a lease alone does not mind
     new = make_joined(bucket, "a", (part,))
     with pytest.raises(LeaseLost):
-        await store.complete_upload(bucket, upload.upload_id, new, Guards(fence=Fence("lease", lease.token - 1)))
+        await store.complete_upload(bucket, upload.upload_id, new, WriteGuards(fence=Fence("lease", lease.token - 1)))
     await store.complete_upload(bucket, upload.upload_id, new, held(lease))
     assert_consistent(regional_url)

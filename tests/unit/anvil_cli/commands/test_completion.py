@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from anvil_cli.commands.completion import script
+from anvil_cli.commands.completion import completion_script
 from tests.support.doubles.aws_s3 import AwsS3, Response
 from tests.support.programs.user_commands import Anvil, anvil, aws
 
@@ -18,4 +18,4 @@ def test_buckets_and_keys_are_completed(anvil: Anvil, aws: AwsS3) -> None:
 
 
 def test_zsh_is_left_to_quote_keys() -> None:
-    assert "compadd -Q" not in script("zsh", {})
+    assert "compadd -Q" not in completion_script("zsh", {})

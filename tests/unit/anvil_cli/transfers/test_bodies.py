@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from anvil.s3.errors import CommandFailed
-from anvil_cli.transfers.bodies import written
+from anvil_cli.transfers.bodies import write_body
 
 CONTENT = os.urandom(1 << 20)
 
 
 def received(file: Path, *, length: int = len(CONTENT), chunked: bool = False) -> tuple[int, bytes]:
-    """What `written` counts of an answer with `CONTENT`, and what it leaves."""
+    """What `write_body` counts of an answer with `CONTENT`, and what it leaves."""
     near, far = socket.socketpair()
     near.settimeout(30)
 
@@ -36,7 +36,7 @@ def received(file: Path, *, length: int = len(CONTENT), chunked: bool = False) -
     try:
         with near, http.client.HTTPResponse(near) as reply:
             reply.begin()
-            count = sum(written(reply, descriptor, 0, length))
+            count = sum(write_body(reply, descriptor, 0, length))
             return count, reply.read(1)
     finally:
         os.close(descriptor)

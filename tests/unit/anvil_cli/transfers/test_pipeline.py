@@ -14,14 +14,14 @@ from pathlib import Path
 
 import pytest
 
-from anvil.s3.errors import Hopeless
+from anvil.s3.errors import FatalError
 from anvil_cli.transfers import pipeline
-from anvil_cli.transfers.pipeline import WORTH_FROM, Foreseen, Pipeline
-from anvil_cli.transfers.workers import Workers
+from anvil_cli.transfers.pipeline import PIPELINE_THRESHOLD, DownloadPipeline, PrefetchedTask
+from anvil_cli.transfers.workers import TransferPool
 from tests.support.node_process import ROOT
 
-KEYS = [f"{number:03}" for number in range(WORTH_FROM + 60)]
-BUSY, CUT, DROPPED, GONE, CLOSING, NO_NAME = KEYS[WORTH_FROM + 5 :: 9][:6]
+KEYS = [f"{number:03}" for number in range(PIPELINE_THRESHOLD + 60)]
+BUSY, CUT, DROPPED, GONE, CLOSING, NO_NAME = KEYS[PIPELINE_THRESHOLD + 5 :: 9][:6]
 
 
 @contextmanager
@@ -84,19 +84,19 @@ def test_requests_go_ahead_and_none_is_left_waiting() -> None:
         steps.append("ask")
         return nullcontext()
 
-    lane = Pipeline(2)
+    lane = DownloadPipeline(2)
     for _ in range(6):
-        lane.add(Foreseen(ask, lambda: steps.append("do")))
+        lane.add(PrefetchedTask(ask, lambda: steps.append("do")))
     lane.finish()
     assert " ".join(steps) == "ask ask ask ask do do ask ask do do do do"
 
 
 def test_threads_take_over_where_files_are_slow(monkeypatch: pytest.MonkeyPatch) -> None:
-    lane = Pipeline(2)
-    assert [lane.takes() for _ in range(WORTH_FROM + 1)].count(True) == 1
+    lane = DownloadPipeline(2)
+    assert [lane.takes() for _ in range(PIPELINE_THRESHOLD + 1)].count(True) == 1
     monkeypatch.setattr(pipeline, "monotonic", itertools.count().__next__)
     for _ in range(100):
-        lane.add(Foreseen(nullcontext, lambda: None))
+        lane.add(PrefetchedTask(nullcontext, lambda: None))
     assert not lane.takes()
 
 
@@ -104,8 +104,8 @@ def test_what_it_raises_ends_an_endless_list() -> None:
     numbers = itertools.count()
 
     def task() -> None:
-        if next(numbers) == 2 * WORTH_FROM:
-            raise Hopeless("gone")
+        if next(numbers) == 2 * PIPELINE_THRESHOLD:
+            raise FatalError("gone")
 
-    with pytest.raises(Hopeless, match="gone"):
-        Workers(3).run(itertools.repeat(Foreseen(nullcontext, task)))
+    with pytest.raises(FatalError, match="gone"):
+        TransferPool(3).run(itertools.repeat(PrefetchedTask(nullcontext, task)))

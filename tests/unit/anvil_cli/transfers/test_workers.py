@@ -9,15 +9,15 @@ from functools import partial
 
 import pytest
 
-from anvil.s3.errors import Hopeless
-from anvil_cli.transfers.workers import Workers
+from anvil.s3.errors import FatalError
+from anvil_cli.transfers.workers import TransferPool
 
 
 @pytest.mark.parametrize("threads", [1, 8])
 @pytest.mark.parametrize("count", [0, 1, 5000])
 def test_each_task_is_done_once(threads: int, count: int) -> None:
     done: list[int] = []
-    Workers(threads).run(partial(done.append, number) for number in range(count))
+    TransferPool(threads).run(partial(done.append, number) for number in range(count))
     assert sorted(done) == list(range(count))
 
 
@@ -27,7 +27,7 @@ def test_as_many_run_at_once_as_there_are_threads() -> None:
     def meet() -> None:
         together.wait()
 
-    Workers(4).run([meet] * 8)
+    TransferPool(4).run([meet] * 8)
 
 
 def test_a_long_list_is_read_as_the_work_goes_on() -> None:
@@ -39,17 +39,17 @@ def test_a_long_list_is_read_as_the_work_goes_on() -> None:
             ahead.append(number - len(done))
             yield partial(done.append, number)
 
-    Workers(2).run(tasks())
+    TransferPool(2).run(tasks())
     assert max(ahead) < 50
 
 
 def test_what_a_task_raises_ends_an_endless_list() -> None:
     def task(number: int) -> None:
         if number == 100:
-            raise Hopeless("gone")
+            raise FatalError("gone")
 
-    with pytest.raises(Hopeless, match="gone"):
-        Workers(3).run(partial(task, number) for number in itertools.count())
+    with pytest.raises(FatalError, match="gone"):
+        TransferPool(3).run(partial(task, number) for number in itertools.count())
 
 
 def test_what_waits_does_not_begin_when_the_list_fails() -> None:
@@ -62,10 +62,10 @@ def test_what_waits_does_not_begin_when_the_list_fails() -> None:
     def tasks() -> Iterator[Callable[[], None]]:
         yield slow
         yield partial(done.append, "waiting")
-        raise Hopeless("gone")
+        raise FatalError("gone")
 
-    workers = Workers(1)
-    with pytest.raises(Hopeless, match="gone"):
+    workers = TransferPool(1)
+    with pytest.raises(FatalError, match="gone"):
         workers.run(tasks())
     failed.set()
     workers.run([partial(done.append, "later")])

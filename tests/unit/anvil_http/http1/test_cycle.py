@@ -12,7 +12,7 @@ from uvicorn.server import ServerState
 
 from anvil_http.errors import ClientGone
 from anvil_http.http1.protocol import Http1Protocol
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import mux_protocol
 from tests.support.doubles.fake_transport import FakeTransport
 from tests.support.listener import reply
@@ -21,7 +21,7 @@ from tests.support.waiting import until
 REQUEST = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 
 
-def connected(app: Any, limits: Limits | None = None) -> tuple[Http1Protocol, FakeTransport]:
+def connected(app: Any, limits: ListenerLimits | None = None) -> tuple[Http1Protocol, FakeTransport]:
     config = uvicorn.Config(app, http=mux_protocol(limits), ws="none", lifespan="off", log_config=None)
     config.load()
     protocol: Any = config.http_protocol_class(config=config, server_state=ServerState(), app_state={})  # type: ignore[call-arg]
@@ -60,7 +60,7 @@ async def served_once() -> tuple[Http1Protocol, FakeTransport]:
     async def app(_scope: Any, _receive: Any, send: Any) -> None:
         await reply(send, 200, b"served")
 
-    connection, transport = connected(app, Limits(last_request_seconds=0.01))
+    connection, transport = connected(app, ListenerLimits(last_request_seconds=0.01))
     connection.data_received(REQUEST[3:])
     await asyncio.gather(*connection.tasks)
     return connection, transport

@@ -11,19 +11,19 @@ from hpack import Encoder
 from anvil_http.errors import FrameError
 from anvil_http.http2.connection import (
     CONNECTION_WINDOW_BYTES,
-    HEADS_REMEMBERED,
-    RESETS_REMEMBERED,
+    MAX_CACHED_HEADS,
+    MAX_TRACKED_RESETS,
     Buffers,
-    Event,
+    GoAwayReceived,
+    Http2Event,
     LateHeaders,
-    PeerLeaves,
     RequestReceived,
     ServerConnection,
     StreamReset,
 )
-from anvil_http.http2.hpack_encoder import literals
+from anvil_http.http2.hpack_encoder import encode_literals
 from anvil_http.http2.request_head import MalformedRequest, RequestHead
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 from tests.support.requests.raw_http2 import (
     DATA,
     END_HEADERS,
@@ -37,14 +37,14 @@ from tests.support.requests.raw_http2 import (
     settings_payload,
 )
 
-LIMITS = Limits(max_streams=3, stream_window_bytes=100_000, unasked_bytes=50_000)
+LIMITS = ListenerLimits(max_streams=3, stream_window_bytes=100_000, initial_buffer_bytes=50_000)
 
 
-def receive(connection: ServerConnection, raw: bytes) -> Event | None:
+def receive(connection: ServerConnection, raw: bytes) -> Http2Event | None:
     return connection.receive(raw[3], raw[4], int.from_bytes(raw[5:9]), raw)
 
 
-def opened(limits: Limits = LIMITS) -> tuple[ServerConnection, Encoder]:
+def opened(limits: ListenerLimits = LIMITS) -> tuple[ServerConnection, Encoder]:
     connection = ServerConnection(limits)
     connection.open()
     receive(connection, frame(SETTINGS, 0, 0))
@@ -88,12 +88,12 @@ def test_settings_are_in_force_from_the_start() -> None:
 def test_a_streams_window_grows_once_its_body_is_asked_for() -> None:
     connection, encoder = opened()
     request(connection, encoder, 1, end=False)
-    assert connection.data_begins(1, 20_000)
+    assert connection.begin_data(1, 20_000)
     connection.widen(1, 100_000)
     assert output(connection) == [(WINDOW_UPDATE, 0, 1, struct.pack(">I", 50_000))]
     assert connection.unused_window(1) == 80_000
     connection.consumed(1, 20_000)
-    assert connection.data_begins(1, 80_000)
+    assert connection.begin_data(1, 80_000)
     connection.consumed(1, 80_000)
     ((_, _, stream, payload),) = [each for each in output(connection) if each[2]]
     assert (stream, payload) == (1, struct.pack(">I", 100_000)), "all of the larger window comes back"
@@ -105,7 +105,7 @@ def test_a_window_is_not_made_smaller_nor_for_a_stream_that_is_over() -> None:
     connection.widen(1, 50_000)
     connection.widen(1, 1000)
     connection.widen(5, 100_000)
-    connection.data_ends(1)
+    connection.end_data(1)
     connection.widen(1, 100_000)
     assert output(connection) == []
 
@@ -113,7 +113,7 @@ def test_a_window_is_not_made_smaller_nor_for_a_stream_that_is_over() -> None:
 def test_sending_goes_on_after_the_peers_goaway() -> None:
     connection, encoder = opened()
     request(connection, encoder, 1)
-    assert receive(connection, frame(GOAWAY, 0, 0, struct.pack(">II", 0, 0))) == PeerLeaves(0)
+    assert receive(connection, frame(GOAWAY, 0, 0, struct.pack(">II", 0, 0))) == GoAwayReceived(0)
     connection.send_block(1, [(b":status", b"200")], end=False)
     buffers: Buffers = []
     connection.write_data(1, memoryview(b"body"), buffers, end=True)
@@ -126,8 +126,8 @@ def test_sending_and_receiving_go_on_after_our_goaway() -> None:
     request(connection, encoder, 1, end=False)
     connection.go_away(ErrorCodes.NO_ERROR, 1, "bye")
     assert output(connection) == [(GOAWAY, 0, 0, struct.pack(">II", 1, 0) + b"bye")]
-    assert connection.data_begins(1, 4)
-    connection.data_ends(1)
+    assert connection.begin_data(1, 4)
+    connection.end_data(1)
     connection.send_block(1, [(b":status", b"200")], end=True)
     assert connection.is_closed(1)
 
@@ -144,16 +144,16 @@ def test_the_stream_limit_is_the_owners_to_enforce() -> None:
 def test_content_length_is_the_owners_to_enforce() -> None:
     connection, encoder = opened()
     request(connection, encoder, 1, ("content-length", "5"), end=False)
-    assert connection.data_begins(1, 100)
-    connection.data_ends(1)
+    assert connection.begin_data(1, 100)
+    connection.end_data(1)
 
 
 def test_the_connections_window_comes_back_on_receipt_and_a_streams_on_consumption() -> None:
-    connection, encoder = opened(Limits(stream_window_bytes=1 << 24, unasked_bytes=1 << 24))
+    connection, encoder = opened(ListenerLimits(stream_window_bytes=1 << 24, initial_buffer_bytes=1 << 24))
     request(connection, encoder, 1, end=False)
     received = 0
     while received < CONNECTION_WINDOW_BYTES * 3 // 4:
-        assert connection.data_begins(1, 1 << 20)
+        assert connection.begin_data(1, 1 << 20)
         received += 1 << 20
     updates = output(connection)
     assert {stream for _, _, stream, _ in updates} == {0}
@@ -167,16 +167,16 @@ def test_more_than_a_streams_window_resets_it_alone() -> None:
     connection, encoder = opened()
     request(connection, encoder, 1, end=False)
     request(connection, encoder, 3, end=False)
-    assert not connection.data_begins(1, 50_001)
+    assert not connection.begin_data(1, 50_001)
     assert output(connection) == [(RST_STREAM, 0, 1, struct.pack(">I", ErrorCodes.FLOW_CONTROL_ERROR))]
-    assert connection.data_begins(3, 50_000)
+    assert connection.begin_data(3, 50_000)
 
 
 def test_more_than_the_connections_window_ends_it() -> None:
-    connection, encoder = opened(Limits(stream_window_bytes=2**31 - 1, unasked_bytes=2**31 - 1))
+    connection, encoder = opened(ListenerLimits(stream_window_bytes=2**31 - 1, initial_buffer_bytes=2**31 - 1))
     request(connection, encoder, 1, end=False)
     with pytest.raises(FrameError) as caught:
-        connection.data_begins(1, CONNECTION_WINDOW_BYTES + 1)
+        connection.begin_data(1, CONNECTION_WINDOW_BYTES + 1)
     assert caught.value.code == ErrorCodes.FLOW_CONTROL_ERROR
 
 
@@ -186,12 +186,12 @@ def test_data_for_a_stream_that_is_over_is_counted_and_dropped() -> None:
     connection.reset(1, ErrorCodes.NO_ERROR)
     output(connection)
     before = connection.unused_window(0)
-    assert not connection.data_begins(1, 1000)
+    assert not connection.begin_data(1, 1000)
     assert connection.unused_window(0) == before - 1000
     with pytest.raises(FrameError):
-        connection.data_begins(3, 1)
+        connection.begin_data(3, 1)
     with pytest.raises(FrameError):
-        connection.data_begins(2, 1)
+        connection.begin_data(2, 1)
 
 
 def test_data_frames_are_cut_to_the_peers_size_and_charged_to_both_windows() -> None:
@@ -216,9 +216,9 @@ def test_a_short_reply_is_written_whole_or_not_at_all() -> None:
     request(connection, encoder, 1)
     receive(connection, frame(SETTINGS, 0, 0, settings_payload({4: 4})))
     connection.take_output()
-    head, trailers = literals([(b":status", b"200")]), literals([(b"grpc-status", b"0")])
+    head, trailers = encode_literals([(b":status", b"200")]), encode_literals([(b"grpc-status", b"0")])
     assert not connection.write_reply(1, head, b"more!", trailers)
-    assert not connection.write_reply(1, head, b"body", literals([(b"x-long", b"v" * 20_000)]))
+    assert not connection.write_reply(1, head, b"body", encode_literals([(b"x-long", b"v" * 20_000)]))
     assert not connection.has_output
     assert connection.write_reply(1, head, b"body", trailers)
     frames = output(connection)
@@ -276,8 +276,8 @@ def test_what_is_remembered_of_streams_is_bounded() -> None:
         else:
             connection.reset(stream, ErrorCodes.CANCEL)
     assert not connection.streams
-    assert len(connection._given_up) == RESETS_REMEMBERED
-    assert len(connection._heads) <= HEADS_REMEMBERED
+    assert len(connection._given_up) == MAX_TRACKED_RESETS
+    assert len(connection._heads) <= MAX_CACHED_HEADS
 
 
 def test_a_head_that_comes_again_is_read_once() -> None:

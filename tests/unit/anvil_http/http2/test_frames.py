@@ -25,9 +25,9 @@ from anvil_http.http2.frames import (
     WINDOW_UPDATE,
     FrameSplitter,
 )
-from anvil_http.limits import Limits
+from anvil_http.limits import ListenerLimits
 
-LIMITS = Limits(max_frame_bytes=1000, header_bytes=125, max_continuations=3)
+LIMITS = ListenerLimits(max_frame_bytes=1000, header_bytes=125, max_continuations=3)
 OPENING = struct.pack(">HBBBI", 0, 0, SETTINGS, 0, 0)
 
 Cut = list[tuple[int, int, int, bytes, int]]
@@ -37,7 +37,7 @@ def frame(kind: int, flags: int = 0, stream: int = 1, payload: bytes = b"") -> b
     return struct.pack(">HBBBI", len(payload) >> 8, len(payload) & 0xFF, kind, flags, stream) + payload
 
 
-def cut(chunks: list[bytes], limits: Limits = LIMITS) -> tuple[Cut, int | None]:
+def cut(chunks: list[bytes], limits: ListenerLimits = LIMITS) -> tuple[Cut, int | None]:
     """Frames with the pieces of DATA joined, and the error that ended them."""
     splitter = FrameSplitter(limits)
     frames: Cut = []
@@ -145,7 +145,7 @@ def test_a_frame_that_is_too_large_is_refused_by_its_header_alone() -> None:
 
 
 def test_large_control_frames_are_refused() -> None:
-    limits = Limits()
+    limits = ListenerLimits()
     assert cut([OPENING + frame(SETTINGS, 0, 0, bytes(16 * 1024 + 6))[:9]], limits)[1] == ErrorCodes.FRAME_SIZE_ERROR
 
 

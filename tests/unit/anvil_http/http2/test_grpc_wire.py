@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from anvil_http.http2 import grpc_wire
-from anvil_http.http2.grpc_wire import GrpcRefusal, MessageReader
+from anvil_http.http2.grpc_wire import GrpcStatusError, MessageReader
 from anvil_http.http2.receive_buffer import PINNED_RATIO
 
 
@@ -23,14 +23,14 @@ def test_timeouts(value: bytes, seconds: float) -> None:
 
 @pytest.mark.parametrize("value", [b"", b"S", b"1", b"1s", b"-1S", b"1.5S", b"123456789S", b"1 S"])
 def test_wrong_timeouts(value: bytes) -> None:
-    with pytest.raises(GrpcRefusal):
+    with pytest.raises(GrpcStatusError):
         grpc_wire.timeout_seconds(value)
 
 
 @pytest.mark.parametrize("value", [b"application/grpc", b"application/grpc+proto", b"application/grpc; charset=x"])
 def test_content_types(value: bytes) -> None:
     assert grpc_wire.is_grpc(value)
-    assert grpc_wire.speaks_proto(value)
+    assert grpc_wire.is_protobuf(value)
 
 
 @pytest.mark.parametrize("value", [b"", b"application/grp", b"application/grpc-web", b"application/grpcx", b"text/x"])
@@ -67,7 +67,7 @@ def test_long_messages_too_and_unfinished_ones_hold_little(sizes: list[int], cut
 )
 def test_wrong_messages(data: bytes, code: int | None) -> None:
     reader = MessageReader(1024)
-    with pytest.raises(GrpcRefusal) as caught:
+    with pytest.raises(GrpcStatusError) as caught:
         reader.feed(data)
         reader.finish()
     assert caught.value.code == (code or grpc_wire.INTERNAL)
@@ -121,10 +121,10 @@ def test_details_survive(details: str) -> None:
     assert grpc_wire.decode_status_message(message) == details
 
 
-@pytest.mark.parametrize("size", [0, 1, grpc_wire.LONG_BYTES - 1, grpc_wire.LONG_BYTES])
+@pytest.mark.parametrize("size", [0, 1, grpc_wire.LARGE_MESSAGE_BYTES - 1, grpc_wire.LARGE_MESSAGE_BYTES])
 def test_a_body_of_one_message_needs_no_reader(size: int) -> None:
     message = bytes(number % 251 for number in range(size))
-    assert grpc_wire.only_message(memoryview(grpc_wire.frame_message(message)), size) == message
+    assert grpc_wire.parse_single_message(memoryview(grpc_wire.frame_message(message)), size) == message
 
 
 @pytest.mark.parametrize(
@@ -133,4 +133,4 @@ def test_a_body_of_one_message_needs_no_reader(size: int) -> None:
     ids=["nothing", "half a prefix", "half a message", "more behind it", "compressed", "past the limit"],
 )
 def test_other_bodies_are_left_to_the_reader(body: bytes) -> None:
-    assert grpc_wire.only_message(memoryview(body), 3) is None
+    assert grpc_wire.parse_single_message(memoryview(body), 3) is None

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.backup.manifest import chosen, read_manifest
-from anvil_site.backup.server_keys import require_keys, sealed_proofs
+from anvil_site.backup.manifest import read_manifest, select_manifest
+from anvil_site.backup.server_keys import key_check_values, require_keys
 from anvil_site.backup.targets import external_sort
 from anvil_site.backup.targets.base import BackupFailed, FolderTarget
-from anvil_site.backup.targets.packed_files import SEGMENT_BYTES, PackedFile, lines, unpacked
+from anvil_site.backup.targets.packed_files import SEGMENT_BYTES, PackedFile, lines, read_unpacked
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from tests.support.backup_places import add_backup
@@ -34,9 +34,9 @@ def test_what_was_packed_is_read_again(target: FolderTarget, size: int) -> None:
     for start in range(0, len(text), 100_000):
         packed.write(text[start : start + 100_000])
     described = packed.close()
-    assert list(lines(unpacked(target, described, ENVELOPE))) == text.split(b"\n")
+    assert list(lines(read_unpacked(target, described, ENVELOPE))) == text.split(b"\n")
     with pytest.raises(BackupFailed, match=r"^a/table"):
-        list(unpacked(target, described, Envelope(KeyRing("other", {"other": b"o" * 32}))))
+        list(read_unpacked(target, described, Envelope(KeyRing("other", {"other": b"o" * 32}))))
 
 
 def test_text_that_is_not_secret_can_be_read_with_gzip(target: FolderTarget, tmp_path: Path) -> None:
@@ -52,24 +52,24 @@ def test_a_cut_file_is_named(target: FolderTarget, tmp_path: Path) -> None:
     described = packed.close()
     (tmp_path / "table").write_bytes((tmp_path / "table").read_bytes()[:-100])
     with pytest.raises(BackupFailed, match=r"^table "):
-        list(unpacked(target, described, ENVELOPE))
+        list(read_unpacked(target, described, ENVELOPE))
 
 
 @pytest.mark.parametrize("count", [0, 1, 4, 5, 12, 13, 200])
 def test_names_are_ordered_however_many_runs_they_fill(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(external_sort, "RUN_NAMES", 4)
-    monkeypatch.setattr(external_sort, "RUNS_AT_ONCE", 3)
+    monkeypatch.setattr(external_sort, "RUN_LENGTH", 4)
+    monkeypatch.setattr(external_sort, "MERGE_FAN_IN", 3)
     odd = ["line\nend", "line", "\udcff", "\N{SNOWMAN}/"]
     names = [*odd, *(os.urandom(4).hex() for _ in range(count))][:count]
-    assert list(external_sort.in_order(names)) == sorted(names)
+    assert list(external_sort.sort_names(names)) == sorted(names)
 
 
 def test_a_large_folder_is_listed_in_the_memory_of_a_small_one(
     target: FolderTarget, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """All blobs of four hours and a half lie in one."""
-    monkeypatch.setattr(external_sort, "RUN_NAMES", 100)
-    monkeypatch.setattr(external_sort, "RUNS_AT_ONCE", 4)
+    monkeypatch.setattr(external_sort, "RUN_LENGTH", 100)
+    monkeypatch.setattr(external_sort, "MERGE_FAN_IN", 4)
     peaks = []
     for count in (400, 4_000):
         (tmp_path / str(count)).mkdir()
@@ -87,21 +87,21 @@ def test_a_large_folder_is_listed_in_the_memory_of_a_small_one(
 
 def test_a_backup_is_chosen_by_its_time(target: FolderTarget, tmp_path: Path) -> None:
     with pytest.raises(BackupFailed, match="has no backup"):
-        chosen(target, None)
+        select_manifest(target, None)
     for backup_id in ("20260101T000000Z", "20260102T000000Z", "20260102T120000Z"):
         add_backup(target, backup_id)
-    assert chosen(target, None).id == "20260102T120000Z"
-    assert chosen(target, "20260102").id == "20260102T120000Z"
-    assert chosen(target, "20260102T110000Z").id == "20260102T000000Z"
+    assert select_manifest(target, None).id == "20260102T120000Z"
+    assert select_manifest(target, "20260102").id == "20260102T120000Z"
+    assert select_manifest(target, "20260102T110000Z").id == "20260102T000000Z"
     for text in ("20260102T11", "20260102T11:59:59", "2026-01-02 00:00", "2026-01-02T12:30:00.5+01:00"):
-        assert chosen(target, text).id == "20260102T000000Z"
+        assert select_manifest(target, text).id == "20260102T000000Z"
     for text in ("2026", "2026-01", "2026-01-02", "2026-01-02T12Z"):
-        assert chosen(target, text).id == "20260102T120000Z"
+        assert select_manifest(target, text).id == "20260102T120000Z"
     for text in ("yesterday", "", "2026-13", "2026-02-30", "2026010", "20260102T25"):
         with pytest.raises(BackupFailed, match="is not a time"):
-            chosen(target, text)
+            select_manifest(target, text)
     with pytest.raises(BackupFailed, match="the oldest one is 20260101T000000Z"):
-        chosen(target, "2025")
+        select_manifest(target, "2025")
     manifest = tmp_path / "backups/20260101T000000Z/manifest.json"
     manifest.write_text(manifest.read_text().replace('"here"', '"there"'))
     with pytest.raises(BackupFailed, match=r"manifest\.json has changed"):
@@ -109,7 +109,7 @@ def test_a_backup_is_chosen_by_its_time(target: FolderTarget, tmp_path: Path) ->
 
 
 def test_a_wrong_server_key_is_named_by_its_option() -> None:
-    proofs = sealed_proofs(KEYS, "one")
+    proofs = key_check_values(KEYS, "one")
     require_keys(proofs, "primary", KEYS, "one")
     require_keys(proofs, "new", {**KEYS, "new": b"n" * 32}, "one")
     with pytest.raises(BackupFailed, match="ANVIL_SECRET_ENCRYPTION_KEY has another server key 'primary'"):

@@ -77,14 +77,14 @@ def test_workers_see_what_the_others_publish(table: int) -> None:
     first, second = (LoadTable(table, slot=slot, slots=2) for slot in (0, 1))
     first.publish(7)
     second.publish(3)
-    assert (first.least_of_others(), second.least_of_others()) == (3, 7)
+    assert (first.min_of_others(), second.min_of_others()) == (3, 7)
     with pytest.raises(ValueError, match="slot 2"):
         LoadTable(table, slot=2, slots=2)
 
 
 def test_only_worker_has_no_others() -> None:
     descriptor = create_load_table(1)
-    assert LoadTable(descriptor, slot=0, slots=1).least_of_others() is None
+    assert LoadTable(descriptor, slot=0, slots=1).min_of_others() is None
     os.close(descriptor)
 
 

@@ -8,8 +8,8 @@ import pytest
 
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.start.banner import banner
-from anvil_site.storage_layout import Layout
+from anvil_site.node.start.banner import format_banner
+from anvil_site.storage_layout import StorageLayout
 
 SHARED = {
     "GLOBAL_DATABASE_URL": "postgresql://anvil:pw@db/global",
@@ -25,30 +25,32 @@ JOINS = SHARED | {"BOOTSTRAP_ADDRS": "/dns4/anvil1/udp/7443/quic-v1"}
     ("environ", "is_ready"), [({}, True), (SHARED, True), (JOINS, False), (JOINS | {"INIT_CLUSTER": "true"}, True)]
 )
 def test_only_a_node_that_serves_calls_itself_ready(environ: dict[str, str], is_ready: bool, tmp_path: Path) -> None:
-    shown = banner(running_node(), Layout(tmp_path), load_options(environ))
+    shown = format_banner(running_node(), StorageLayout(tmp_path), load_options(environ))
     assert ("is ready, node abc" in shown) == is_ready
     assert ("anvil healthcheck" in shown) != is_ready
 
 
 def test_the_database_is_the_one_in_use(tmp_path: Path) -> None:
     """Also where the files of an embedded one are still there."""
-    Layout(tmp_path).postgres.mkdir()
-    assert "embedded" not in banner(running_node(), Layout(tmp_path), load_options(SHARED))
+    StorageLayout(tmp_path).postgres.mkdir()
+    assert "embedded" not in format_banner(running_node(), StorageLayout(tmp_path), load_options(SHARED))
 
 
 def test_a_node_without_native_reads_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "Large reads" not in banner(running_node(), Layout(tmp_path), load_options({}))
-    shown = banner(running_node(), Layout(tmp_path), load_options({"NATIVE_READS": "false"}))
+    assert "Large reads" not in format_banner(running_node(), StorageLayout(tmp_path), load_options({}))
+    shown = format_banner(running_node(), StorageLayout(tmp_path), load_options({"NATIVE_READS": "false"}))
     assert "without native code, slower: NATIVE_READS=false" in shown
     monkeypatch.setattr("anvil_site.node.start.banner.native_read", lambda: "it was not built")
-    assert "slower: it was not built" in banner(running_node(), Layout(tmp_path), load_options({}))
+    assert "slower: it was not built" in format_banner(running_node(), StorageLayout(tmp_path), load_options({}))
 
 
 def test_a_python_without_optimizations_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sys.base_prefix", "/opt/python")
     for built, is_named in ("'--prefix=/opt/python'", True), ("'--enable-optimizations' '--with-lto'", False):
         monkeypatch.setattr("sysconfig.get_config_var", {"CONFIG_ARGS": built}.get)
-        assert ("without optimizations" in banner(running_node(), Layout(tmp_path), load_options({}))) == is_named
+        assert (
+            "without optimizations" in format_banner(running_node(), StorageLayout(tmp_path), load_options({}))
+        ) == is_named
 
 
 def running_node() -> RunningNode:

@@ -9,49 +9,49 @@ from pathlib import Path
 import pytest
 
 from anvil_site.node.cluster import invalidation_broadcast
-from anvil_site.node.cluster.invalidation_broadcast import ChangeNews, teller, unpacked
+from anvil_site.node.cluster.invalidation_broadcast import InvalidationBroadcast, invalidation_sender, unpack_notices
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from tests.support.waiting import until
 
 LIMIT_BYTES = 300
 
 
 @pytest.fixture
-def layout(tmp_path: Path) -> Layout:
+def layout(tmp_path: Path) -> StorageLayout:
     """Of a node that runs."""
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
     RunningNode(1, "node", "eu", "", "", "", "", str(tmp_path), "1+0", False, ()).write(layout)
     return layout
 
 
 async def test_changes_are_told_at_once_and_those_that_come_together_together(
-    layout: Layout, monkeypatch: pytest.MonkeyPatch
+    layout: StorageLayout, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(invalidation_broadcast, "PAUSE_SECONDS", 0.01)
     told: list[bytes] = []
-    tell = teller(layout)
+    tell = invalidation_sender(layout)
     tell("bucket:nobody-listens")
-    async with ChangeNews(str(layout.root), told.append, LIMIT_BYTES).heard():
+    async with InvalidationBroadcast(str(layout.root), told.append, LIMIT_BYTES).heard():
         notices = [f"bucket:photos-{number:02}" for number in range(40)]
         for notice in (*notices[:10], "bucket:" + "x" * invalidation_broadcast.MAX_NOTICE_BYTES, *notices):
             await asyncio.to_thread(tell, notice)
             await asyncio.sleep(0)
-        await until(lambda: set(notices) <= {notice for payload in told for notice in unpacked(payload)})
+        await until(lambda: set(notices) <= {notice for payload in told for notice in unpack_notices(payload)})
     assert all(len(payload) <= LIMIT_BYTES for payload in told)
     assert not any("x" * 10 in payload.decode() for payload in told)
     tell("bucket:nobody-listens-any-more")
 
 
-async def test_a_flood_is_cut_off(layout: Layout, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_flood_is_cut_off(layout: StorageLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     """The database tells what is left out here."""
-    monkeypatch.setattr(invalidation_broadcast, "MAX_WAITING", 8)
+    monkeypatch.setattr(invalidation_broadcast, "MAX_PENDING", 8)
     told: list[bytes] = []
-    news = ChangeNews(str(layout.root), told.append, LIMIT_BYTES)
+    news = InvalidationBroadcast(str(layout.root), told.append, LIMIT_BYTES)
     async with news.heard():
         began = time.monotonic()
         for number in range(500):
-            teller(layout)(f"bucket:{number}")
+            invalidation_sender(layout)(f"bucket:{number}")
             await asyncio.sleep(0)
         assert len(news._waiting) <= 8
         assert len(told) <= 1 + (time.monotonic() - began) / invalidation_broadcast.PAUSE_SECONDS, "one now and then"

@@ -13,21 +13,21 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.child_process import Account, before_exec, can_traverse
-from anvil_site.configuration.option_kinds import Address
-from anvil_site.node.processes.child import Child
-from anvil_site.node.processes.sockets import CannotBind, bind
+from anvil_site.child_process import UnixAccount, can_traverse, make_preexec_fn
+from anvil_site.configuration.option_kinds import ListenAddress
+from anvil_site.node.processes.child import ChildProcess
+from anvil_site.node.processes.sockets import BindFailed, bind
 from tests.support.node_process import is_alive
 from tests.support.waiting import wait_until
 
 READY_THEN_SLEEP = "import os, sys, time; os.write(int(sys.argv[-1]), b'ready\\n'); time.sleep(600)"
 
 
-def child_of(program: str) -> Child:
-    return Child("c", [sys.executable, "-c", program], inherited=())
+def child_of(program: str) -> ChildProcess:
+    return ChildProcess("c", [sys.executable, "-c", program], inherited=())
 
 
-def wait_for_word(child: Child) -> None:
+def wait_for_word(child: ChildProcess) -> None:
     assert child.ready_fd is not None
     with selectors.DefaultSelector() as selector:
         selector.register(child.ready_fd, selectors.EVENT_READ)
@@ -35,7 +35,7 @@ def wait_for_word(child: Child) -> None:
     child.read_ready()
 
 
-def wait_for_exit(child: Child) -> int:
+def wait_for_exit(child: ChildProcess) -> int:
     told = wait_until(lambda: None if (status := child.exited()) is None else (status,), "the child has ended")
     return int(told[0])
 
@@ -78,8 +78,8 @@ def test_a_child_that_keeps_ending_is_due_later_each_time_and_within_a_bound() -
 
 def test_a_child_dies_with_its_parent(tmp_path: Path) -> None:
     parent = (
-        "import os, sys, time; from anvil_site.node.processes.child import Child\n"
-        f"child = Child('c', [sys.executable, '-c', {READY_THEN_SLEEP!r}], inherited=())\n"
+        "import os, sys, time; from anvil_site.node.processes.child import ChildProcess\n"
+        f"child = ChildProcess('c', [sys.executable, '-c', {READY_THEN_SLEEP!r}], inherited=())\n"
         "child.start(os.environ); os.read(child.ready_fd, 9); print(child.pid, flush=True); time.sleep(600)"
     )
     with subprocess.Popen([sys.executable, "-c", parent], stdout=subprocess.PIPE, text=True) as process:
@@ -90,32 +90,32 @@ def test_a_child_dies_with_its_parent(tmp_path: Path) -> None:
 
 
 def test_a_bound_socket_refuses_until_somebody_listens() -> None:
-    bound = bind(Address("127.0.0.1", 0), "API_LISTEN_ADDR")
+    bound = bind(ListenAddress("127.0.0.1", 0), "API_LISTEN_ADDR")
     with bound.socket:
         assert bound.address.port > 0
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("127.0.0.1", bound.address.port), timeout=5)
         bound.socket.listen()
         socket.create_connection(("127.0.0.1", bound.address.port), timeout=5).close()
-        with pytest.raises(CannotBind, match=r"Cannot bind API_LISTEN_ADDR 127\.0\.0\.1:"):
+        with pytest.raises(BindFailed, match=r"Cannot bind API_LISTEN_ADDR 127\.0\.0\.1:"):
             bind(bound.address, "API_LISTEN_ADDR")
 
 
 def test_the_url_of_every_interface_is_loopback() -> None:
-    with bind(Address("0.0.0.0", 0), "API_LISTEN_ADDR").socket as everywhere:
+    with bind(ListenAddress("0.0.0.0", 0), "API_LISTEN_ADDR").socket as everywhere:
         port = everywhere.getsockname()[1]
-    bound = bind(Address("0.0.0.0", port), "API_LISTEN_ADDR")
+    bound = bind(ListenAddress("0.0.0.0", port), "API_LISTEN_ADDR")
     with bound.socket:
         assert bound.url() == f"http://127.0.0.1:{port}"
 
 
 def test_a_host_that_does_not_exist_cannot_be_bound() -> None:
-    with pytest.raises(CannotBind, match="ADMIN_LISTEN_ADDR"):
-        bind(Address("203.0.113.1", 0), "ADMIN_LISTEN_ADDR")
+    with pytest.raises(BindFailed, match="ADMIN_LISTEN_ADDR"):
+        bind(ListenAddress("203.0.113.1", 0), "ADMIN_LISTEN_ADDR")
 
 
 def test_whether_an_account_passes_by_the_mode_bits(tmp_path: Path) -> None:
-    stranger = Account("stranger", 54321, 54321)
+    stranger = UnixAccount("stranger", 54321, 54321)
     (tmp_path / "open").mkdir(mode=0o755)
     (tmp_path / "closed").mkdir(mode=0o700)
     for parent in (tmp_path, *tmp_path.parents):
@@ -136,7 +136,7 @@ def test_an_unprivileged_child_finds_its_files_below_a_private_home(tmp_path: Pa
     for search, found in ((True, "True"), (False, "False")):
         child = subprocess.run(
             ["/usr/bin/env", "python3", "-c", program, str(closed / "postgres"), str(closed)],
-            preexec_fn=before_exec(signal.SIGKILL, Account("stranger", 54321, 54321), search_all_paths=search),
+            preexec_fn=make_preexec_fn(signal.SIGKILL, UnixAccount("stranger", 54321, 54321), search_all_paths=search),
             env={"PATH": "/usr/bin:/bin"},
             capture_output=True,
             text=True,

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from anvil_site.node.drives import drive_replacement
-from anvil_site.node.drives.drive_monitor import DriveWatch
-from anvil_site.storage_layout import Layout
+from anvil_site.node.drives.drive_monitor import DriveMonitor
+from anvil_site.storage_layout import StorageLayout
 from dataplane.contracts.values import StoreRecord
 from dataplane.shards.identity import read_identity
 from dataplane.shards.store_health import StoreFault
@@ -22,7 +22,7 @@ class Watched:
     """Two stores, their watch, and what it has reported."""
 
     def __init__(self, root: Path) -> None:
-        self.layout = Layout(root / "root")
+        self.layout = StorageLayout(root / "root")
         self.layout.node.mkdir(parents=True)
         self.records = [make_store(root, number) for number in (1, 2)]
         self.paths = [Path(record.path) for record in self.records]
@@ -31,7 +31,7 @@ class Watched:
         self.to_scan: list[int] = []
         self.backs = 0
         self.database_is_down = False
-        self.watch = DriveWatch(self.records, self.layout, self)
+        self.watch = DriveMonitor(self.records, self.layout, self)
 
     async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
         if self.database_is_down:

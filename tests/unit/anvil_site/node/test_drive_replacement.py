@@ -9,9 +9,14 @@ from pathlib import Path
 import pytest
 
 from anvil_site.node.drives import drive_replacement
-from anvil_site.node.drives.drive_replacement import CannotReplace, adopt_empty_drive, remember_mounts, replace_drive
+from anvil_site.node.drives.drive_replacement import (
+    DriveReplacementFailed,
+    adopt_empty_drive,
+    record_mounts,
+    replace_drive,
+)
 from anvil_site.node.drives.stores import prepare_stores, store_id_at
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import armed, failing
 from dataplane.shards.identity import NotAStore, prepare_store, read_identity
 from dataplane.shards.layout import TEMPORARY_FAN_OUT
@@ -20,8 +25,8 @@ STORE_ID = "0123456789abcdef0123456789abcdef"
 
 
 @pytest.fixture
-def layout(tmp_path: Path) -> Layout:
-    layout = Layout(tmp_path / "root")
+def layout(tmp_path: Path) -> StorageLayout:
+    layout = StorageLayout(tmp_path / "root")
     layout.node.mkdir(parents=True)
     return layout
 
@@ -54,14 +59,14 @@ def test_an_empty_directory_becomes_the_store(drive: Path) -> None:
 
 def test_what_holds_something_is_refused(drive: Path) -> None:
     (drive / "photo.jpg").write_bytes(b"x")
-    with pytest.raises(CannotReplace, match=r"not empty: it holds 'photo.jpg'; only an empty drive"):
+    with pytest.raises(DriveReplacementFailed, match=r"not empty: it holds 'photo.jpg'; only an empty drive"):
         replace_drive(drive, STORE_ID)
     assert [entry.name for entry in drive.iterdir()] == ["photo.jpg"]
 
 
 def test_another_store_is_refused(drive: Path) -> None:
     other = prepare_store(drive).id
-    with pytest.raises(CannotReplace, match=f"is the store {other} already, not {STORE_ID}"):
+    with pytest.raises(DriveReplacementFailed, match=f"is the store {other} already, not {STORE_ID}"):
         replace_drive(drive, STORE_ID)
     assert read_identity(drive).id == other
 
@@ -70,66 +75,68 @@ def test_shards_without_an_identity_are_refused(drive: Path) -> None:
     leaf = drive / "shards" / "0a" / "5d"
     leaf.mkdir(parents=True)
     (leaf / "x.0").write_bytes(b"x")
-    with pytest.raises(CannotReplace, match="it holds 'shards'"):
+    with pytest.raises(DriveReplacementFailed, match="it holds 'shards'"):
         replace_drive(drive, STORE_ID)
 
 
 def test_a_path_that_is_not_there_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(CannotReplace, match="mount the new drive there"):
+    with pytest.raises(DriveReplacementFailed, match="mount the new drive there"):
         replace_drive(tmp_path / "nowhere", STORE_ID)
     assert not (tmp_path / "nowhere").exists()
 
 
 @pytest.mark.parametrize("place", ["stores.directories_made", "stores.identity_written"])
 def test_a_try_that_broke_off_is_finished_by_the_next(drive: Path, place: str) -> None:
-    with armed(place, failing(5)), pytest.raises(CannotReplace, match="Input/output error"):
+    with armed(place, failing(5)), pytest.raises(DriveReplacementFailed, match="Input/output error"):
         replace_drive(drive, STORE_ID)
     replace_drive(drive, STORE_ID)
     assert read_identity(drive).id == STORE_ID
 
 
 def test_an_empty_drive_mounted_where_one_was_is_adopted(
-    drive: Path, layout: Layout, mounted: Callable[..., None]
+    drive: Path, layout: StorageLayout, mounted: Callable[..., None]
 ) -> None:
     mounted(drive)
-    remember_mounts([drive], layout)
+    record_mounts([drive], layout)
     assert json.loads(layout.known_mounts.read_bytes()) == [str(drive)]
     assert adopt_empty_drive(drive, STORE_ID, layout)
     assert read_identity(drive).id == STORE_ID
     assert not adopt_empty_drive(drive, STORE_ID, layout)
 
 
-def test_an_empty_mount_point_is_not_adopted(drive: Path, layout: Layout, mounted: Callable[..., None]) -> None:
+def test_an_empty_mount_point_is_not_adopted(drive: Path, layout: StorageLayout, mounted: Callable[..., None]) -> None:
     """The drive is not mounted: what is seen is the directory below it."""
     mounted(drive)
-    remember_mounts([drive], layout)
+    record_mounts([drive], layout)
     mounted()
     assert not adopt_empty_drive(drive, STORE_ID, layout)
     assert list(drive.iterdir()) == []
 
 
 def test_a_drive_where_a_plain_directory_was_is_not_adopted(
-    drive: Path, layout: Layout, mounted: Callable[..., None]
+    drive: Path, layout: StorageLayout, mounted: Callable[..., None]
 ) -> None:
     mounted()
-    remember_mounts([drive], layout)
+    record_mounts([drive], layout)
     mounted(drive)
     assert not adopt_empty_drive(drive, STORE_ID, layout)
 
 
-def test_a_drive_that_holds_something_is_not_adopted(drive: Path, layout: Layout, mounted: Callable[..., None]) -> None:
+def test_a_drive_that_holds_something_is_not_adopted(
+    drive: Path, layout: StorageLayout, mounted: Callable[..., None]
+) -> None:
     mounted(drive)
-    remember_mounts([drive], layout)
+    record_mounts([drive], layout)
     (drive / "photo.jpg").write_bytes(b"x")
     assert not adopt_empty_drive(drive, STORE_ID, layout)
     assert [entry.name for entry in drive.iterdir()] == ["photo.jpg"]
 
 
 def test_a_store_whose_identity_is_unreadable_is_not_made_anew(
-    drive: Path, layout: Layout, mounted: Callable[..., None]
+    drive: Path, layout: StorageLayout, mounted: Callable[..., None]
 ) -> None:
     mounted(drive)
-    remember_mounts([drive], layout)
+    record_mounts([drive], layout)
     (drive / "store.json").write_bytes(b"{")
     assert not adopt_empty_drive(drive, STORE_ID, layout)
     with pytest.raises(NotAStore):
@@ -137,18 +144,20 @@ def test_a_store_whose_identity_is_unreadable_is_not_made_anew(
 
 
 def test_what_is_away_is_still_remembered_as_a_mount(
-    drive: Path, layout: Layout, mounted: Callable[..., None], tmp_path: Path
+    drive: Path, layout: StorageLayout, mounted: Callable[..., None], tmp_path: Path
 ) -> None:
     mounted(drive)
-    remember_mounts([drive], layout)
-    remember_mounts([tmp_path / "another"], layout)
+    record_mounts([drive], layout)
+    record_mounts([tmp_path / "another"], layout)
     assert json.loads(layout.known_mounts.read_bytes()) == [str(drive)]
     mounted()
-    remember_mounts([drive], layout)
+    record_mounts([drive], layout)
     assert json.loads(layout.known_mounts.read_bytes()) == []
 
 
-def test_a_damaged_memory_of_mounts_adopts_nothing(drive: Path, layout: Layout, mounted: Callable[..., None]) -> None:
+def test_a_damaged_memory_of_mounts_adopts_nothing(
+    drive: Path, layout: StorageLayout, mounted: Callable[..., None]
+) -> None:
     mounted(drive)
     layout.known_mounts.write_bytes(b"{")
     assert not adopt_empty_drive(drive, STORE_ID, layout)
@@ -156,7 +165,7 @@ def test_a_damaged_memory_of_mounts_adopts_nothing(drive: Path, layout: Layout, 
 
 def test_a_start_adopts_the_new_drive(tmp_path: Path, mounted: Callable[..., None]) -> None:
     root, drive = tmp_path / "root", tmp_path / "drive"
-    layout = Layout(root)
+    layout = StorageLayout(root)
     mounted(drive)
     before = prepare_stores([root, drive], layout)
     assert store_id_at(drive, layout) == before[1].store_id

@@ -10,17 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.configuration.option_definition import BadOptions
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.databases.mirrors.placement import Placement
+from anvil_site.databases.mirrors.placement import MirrorPlacement
 from anvil_site.node.drives.stores import load_identity, prepare_stores
 from anvil_site.node.state import startup_checks
 from anvil_site.node.state.primary_store import find_layout, survey_for_command
 from anvil_site.node.state.record import NodeRecord, decode_record, write_record
-from anvil_site.node.state.replicas import Replicas
+from anvil_site.node.state.replicas import NodeStateReplicas
 from anvil_site.node.state.secret_shares import combine_shares, split_files
-from anvil_site.node.state.survey import take_survey
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.node.state.survey import survey_storage
+from anvil_site.storage_layout import StorageError, StorageLayout
 
 FILES = {"secrets/secret_encryption_key": b"0f" * 32, "node/identity.pem": b"identity"}
 
@@ -28,10 +28,10 @@ FILES = {"secrets/secret_encryption_key": b"0f" * 32, "node/identity.pem": b"ide
 def make_node(root: Path, count: int) -> tuple[list[Path], NodeRecord]:
     """Create the stores of a node with an embedded database, and write its record to them."""
     paths = [root / f"d{number}" for number in range(1, count + 1)]
-    node_id = load_identity(Layout(paths[0])).node_id
-    stores = {store.store_id: str(store.path) for store in prepare_stores(paths, Layout(paths[0]))}
+    node_id = load_identity(StorageLayout(paths[0])).node_id
+    stores = {store.store_id: str(store.path) for store in prepare_stores(paths, StorageLayout(paths[0]))}
     record = NodeRecord(node_id, next(iter(stores)), stores, database="1")
-    Replicas(record, paths).synchronize(60)
+    NodeStateReplicas(record, paths).synchronize(60)
     return paths, record
 
 
@@ -75,7 +75,7 @@ def test_a_store_that_could_not_take_the_record_does_not_vouch_for_its_old_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (_, second), record = make_node(tmp_path, 2)
-    assert take_survey([second], 60).has_quorum
+    assert survey_storage([second], 60).has_quorum
 
     def full(*_: object, **__: object) -> None:
         raise OSError(28, "No space left on device")
@@ -83,7 +83,7 @@ def test_a_store_that_could_not_take_the_record_does_not_vouch_for_its_old_one(
     monkeypatch.setattr("anvil_site.node.state.record.write_private", full)
     with pytest.raises(OSError, match="No space"):
         write_record(second, record.changed(database="2"))
-    assert not take_survey([second], 60).has_quorum
+    assert not survey_storage([second], 60).has_quorum
 
 
 def test_commands_find_the_primary_store_but_never_from_a_copy(tmp_path: Path) -> None:
@@ -95,36 +95,36 @@ def test_commands_find_the_primary_store_but_never_from_a_copy(tmp_path: Path) -
 
 def test_stores_of_two_nodes_and_copies_of_a_store_are_refused(tmp_path: Path) -> None:
     (ours, _), (theirs, _) = make_node(tmp_path / "ours", 2), make_node(tmp_path / "theirs", 2)
-    startup_checks.refuse_mixed_stores(take_survey(ours, 60))
+    startup_checks.refuse_mixed_stores(survey_storage(ours, 60))
     with pytest.raises(StorageError, match=f"{theirs[1]} is a store of another node"):
-        startup_checks.refuse_mixed_stores(take_survey([*ours, theirs[1]], 60))
+        startup_checks.refuse_mixed_stores(survey_storage([*ours, theirs[1]], 60))
     (tmp_path / "link").symlink_to(ours[1])
     with pytest.raises(StorageError, match="same store id"):
-        startup_checks.refuse_mixed_stores(take_survey([*ours, tmp_path / "link"], 60))
+        startup_checks.refuse_mixed_stores(survey_storage([*ours, tmp_path / "link"], 60))
 
 
 def test_stores_of_an_earlier_release_without_their_first_one_are_no_first_start(tmp_path: Path) -> None:
     first, second = paths = [tmp_path / "a", tmp_path / "b"]
-    startup_checks.refuse_empty_start(take_survey(paths, 60), Layout(first))
-    prepare_stores(paths, Layout(first))
+    startup_checks.refuse_empty_start(survey_storage(paths, 60), StorageLayout(first))
+    prepare_stores(paths, StorageLayout(first))
     for wrong in ([second], [tmp_path / "not-mounted", second]):
         with pytest.raises(StorageError, match="not a first start") as refusal:
-            startup_checks.refuse_empty_start(take_survey(wrong, 60), Layout(wrong[0]))
+            startup_checks.refuse_empty_start(survey_storage(wrong, 60), StorageLayout(wrong[0]))
         assert "empty" not in str(refusal.value)
 
 
 def test_mirrors_go_to_other_drives_and_to_the_chosen_stores() -> None:
     a, b, c, d, e = paths = [Path(f"/{name}") for name in "abcde"]
     devices = {b: 1, c: 2, d: 2, e: 3}
-    assert Placement(paths, "auto").choose(2, devices, [], used=[1]) == [c, e]
-    assert Placement(paths, "auto").choose(2, devices, [d], used=[1]) == [d, e]
-    assert Placement(paths, (a, b)).choose(1, devices, [e], used=[1]) == [b]
-    assert [Placement(paths, choice).wanted_mirrors(a) for choice in ("auto", "off", (a, b))] == [2, 0, 1]
+    assert MirrorPlacement(paths, "auto").choose(2, devices, [], used=[1]) == [c, e]
+    assert MirrorPlacement(paths, "auto").choose(2, devices, [d], used=[1]) == [d, e]
+    assert MirrorPlacement(paths, (a, b)).choose(1, devices, [e], used=[1]) == [b]
+    assert [MirrorPlacement(paths, choice).wanted_mirrors(a) for choice in ("auto", "off", (a, b))] == [2, 0, 1]
 
 
 @pytest.mark.parametrize(
     ("value", "problem"), [("/c", "/c is not one of the paths"), ("2", "neither auto nor off"), (",", "names no")]
 )
 def test_a_wrong_choice_of_mirrors_is_refused(value: str, problem: str) -> None:
-    with pytest.raises(BadOptions, match=problem):
+    with pytest.raises(InvalidOptions, match=problem):
         load_options({"STORAGE_PATH": "/a,/b", "EMBEDDED_DATABASE_MIRRORS": value})

@@ -10,47 +10,47 @@ import pytest
 from anvil_site.durable_files import create_private, write_private
 from anvil_site.node.drives.stores import LocalStore
 from anvil_site.node.start import provisioning
-from anvil_site.node.start.provisioning import Endpoints
+from anvil_site.node.start.provisioning import NodeEndpoints
 from anvil_site.node.start.secret_files import ensure_secrets
-from anvil_site.storage_layout import Layout
+from anvil_site.storage_layout import StorageLayout
 from control.models import AdminUser, Store, Tenant
-from control.services.accounts.credentials import open_secret
-from control.services.origin import Origin
+from control.services.accounts.credentials import decrypt_secret
+from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 
 KEYS = KeyRing("k", {"k": b"k" * 32})
-ORIGIN = Origin("node:n")
-ENDPOINTS = Endpoints("http://127.0.0.1:1", "http://127.0.0.1:2/admin/", "us-east-1")
+ORIGIN = AuditOrigin("node:n")
+ENDPOINTS = NodeEndpoints("http://127.0.0.1:1", "http://127.0.0.1:2/admin/", "us-east-1")
 
 
-def values_of(layout: Layout) -> dict[str, str]:
+def values_of(layout: StorageLayout) -> dict[str, str]:
     return dict(line.split("=", 1) for line in layout.credentials.read_text().splitlines())
 
 
-def provision(layout: Layout, endpoints: Endpoints = ENDPOINTS) -> None:
+def provision(layout: StorageLayout, endpoints: NodeEndpoints = ENDPOINTS) -> None:
     provisioning.provision(layout, endpoints=endpoints, key_ring=KEYS, origin=ORIGIN)
 
 
 def test_a_first_start_writes_what_it_made(tmp_path: Path) -> None:
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
     provision(layout)
     values = values_of(layout)
     assert stat.S_IMODE(layout.credentials.stat().st_mode) == 0o600
     credential = Tenant.objects.get().apps.get().credentials.get()
     assert values["AWS_ACCESS_KEY_ID"] == credential.access_key
-    assert values["AWS_SECRET_ACCESS_KEY"] == open_secret(credential, key_ring=KEYS)
+    assert values["AWS_SECRET_ACCESS_KEY"] == decrypt_secret(credential, key_ring=KEYS)
     assert AdminUser.objects.get().check_password(values["ANVIL_ADMIN_PASSWORD"])
 
 
 def test_a_later_start_changes_the_addresses_only_and_keeps_other_lines(tmp_path: Path) -> None:
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
     provision(layout)
     before = values_of(layout)
     with layout.credentials.open("a") as file:
         file.write("MINE=kept\n")
-    provision(layout, Endpoints("http://new:1", "http://new:2/admin/", "us-east-1"))
+    provision(layout, NodeEndpoints("http://new:1", "http://new:2/admin/", "us-east-1"))
     assert values_of(layout) == {
         **before,
         "AWS_ENDPOINT_URL": "http://new:1",
@@ -60,7 +60,7 @@ def test_a_later_start_changes_the_addresses_only_and_keeps_other_lines(tmp_path
 
 
 def test_a_crash_between_file_and_rows_loses_no_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
 
     def crash(**_: object) -> None:
         raise RuntimeError("crashed")
@@ -76,7 +76,7 @@ def test_a_crash_between_file_and_rows_loses_no_secret(tmp_path: Path, monkeypat
 
 
 def test_a_removed_file_stays_removed(tmp_path: Path) -> None:
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
     provision(layout)
     layout.credentials.unlink()
     provision(layout)
@@ -100,7 +100,7 @@ def test_stores_are_registered_with_numbers_that_stay(tmp_path: Path) -> None:
 
 
 def test_secrets_are_made_once(tmp_path: Path) -> None:
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
     files = ensure_secrets(layout)
     before = {name: Path(path).read_bytes() for name, path in files.items()}
     assert ensure_secrets(layout) == files

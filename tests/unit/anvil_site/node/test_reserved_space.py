@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from anvil_site.node.drives.reserved_space import LEAST_BYTES, room_for_rows
+from anvil_site.node.drives.reserved_space import MIN_BYTES, database_space_check
 from dataplane.errors import StorageFull
 from dataplane.transport.base import StoreFailed, StoreSpace
 
@@ -17,14 +17,14 @@ async def require(now: object, *, before: object = None, store: int | None = 1) 
         return {1: now}
 
     transport: Any = SimpleNamespace(known_spaces=lambda: {1: before or now}, spaces=spaces)
-    await room_for_rows(transport, store)()
+    await database_space_check(transport, store)()
 
 
-FULL = StoreSpace(1 << 30, 0, LEAST_BYTES // 2 - 1)
+FULL = StoreSpace(1 << 30, 0, MIN_BYTES // 2 - 1)
 
 
 async def test_rows_are_taken_until_half_of_what_is_kept_is_used() -> None:
-    await require(StoreSpace(1 << 30, 0, LEAST_BYTES // 2))
+    await require(StoreSpace(1 << 30, 0, MIN_BYTES // 2))
     with pytest.raises(StorageFull):
         await require(FULL)
 
@@ -32,4 +32,4 @@ async def test_rows_are_taken_until_half_of_what_is_kept_is_used() -> None:
 async def test_what_is_not_known_or_was_true_long_ago_stops_nobody() -> None:
     await require(StoreFailed("away"))
     await require(FULL, store=None)
-    await require(StoreSpace(1 << 30, 1, LEAST_BYTES), before=FULL)
+    await require(StoreSpace(1 << 30, 1, MIN_BYTES), before=FULL)

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from anvil_site.configuration.option_kinds import Address
-from anvil_site.node.processes.sockets import CannotBind, bind, bind_console
+from anvil_site.configuration.option_kinds import ListenAddress
+from anvil_site.node.processes.sockets import BindFailed, bind, bind_console
 
 
 @pytest.fixture
@@ -42,16 +42,16 @@ def take(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., None]]:
 
 def test_a_console_that_nobody_placed_gives_way(take: Callable[..., None]) -> None:
     take(50052, 50053)
-    assert bind_console(Address("127.0.0.1", 50052), is_default=True).address == Address("127.0.0.1", 50054)
-    with pytest.raises(CannotBind, match="ADMIN_LISTEN_ADDR"):
-        bind_console(Address("127.0.0.1", 50052), is_default=False)
+    assert bind_console(ListenAddress("127.0.0.1", 50052), is_default=True).address == ListenAddress("127.0.0.1", 50054)
+    with pytest.raises(BindFailed, match="ADMIN_LISTEN_ADDR"):
+        bind_console(ListenAddress("127.0.0.1", 50052), is_default=False)
 
 
 def test_who_wants_the_console_s_port_is_told_whose_it_is(take: Callable[..., None]) -> None:
     take(50052, 8000)
-    with pytest.raises(CannotBind) as refused:
-        bind(Address("127.0.0.1", 50052), "API_LISTEN_ADDR")
+    with pytest.raises(BindFailed) as refused:
+        bind(ListenAddress("127.0.0.1", 50052), "API_LISTEN_ADDR")
     assert "has its console at 127.0.0.1:50052" in str(refused.value)
     assert "ADMIN_LISTEN_ADDR=127.0.0.1:50072" in str(refused.value)
-    with pytest.raises(CannotBind, match=r"in use\. Name a free address of this machine in API_LISTEN_ADDR\.$"):
-        bind(Address("127.0.0.1", 8000), "API_LISTEN_ADDR")
+    with pytest.raises(BindFailed, match=r"in use\. Name a free address of this machine in API_LISTEN_ADDR\.$"):
+        bind(ListenAddress("127.0.0.1", 8000), "API_LISTEN_ADDR")

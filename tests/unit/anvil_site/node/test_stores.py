@@ -14,20 +14,20 @@ import pytest
 from anvil_site.node.drives import storage_lock
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.drives.stores import load_identity, prepare_stores
-from anvil_site.storage_layout import Layout, StorageError
+from anvil_site.storage_layout import StorageError, StorageLayout
 
 
 def test_the_identity_is_made_once_and_private(tmp_path: Path) -> None:
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
     first, second = load_identity(layout), load_identity(layout)
     assert first.node_id == second.node_id
     assert len(first.node_id) == 26
     assert stat.S_IMODE(layout.identity.stat().st_mode) == 0o600
-    assert load_identity(Layout(tmp_path / "other")).node_id != first.node_id
+    assert load_identity(StorageLayout(tmp_path / "other")).node_id != first.node_id
 
 
 def test_a_damaged_identity_is_refused(tmp_path: Path) -> None:
-    layout = Layout(tmp_path)
+    layout = StorageLayout(tmp_path)
     layout.node.mkdir()
     layout.identity.write_text("not a key")
     with pytest.raises(StorageError, match="cannot be read"):
@@ -35,7 +35,7 @@ def test_a_damaged_identity_is_refused(tmp_path: Path) -> None:
 
 
 def test_stores_keep_their_ids_and_move_with_their_drives(tmp_path: Path) -> None:
-    layout = Layout(tmp_path / "a")
+    layout = StorageLayout(tmp_path / "a")
     paths = [tmp_path / "a", tmp_path / "b"]
     first = prepare_stores(paths, layout)
     assert first == prepare_stores(paths, layout)
@@ -47,7 +47,7 @@ def test_stores_keep_their_ids_and_move_with_their_drives(tmp_path: Path) -> Non
 
 
 def test_a_known_store_that_lost_its_identity_is_not_made_anew(tmp_path: Path) -> None:
-    layout = Layout(tmp_path / "a")
+    layout = StorageLayout(tmp_path / "a")
     paths = [tmp_path / "a", tmp_path / "b"]
     before = prepare_stores(paths, layout)
     shutil.rmtree(tmp_path / "b")
@@ -65,7 +65,7 @@ def test_a_known_store_that_lost_its_identity_is_not_made_anew(tmp_path: Path) -
 
 
 def test_a_store_whose_directories_are_gone_is_used_again(tmp_path: Path) -> None:
-    layout = Layout(tmp_path / "a")
+    layout = StorageLayout(tmp_path / "a")
     before = prepare_stores([tmp_path / "a"], layout)
     shutil.rmtree(tmp_path / "a" / "shards")
     assert prepare_stores([tmp_path / "a"], layout) == before
@@ -73,7 +73,7 @@ def test_a_store_whose_directories_are_gone_is_used_again(tmp_path: Path) -> Non
 
 
 def test_a_copied_store_is_refused(tmp_path: Path) -> None:
-    layout = Layout(tmp_path / "a")
+    layout = StorageLayout(tmp_path / "a")
     prepare_stores([tmp_path / "a"], layout)
     (tmp_path / "b").mkdir()
     shutil.copy(tmp_path / "a" / "store.json", tmp_path / "b" / "store.json")
@@ -112,7 +112,7 @@ def test_the_lock_is_exclusive_and_says_who_has_it(tmp_path: Path, monkeypatch: 
 
 
 def test_no_directory_is_made_for_a_drive_that_is_not_mounted(tmp_path: Path) -> None:
-    layout = Layout(tmp_path / "a")
+    layout = StorageLayout(tmp_path / "a")
     prepare_stores([tmp_path / "a", tmp_path / "b"], layout)
     shutil.rmtree(tmp_path / "b")
     paths = [tmp_path / "a", tmp_path / "b", tmp_path / "new"]

@@ -13,18 +13,18 @@ from typing import Any, cast
 import pytest
 
 from anvil_site.asgi import api_application
-from anvil_site.observability.tracing import exported_traces
+from anvil_site.observability.tracing import export_traces
 from dataplane.contracts.values import Peer
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.metadata.database.batcher import Batcher
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.telemetry import tracing
-from dataplane.transport.latency import AnswerTimes
+from dataplane.transport.latency import LatencyEstimator
 from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.client import PeerReadGroup, PeerWriteGroup
 from dataplane.transport.peers.link import PeerLink
-from dataplane.transport.peers.messages import Message
-from dataplane.transport.peers.replay_cache import SeenNonces, create_nonce_table
+from dataplane.transport.peers.messages import PeerMessage
+from dataplane.transport.peers.replay_cache import ReplayCache, create_nonce_table
 from dataplane.transport.peers.server import PeerServer
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
@@ -50,7 +50,7 @@ async def traced(
     with collector() as receiver:
         for name, value in endpoint(receiver).items():
             monkeypatch.setenv(name, value)
-        with exported_traces(endpoint(receiver), "node-1", "us-east-1"):
+        with export_traces(endpoint(receiver), "node-1", "us-east-1"):
             gateway = Fixture(handler).gateway
             api = api_application(gateway, gateway, gateway, bucket_domains=())
             await exchange(api, signed("PUT", "/bucket/key", b"", headers or {}), [])
@@ -60,11 +60,11 @@ async def traced(
 class Talk:
     """One message and its answer."""
 
-    def __init__(self, asked: Message) -> None:
+    def __init__(self, asked: PeerMessage) -> None:
         self._asked = asked
         self.answered = asked
 
-    async def hear(self) -> Message:
+    async def hear(self) -> PeerMessage:
         return self._asked
 
     async def hold(self, count: int) -> None: ...
@@ -73,8 +73,8 @@ class Talk:
         self.answered = said(description, payload)
 
 
-def said(description: Mapping[str, Any], payload: Sequence[Any]) -> Message:
-    return Message(json.loads(json.dumps(description)), memoryview(b"".join(payload)))
+def said(description: Mapping[str, Any], payload: Sequence[Any]) -> PeerMessage:
+    return PeerMessage(json.loads(json.dumps(description)), memoryview(b"".join(payload)))
 
 
 class Link:
@@ -83,7 +83,7 @@ class Link:
     def __init__(self, server: PeerServer) -> None:
         self._server = server
         self.peer = Peer("node-2", ())
-        self.reads = AnswerTimes()
+        self.reads = LatencyEstimator()
         self.session = self
 
     def leave(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
@@ -91,7 +91,7 @@ class Link:
 
     def tell(self, store: int, worked: bool) -> None: ...
 
-    async def ask(self, path: str, description: Mapping[str, Any], payload: Sequence[Any] = ()) -> Message:
+    async def ask(self, path: str, description: Mapping[str, Any], payload: Sequence[Any] = ()) -> PeerMessage:
         talk = Talk(said(description, payload))
         await self._server.serve(path, talk)
         return talk.answered
@@ -99,7 +99,7 @@ class Link:
 
 async def test_a_request_and_all_that_it_needs_are_one_trace(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 2)
-    server = PeerServer(stores.transport, PeerKeys(["secret"]), "node-2", SeenNonces(create_nonce_table()))
+    server = PeerServer(stores.transport, PeerKeys(["secret"]), "node-2", ReplayCache(create_nonce_table()))
     link = cast(PeerLink, Link(server))
 
     async def double(items: Sequence[int]) -> list[int]:
@@ -115,7 +115,7 @@ async def test_a_request_and_all_that_it_needs_are_one_trace(monkeypatch: pytest
             assert not await group.append(
                 {index: [b"frame"] for index in group.indexes}, dict.fromkeys(group.indexes, HEADER)
             )
-        reading = PeerReadGroup(link, blob_id, {1: 2}, doubted=False)
+        reading = PeerReadGroup(link, blob_id, {1: 2}, suspect=False)
         assert await reading.read([1], [(len(HEADER), 5)]) == {1: [b"frame"]}
         assert await Batcher("puts", double).submit(21) == 42
         return Response(200, [])
@@ -169,7 +169,7 @@ def test_a_node_serves_without_traces_and_says_why(
     more: dict[str, str], said: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setitem(sys.modules, "anvil_site.observability.otlp", None)  # as if its import had failed
-    with collector() as receiver, exported_traces({**endpoint(receiver), **more}, "node-1", "us-east-1"):
+    with collector() as receiver, export_traces({**endpoint(receiver), **more}, "node-1", "us-east-1"):
         assert not tracing.tracer.is_on
     assert said in caplog.text
     assert [record.levelno for record in caplog.records] == [logging.WARNING] * bool(said)
@@ -179,7 +179,7 @@ def test_a_variable_that_the_library_refuses_does_not_stop_a_node(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setenv("OTEL_BSP_MAX_QUEUE_SIZE", "0")
-    with collector() as receiver, exported_traces(endpoint(receiver), "node-1", "us-east-1"):
+    with collector() as receiver, export_traces(endpoint(receiver), "node-1", "us-east-1"):
         assert not tracing.tracer.is_on
     assert "max_queue_size must be a positive integer" in str([vars(record) for record in caplog.records])
 
@@ -191,7 +191,7 @@ def test_a_collector_that_takes_nothing_does_not_fill_the_log(
         for name, value in endpoint(receiver).items():
             monkeypatch.setenv(name, value)
         receiver.answers += [400] * 2
-        with exported_traces(endpoint(receiver), "node-1", "us-east-1"):
+        with export_traces(endpoint(receiver), "node-1", "us-east-1"):
             for count in (1, 2):
                 with tracing.tracer.request("GET", ""):
                     pass

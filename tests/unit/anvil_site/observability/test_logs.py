@@ -104,7 +104,7 @@ def test_a_reader_that_stalls_blocks_nobody_and_lines_are_counted() -> None:
             return super().write(text)
 
     stream = Stalled()
-    handler = logs.BoundedStream(stream, limit_lines=2)
+    handler = logs.BoundedQueueHandler(stream, limit_lines=2)
     for number in range(10):
         handler.emit(logging.LogRecord("x", logging.INFO, "f", 1, str(number), None, None))
     assert handler.dropped_lines >= 7

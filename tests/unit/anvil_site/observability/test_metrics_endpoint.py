@@ -16,11 +16,11 @@ from anvil_site.observability.metrics_endpoint import (
     DIRECTORY_VARIABLE,
     NODE_METRICS,
     NodeCollector,
-    forget_process,
+    mark_process_dead,
     prepare_directory,
 )
 from anvil_site.observability.process_statistics import age_seconds, node_processes
-from anvil_site.observability.usage_table import BucketFigures, TenantFigures, UsageTable, write_table
+from anvil_site.observability.usage_table import BucketUsageEntry, TenantUsageEntry, UsageTable, write_table
 from dataplane.telemetry.metrics import DEFINITIONS
 
 COUNT = """
@@ -31,9 +31,9 @@ metrics.S3_INFLIGHT.set(3)
 COUNT_BUSILY = """
 import asyncio
 from dataplane import metrics
-from dataplane.telemetry.metric_values import keep_writing
+from dataplane.telemetry.metric_values import flush_periodically
 async def count():
-    writing = asyncio.create_task(keep_writing())
+    writing = asyncio.create_task(flush_periodically())
     await asyncio.sleep(0)
     metrics.S3_TTFB_SECONDS.observe(0.75)
     metrics.S3_TTFB_SECONDS.observe(0.75)
@@ -47,10 +47,10 @@ asyncio.run(count())
 SCRAPE = """
 import asyncio, os, sys
 from pathlib import Path
-from anvil_site.observability.metrics_endpoint import DIRECTORY_VARIABLE, Exposition
+from anvil_site.observability.metrics_endpoint import DIRECTORY_VARIABLE, MetricsRenderer
 async def pages():
     directory = Path(os.environ[DIRECTORY_VARIABLE])
-    exposition = Exposition(
+    exposition = MetricsRenderer(
         region="mars", supervisor_pid=os.getpid(), directory=directory, members=dict, database=lambda: None
     )
     pages = await asyncio.gather(exposition.page(), exposition.page())
@@ -96,7 +96,7 @@ def test_gauges_of_a_dead_process_no_longer_count(tmp_path: Path) -> None:
     (gauge,) = (tmp_path / "metrics").glob("gauge_livesum_*.db")
     pid = int(gauge.stem.rpartition("_")[2])
     assert "anvil_s3_requests_inflight 3.0" in run(SCRAPE, tmp_path / "metrics")
-    forget_process(pid, tmp_path / "metrics")
+    mark_process_dead(pid, tmp_path / "metrics")
     page = run(SCRAPE, tmp_path / "metrics")
     assert "anvil_s3_requests_inflight 3.0" not in page
     assert "anvil_s3_received_bytes_total 5.0" in page
@@ -150,7 +150,9 @@ def test_usage_is_what_the_last_table_says(tmp_path: Path) -> None:
     registry = node_registry(tmp_path / "metrics")
     photos = {"tenant": "acme", "bucket": "photos"}
     assert registry.get_sample_value("anvil_bucket_bytes", photos) is None
-    write_table(tmp_path / "metrics", UsageTable([BucketFigures("acme", "photos", 5, 2)], [TenantFigures("acme", 7)]))
+    write_table(
+        tmp_path / "metrics", UsageTable([BucketUsageEntry("acme", "photos", 5, 2)], [TenantUsageEntry("acme", 7)])
+    )
     assert registry.get_sample_value("anvil_bucket_bytes", photos) == 5
     assert registry.get_sample_value("anvil_bucket_versions", photos) == 2
     assert registry.get_sample_value("anvil_tenant_bytes", {"tenant": "acme"}) == 7

@@ -12,5 +12,5 @@ def test_reaping_without_children_does_not_fail() -> None:
     with patch("socket.socketpair", return_value=(None, None)), patch("selectors.DefaultSelector"):
         supervisor = Supervisor(load_options({}))
     with patch("os.getpid", return_value=1), patch("os.waitid", side_effect=ChildProcessError) as waitid:
-        supervisor._reap_strangers()
+        supervisor._reap_orphans()
     waitid.assert_called_once()

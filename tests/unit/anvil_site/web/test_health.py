@@ -16,9 +16,9 @@ import pytest
 from anvil_site.databases.migration_state import expected_migrations
 from anvil_site.web.health import (
     HEALTH_PATHS,
-    Check,
-    CheckFailed,
     HealthApplication,
+    HealthCheck,
+    HealthCheckFailed,
     Readiness,
     database_check,
     members_check,
@@ -46,7 +46,7 @@ async def ask(application: Any, path: str, method: str = "GET") -> tuple[int, di
     return sent[0]["status"], dict(sent[0]["headers"]), b"".join(message["body"] for message in sent[1:])
 
 
-def application(checks: Mapping[str, Check], **options: Any) -> HealthApplication:
+def application(checks: Mapping[str, HealthCheck], **options: Any) -> HealthApplication:
     about = {"node_id": "n"}
     return HealthApplication(Readiness(checks, **options), Page(), about=about, supervisor_pid=1)  # type: ignore[arg-type]
 
@@ -56,7 +56,7 @@ async def fine() -> str:
 
 
 async def broken() -> str:
-    raise CheckFailed("cannot connect to postgresql://anvil:hunter2@db/x\nsecond line")
+    raise HealthCheckFailed("cannot connect to postgresql://anvil:hunter2@db/x\nsecond line")
 
 
 async def test_alive_whatever_the_checks_say() -> None:
@@ -146,13 +146,13 @@ async def test_the_database_check(databases: Databases) -> None:
     assert ("metadata", "0001_initial") in expected
     assert await database_check(databases.regional_url, expected)() == "answers; migrations applied"
     later = expected | {("metadata", "9999_later")}
-    with pytest.raises(CheckFailed, match=r"1 migrations are not applied: metadata\.9999_later"):
+    with pytest.raises(HealthCheckFailed, match=r"1 migrations are not applied: metadata\.9999_later"):
         await database_check(databases.regional_url, later)()
     with psycopg.connect(databases.regional_url) as connection:
         connection.execute("DROP TABLE django_migrations")
-    with pytest.raises(CheckFailed, match="no migration has been applied"):
+    with pytest.raises(HealthCheckFailed, match="no migration has been applied"):
         await database_check(databases.regional_url, expected)()
-    with pytest.raises(CheckFailed, match="cannot connect"):
+    with pytest.raises(HealthCheckFailed, match="cannot connect"):
         await database_check("postgresql://nobody@/nothing?host=/nonexistent", expected)()
 
 
@@ -161,7 +161,7 @@ async def test_the_storage_check(tmp_path: Path) -> None:
     shutil.rmtree(bad.path)
     assert await storage_check([good])() == "1 of 1 stores writable"
     assert f"1 of 2 stores writable; not {bad.path}: the directory does not" in await storage_check([good, bad])()
-    with pytest.raises(CheckFailed, match="no store is writable"):
+    with pytest.raises(HealthCheckFailed, match="no store is writable"):
         await storage_check([bad])()
 
 
@@ -182,5 +182,5 @@ async def test_the_members_check() -> None:
     assert await members_check(lambda: 2, lambda: "", lambda: 1)() == (
         "2 members; unreachable: 1 more (anvil cluster status)"
     )
-    with pytest.raises(CheckFailed, match="nobody answers"):
+    with pytest.raises(HealthCheckFailed, match="nobody answers"):
         await members_check(lambda: 1, lambda: "nobody answers", lambda: 0)()

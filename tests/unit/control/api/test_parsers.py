@@ -7,16 +7,16 @@ from io import BytesIO
 import pytest
 from rest_framework.exceptions import ParseError
 
-from control.api.parsers import SavedJSONParser
+from control.api.parsers import AnyEncodingJSONParser
 
 TEXT = '{"name": "Größe"}'
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le"])
 def test_json_as_it_is_saved(encoding: str) -> None:
-    assert SavedJSONParser().parse(BytesIO(TEXT.encode(encoding))) == {"name": "Größe"}
+    assert AnyEncodingJSONParser().parse(BytesIO(TEXT.encode(encoding))) == {"name": "Größe"}
 
 
 def test_what_is_no_text_is_a_refusal() -> None:
     with pytest.raises(ParseError):
-        SavedJSONParser().parse(BytesIO(b"\xff\xfe{"))
+        AnyEncodingJSONParser().parse(BytesIO(b"\xff\xfe{"))

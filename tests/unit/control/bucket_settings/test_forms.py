@@ -7,7 +7,14 @@ import json
 import pytest
 
 from control.bucket_settings.elements import UnreadableDocument
-from control.bucket_settings.fields import about_bucket, apply, new_rule_inputs, rule_inputs, says_nothing, tab_inputs
+from control.bucket_settings.fields import (
+    apply_form,
+    is_empty_document,
+    new_rule_inputs,
+    rule_inputs,
+    tab_for_bucket,
+    tab_inputs,
+)
 from control.bucket_settings.tabs import TABS
 
 ANY_TEXT = "a <b>&amp; ;=1+1 \U0001f600"
@@ -17,7 +24,7 @@ def filled(
     name: str, document: str = "", *, add: bool = False, remove: int | None = None, **typed: str | list[str]
 ) -> str:
     """The document after the form was saved. `typed`: by the field's name, with `_` for `-`, `r0_` for rule 0."""
-    tab = about_bucket(TABS[name], "photos")
+    tab = tab_for_bucket(TABS[name], "photos")
     root = tab.read(document or tab.empty)
     given = {each.name: ["\n".join(each.values)] for each in (*tab_inputs(tab, root), *new_rule_inputs(tab))}
     for rule in rule_inputs(tab, root):
@@ -25,8 +32,8 @@ def filled(
     for field, value in typed.items():
         spelled = field.removeprefix("r").replace("_", "-") if field.startswith("r0") else field.replace("_", "-")
         given[spelled] = [value] if isinstance(value, str) else value
-    apply(tab, root, given, add=add, remove=remove)
-    return "" if says_nothing(tab, root) else tab.write(root)
+    apply_form(tab, root, given, add=add, remove=remove)
+    return "" if is_empty_document(tab, root) else tab.write(root)
 
 
 def squeezed(document: str) -> str:

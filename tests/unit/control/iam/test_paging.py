@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from control.iam.call import Call, Deployment, Place, Result
-from control.iam.resource_types import Subject
+from control.iam.call import IamCall, IamConfig, IamResult, ListingPosition
+from control.iam.resource_types import IamResourceType
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 from dataplane.ports import AccountCall
 
 
-def call(**parameters: str) -> Call:
+def call(**parameters: str) -> IamCall:
     request = AccountCall("iam", parameters, None, lambda _key: None, 0.0, "id")
-    return Call(request, Subject.USER, Deployment(KeyRing("k", {"k": bytes(32)})))
+    return IamCall(request, IamResourceType.USER, IamConfig(KeyRing("k", {"k": bytes(32)})))
 
 
-def all_pages(items: dict[Place, str], size: int) -> list[list[str]]:
+def all_pages(items: dict[ListingPosition, str], size: int) -> list[list[str]]:
     found, rest = call(MaxItems=str(size)).page_of(items)
     pages = [found]
     while rest["IsTruncated"]:
@@ -34,7 +34,7 @@ def test_pages_are_full_and_in_order() -> None:
 
 
 def test_tags_that_are_removed_between_pages_shift_nothing() -> None:
-    def keys(page: Result) -> list[str]:
+    def keys(page: IamResult) -> list[str]:
         return [tag["Key"] for tag in page["Tags"]]
 
     first = call(MaxItems="2").page_of_tags({"c": "", "a": "", "b": "", "d": ""})

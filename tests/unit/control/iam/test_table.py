@@ -24,8 +24,8 @@ from control.iam import (
     users,
     web_identity,
 )
-from control.iam.table import OPERATIONS, Operation
-from control.iam.unsupported_parameters import UNSERVED
+from control.iam.table import OPERATIONS, IamOperation
+from control.iam.unsupported_parameters import UNSUPPORTED
 
 ROWS = [(service, name, row) for service, rows in OPERATIONS.items() for name, row in rows.items()]
 
@@ -38,7 +38,7 @@ def models() -> dict[str, typing.Any]:
 
 @pytest.mark.parametrize(("service", "name", "row"), ROWS, ids=[name for _, name, _ in ROWS])
 def test_what_has_a_result_answers_with_one(
-    models: dict[str, typing.Any], service: str, name: str, row: Operation
+    models: dict[str, typing.Any], service: str, name: str, row: IamOperation
 ) -> None:
     """SDKs fail over a result that is missing, even one with nothing in it."""
     has_result = models[service].operation_model(name).output_shape is not None
@@ -54,7 +54,7 @@ WEB_IDENTITY = ("sts", dispatcher.WEB_IDENTITY)
 def test_no_parameter_is_ignored(models: dict[str, typing.Any], service: str, name: str) -> None:
     """What AWS knows is read, or refused by name."""
     shape = models[service].operation_model(name).input_shape
-    assert set(shape.members if shape else ()) <= names_in_the_code() | UNSERVED.keys() | OF_EMPTY_LISTS
+    assert set(shape.members if shape else ()) <= names_in_the_code() | UNSUPPORTED.keys() | OF_EMPTY_LISTS
 
 
 @cache

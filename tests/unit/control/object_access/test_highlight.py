@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from control.object_access.highlight import marked
+from control.object_access.highlight import highlight_terms
 from dataplane.search.model.query_tree import parse_tree
 
 
@@ -21,6 +21,6 @@ from dataplane.search.model.query_tree import parse_tree
     ],
 )
 def test_words_are_marked(snippet: str, wanted: list[str], shown: str) -> None:
-    parts = marked(snippet, parse_tree(" ".join(wanted)).terms)
+    parts = highlight_terms(snippet, parse_tree(" ".join(wanted)).terms)
     assert "".join(part.text for part in parts) == snippet
     assert "".join(f"[{part.text}]" if part.is_match else part.text for part in parts) == shown

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from control.object_access.search_box import read_typed
+from control.object_access.search_box import parse_search_box
 from dataplane.errors import InvalidArgument
 from dataplane.search.query import parse_query
 
@@ -33,13 +33,13 @@ MEGABYTE = 1024**2
     ],
 )  # fmt: skip
 def test_words_and_conditions_are_told_apart(typed: str, text: str, conditions: list[Any]) -> None:
-    found = read_typed(typed)
+    found = parse_search_box(typed)
     assert (found.text, found.conditions, found.suffix) == (text, conditions, "")
     parse_query(found.document())
 
 
 def test_an_ending_is_no_word() -> None:
-    found = read_typed("invoice *.pdf")
+    found = parse_search_box("invoice *.pdf")
     assert (found.text, found.suffix) == ("invoice", ".pdf")
 
 
@@ -53,7 +53,7 @@ def test_an_ending_is_no_word() -> None:
 )
 def test_mistakes_are_named(typed: str, named: str) -> None:
     with pytest.raises(InvalidArgument) as refused:
-        read_typed(typed)
+        parse_search_box(typed)
     assert named in str(refused.value)
 
 
@@ -62,6 +62,6 @@ def test_anything_can_be_typed() -> None:
     for _ in range(5_000):
         typed = "".join(chance.choices('ab1 -*:=<>!"./ü京\t%', k=chance.randint(0, 24)))
         try:
-            parse_query(read_typed(typed).document())
+            parse_query(parse_search_box(typed).document())
         except InvalidArgument:
             continue

@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from control.statistics.charts import COUNT, SECONDS, SIZE, Line, axis_end, draw
-from control.statistics.forecast import full_text
-from control.statistics.history import SPANS, Point, arranged
+from control.statistics.charts import COUNT, SECONDS, SIZE, ChartSeries, axis_max, draw
+from control.statistics.forecast import format_forecast
+from control.statistics.history import SPANS, HistoryPoint, aggregate
 from control.statistics.number_format import seconds_text, short_count, size_text
 
 NOW = datetime(2026, 5, 20, 14, 25, tzinfo=UTC)
@@ -17,8 +17,8 @@ GB = 1 << 30
 
 @pytest.mark.parametrize(("span", "first"), [("day", "05-19 14:30"), ("month", "04-19 16:00"), ("year", "05-21 00:00")])
 def test_span_ends_now_and_has_all_that_happened_in_it(span: str, first: str) -> None:
-    rows = [Point(NOW - timedelta(days=day, hours=2), 5, latencies=[0, 5]) for day in range(400, -1, -1)]
-    history = arranged(rows, SPANS[span], NOW)
+    rows = [HistoryPoint(NOW - timedelta(days=day, hours=2), 5, latencies=[0, 5]) for day in range(400, -1, -1)]
+    history = aggregate(rows, SPANS[span], NOW)
     assert f"{history.points[0].starts:%m-%d %H:%M}" == first
     days = {"day": 1, "month": 31, "year": 365}[span]
     assert history.total.requests == 5 * days
@@ -26,10 +26,13 @@ def test_span_ends_now_and_has_all_that_happened_in_it(span: str, first: str) ->
 
 
 def test_size_stays_until_it_is_measured_again() -> None:
-    rows = [Point(NOW - timedelta(days=9), stored_bytes=7), Point(NOW - timedelta(hours=2), stored_bytes=9)]
-    stored = [point.stored_bytes for point in arranged(rows, SPANS["day"], NOW).points]
+    rows = [
+        HistoryPoint(NOW - timedelta(days=9), stored_bytes=7),
+        HistoryPoint(NOW - timedelta(hours=2), stored_bytes=9),
+    ]
+    stored = [point.stored_bytes for point in aggregate(rows, SPANS["day"], NOW).points]
     assert (stored[0], stored[-14], stored[-1]) == (7, 7, 9)
-    assert arranged([], SPANS["day"], NOW).points[0].stored_bytes is None
+    assert aggregate([], SPANS["day"], NOW).points[0].stored_bytes is None
 
 
 @pytest.mark.parametrize(
@@ -45,11 +48,11 @@ def test_size_stays_until_it_is_measured_again() -> None:
     ],
 )
 def test_time_until_full_goes_by_the_growth_of_a_month(levels: list[tuple[int, int]], text: str) -> None:
-    assert full_text([(NOW - timedelta(days=days), size) for days, size in levels], 100 * GB, NOW) == text
+    assert format_forecast([(NOW - timedelta(days=days), size) for days, size in levels], 100 * GB, NOW) == text
 
 
 def test_what_has_no_limit_is_never_full() -> None:
-    assert full_text([(NOW, 5)], None, NOW) == ""
+    assert format_forecast([(NOW, 5)], None, NOW) == ""
 
 
 @pytest.mark.parametrize(
@@ -58,18 +61,18 @@ def test_what_has_no_limit_is_never_full() -> None:
      (0.04, SECONDS, 0.05)],
 )  # fmt: skip
 def test_axis_ends_at_a_round_number_above_all_values(highest: float, unit: object, end: float) -> None:
-    assert axis_end(highest, unit) == pytest.approx(end)  # type: ignore[arg-type]
+    assert axis_max(highest, unit) == pytest.approx(end)  # type: ignore[arg-type]
 
 
 def test_line_has_gaps_where_nothing_is_known() -> None:
-    chart = draw("Latency", [Line("p50", [None, 5, 10, None, 10], "is-first", "")], COUNT)
+    chart = draw("Latency", [ChartSeries("p50", [None, 5, 10, None, 10], "is-first", "")], COUNT)
     assert chart.lines[0].path == "M1 50H2V0H3M4 0H5"
     assert chart.lines[0].area == "M1 100V50H2V0H3V100H1ZM4 100V0H5V100H4Z"
     assert chart.texts == ["", "5", "10", "", "10"]
 
 
 def test_chart_without_values_says_what_will_be_there() -> None:
-    chart = draw("Errors", [Line("server", [0, 0], "is-bad", "0")], COUNT, empty="No errors.")
+    chart = draw("Errors", [ChartSeries("server", [0, 0], "is-bad", "0")], COUNT, empty="No errors.")
     assert (chart.lines, chart.empty) == ([], "No errors.")
 
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.access.decide import Reason, decide, decide_below
+from dataplane.access.decide import DecisionReason, decide, decide_any_key
 from dataplane.contracts.values import BucketRecord, Grant, Principal
 
 WHEN = datetime(2026, 1, 1, tzinfo=UTC)
@@ -26,15 +26,15 @@ NOBODY = principal()
 def test_a_grant_allows_what_it_names() -> None:
     reader = principal(Grant("object:read", "photos/*"))
     assert decide(reader, "object:read", "photos/a", PRIVATE).allowed
-    assert decide(reader, "object:write", "photos/a", PRIVATE).reason is Reason.NO_GRANT
-    assert decide(reader, "bucket:list", "photos", PRIVATE).reason is Reason.NO_GRANT
+    assert decide(reader, "object:write", "photos/a", PRIVATE).reason is DecisionReason.NO_GRANT
+    assert decide(reader, "bucket:list", "photos", PRIVATE).reason is DecisionReason.NO_GRANT
 
 
 def test_all_rights_end_at_the_tenant() -> None:
     for action in ("object:read", "object:write", "object:delete", "bucket:delete", "bucket:list"):
         decision = decide(STRANGER, action, "photos/a", PRIVATE)
         assert not decision.allowed
-        assert decision.reason is Reason.FOREIGN_TENANT
+        assert decision.reason is DecisionReason.FOREIGN_TENANT
 
 
 @pytest.mark.parametrize("caller", [None, STRANGER, NOBODY, ROOT])
@@ -49,7 +49,7 @@ def test_public_read_is_reading_objects_and_nothing_else(caller: Principal | Non
 
 
 def test_anonymous_callers_reach_nothing_private() -> None:
-    assert decide(None, "object:read", "photos/a", PRIVATE).reason is Reason.ANONYMOUS
+    assert decide(None, "object:read", "photos/a", PRIVATE).reason is DecisionReason.ANONYMOUS
     assert not decide(None, "bucket:list", "*", None).allowed
 
 
@@ -63,9 +63,9 @@ def test_without_a_bucket_only_grants_count() -> None:
 
 def test_deciding_for_keys_that_are_named_later() -> None:
     some = principal(Grant("object:delete", "photos/tmp/*"))
-    assert decide_below(some, "object:delete", PRIVATE).allowed
-    assert not decide_below(some, "object:delete", PUBLIC).allowed
-    assert not decide_below(principal(Grant("object:read", "*")), "object:delete", PRIVATE).allowed
-    assert not decide_below(None, "object:delete", PUBLIC).allowed
-    assert decide_below(None, "object:read", PUBLIC).allowed
-    assert not decide_below(STRANGER, "object:delete", PRIVATE).allowed
+    assert decide_any_key(some, "object:delete", PRIVATE).allowed
+    assert not decide_any_key(some, "object:delete", PUBLIC).allowed
+    assert not decide_any_key(principal(Grant("object:read", "*")), "object:delete", PRIVATE).allowed
+    assert not decide_any_key(None, "object:delete", PUBLIC).allowed
+    assert decide_any_key(None, "object:read", PUBLIC).allowed
+    assert not decide_any_key(STRANGER, "object:delete", PRIVATE).allowed

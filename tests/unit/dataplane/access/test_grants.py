@@ -10,7 +10,7 @@ from dataplane.access.grants import (
     covers_resource,
     intersect,
     matches,
-    reaches_below,
+    overlaps_prefix,
 )
 from dataplane.contracts.values import Grant
 
@@ -67,7 +67,7 @@ def test_a_grant_matches_only_with_both() -> None:
     [("photos/*", True), ("photos/a", True), ("photos", False), ("*", True), ("pho*", True), ("photos2/*", False)],
 )
 def test_reaching_below_a_bucket(pattern: str, reaches: bool) -> None:
-    assert reaches_below(pattern, "photos/") is reaches
+    assert overlaps_prefix(pattern, "photos/") is reaches
 
 
 @pytest.mark.parametrize("pattern", ["*", "object:*", "bucket:*", "policy:*", "object:read", "bucket:create"])

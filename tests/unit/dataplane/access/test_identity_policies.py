@@ -9,15 +9,20 @@ from typing import Any
 
 import pytest
 
-from dataplane.access.decide import Reason, consult, decide, decide_administration
+from dataplane.access.decide import DecisionReason, decide, decide_administration, evaluate_policies
 from dataplane.access.policy.conditions import Effect
-from dataplane.access.policy.document import Question
-from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy, parse_trust_policy, read_stored
+from dataplane.access.policy.document import PolicyRequest
+from dataplane.access.policy.identity import (
+    IdentityPolicies,
+    parse_identity_policy,
+    parse_trust_policy,
+    read_stored_policy,
+)
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.principals import caller_arn, principal_arn, user_id
 from dataplane.access.rules import NO_RULES, BucketRules
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, open_claims, seal_claims, session_credential
-from dataplane.contracts.identity import PrincipalKind, Session, Standing
+from dataplane.contracts.identity import IdentityPolicyResult, PrincipalKind, Session
 from dataplane.contracts.values import BucketRecord, Grant, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken, MalformedPolicy, QuotaExceeded
@@ -48,12 +53,12 @@ def having(principal: Principal, own: str = "", *limits: str) -> Principal:
     return replace(principal, policies=IdentityPolicies(read, tuple(map(parse_identity_policy, limits))))
 
 
-def reading(principal: Principal, key: str = "a", *, bucket_policy: str = "", tenant: int = 1) -> Reason:
+def reading(principal: Principal, key: str = "a", *, bucket_policy: str = "", tenant: int = 1) -> DecisionReason:
     """Why `principal` may get the key, or not."""
     rules = BucketRules(parse_policy(bucket_policy, "photos")) if bucket_policy else NO_RULES
-    question = Question(principal, tenant == 1, ("s3:GetObject",), f"photos/{key}", nothing)
+    question = PolicyRequest(principal, tenant == 1, ("s3:GetObject",), f"photos/{key}", nothing)
     bucket = replace(BUCKET, tenant_id=tenant)
-    return decide(principal, "object:read", f"photos/{key}", bucket, consult(rules, question)).reason
+    return decide(principal, "object:read", f"photos/{key}", bucket, evaluate_policies(rules, question)).reason
 
 
 def letting_in(arn: str) -> str:
@@ -61,41 +66,47 @@ def letting_in(arn: str) -> str:
 
 
 def test_policies_give_and_take() -> None:
-    assert reading(having(USER)) is Reason.NO_GRANT
-    assert reading(having(USER, policy(allow("s3:Get*")))) is Reason.IDENTITY_ALLOWS
+    assert reading(having(USER)) is DecisionReason.NO_GRANT
+    assert reading(having(USER, policy(allow("s3:Get*")))) is DecisionReason.IDENTITY_ALLOWS
     everything = replace(having(USER, policy(DENY)), grants=(Grant("*", "*"),))
-    assert reading(everything) is Reason.GRANTED
-    assert reading(everything, "closed/a") is Reason.IDENTITY_DENIES
+    assert reading(everything) is DecisionReason.GRANTED
+    assert reading(everything, "closed/a") is DecisionReason.IDENTITY_DENIES
 
 
 def test_a_limit_gives_nothing_and_bounds_grants_too() -> None:
-    assert reading(having(USER, "", policy(allow("*")))) is Reason.NO_GRANT
+    assert reading(having(USER, "", policy(allow("*")))) is DecisionReason.NO_GRANT
     bounded = having(USER, policy(allow("*")), policy(allow("s3:PutObject")))
-    assert reading(replace(bounded, grants=(Grant("*", "*"),))) is Reason.CAPPED
+    assert reading(replace(bounded, grants=(Grant("*", "*"),))) is DecisionReason.CAPPED
 
 
 def test_a_bucket_policy_passes_a_limit_only_for_whom_it_names_himself() -> None:
     bounded = having(ROLE, "", policy(allow("s3:PutObject")))
-    assert reading(bounded, bucket_policy=letting_in("arn:aws:iam::acme:role/team/reader")) is Reason.CAPPED
+    assert reading(bounded, bucket_policy=letting_in("arn:aws:iam::acme:role/team/reader")) is DecisionReason.CAPPED
     session = "arn:aws:sts::acme:assumed-role/reader/s1"
-    assert reading(bounded, bucket_policy=letting_in(session)) is Reason.POLICY_ALLOWS
-    assert reading(having(ROLE), bucket_policy=letting_in("arn:aws:iam::acme:role/team/reader")) is Reason.POLICY_ALLOWS
+    assert reading(bounded, bucket_policy=letting_in(session)) is DecisionReason.POLICY_ALLOWS
+    assert (
+        reading(having(ROLE), bucket_policy=letting_in("arn:aws:iam::acme:role/team/reader"))
+        is DecisionReason.POLICY_ALLOWS
+    )
 
 
 def test_a_tenant_without_account_is_meant_by_either_spelling() -> None:
     accountless = replace(having(USER), accountless=True)
-    assert reading(accountless, bucket_policy=letting_in("arn:aws:iam::acme:user/team/ann")) is Reason.POLICY_ALLOWS
+    assert (
+        reading(accountless, bucket_policy=letting_in("arn:aws:iam::acme:user/team/ann"))
+        is DecisionReason.POLICY_ALLOWS
+    )
     policy = parse_policy(letting_in("arn:aws:iam:::user/team/ann"), "photos", accountless=True)
-    question = Question(accountless, True, ("s3:GetObject",), "photos/a", nothing)
-    assert consult(BucketRules(policy), question).effect is Effect.ALLOW
+    question = PolicyRequest(accountless, True, ("s3:GetObject",), "photos/a", nothing)
+    assert evaluate_policies(BucketRules(policy), question).effect is Effect.ALLOW
 
 
 def test_two_tenants_must_agree() -> None:
     theirs = letting_in("arn:aws:iam::acme:user/team/ann")
     able = having(USER, policy(allow("s3:GetObject")))
-    assert reading(able, tenant=2) is Reason.FOREIGN_TENANT
-    assert reading(having(USER), tenant=2, bucket_policy=theirs) is Reason.NO_GRANT
-    assert reading(able, tenant=2, bucket_policy=theirs) is Reason.POLICY_ALLOWS
+    assert reading(able, tenant=2) is DecisionReason.FOREIGN_TENANT
+    assert reading(having(USER), tenant=2, bucket_policy=theirs) is DecisionReason.NO_GRANT
+    assert reading(able, tenant=2, bucket_policy=theirs) is DecisionReason.POLICY_ALLOWS
 
 
 def test_administration() -> None:
@@ -139,13 +150,16 @@ def test_what_is_no_identity_policy(text: str, message: str) -> None:
 
 
 def test_a_stored_policy_that_cannot_be_read_denies() -> None:
-    broken = IdentityPolicies(read_stored("{broken"))
-    assert broken.standing(Question(USER, True, ("s3:GetObject",), "photos/a", nothing)) is Standing.DENIED
+    broken = IdentityPolicies(read_stored_policy("{broken"))
+    assert (
+        broken.standing(PolicyRequest(USER, True, ("s3:GetObject",), "photos/a", nothing))
+        is IdentityPolicyResult.DENIED
+    )
 
 
 def test_a_condition_on_an_unknown_key_is_not_met() -> None:
     condition = {"StringEquals": {"ec2:Region": "a"}}
-    assert reading(having(USER, policy({**allow("s3:*"), "Condition": condition}))) is Reason.NO_GRANT
+    assert reading(having(USER, policy({**allow("s3:*"), "Condition": condition}))) is DecisionReason.NO_GRANT
 
 
 def test_trust_policies_speak_of_assuming_only() -> None:

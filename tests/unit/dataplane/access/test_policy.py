@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from dataplane.access.policy.catalog import ACTIONS, CONDITION_KEYS, PRINCIPAL_TAG, VARIABLES, actions_with
+from dataplane.access.policy.catalog import ACTIONS, CONDITION_KEYS, PRINCIPAL_TAG, VARIABLES, actions_for_key
 from dataplane.access.policy.conditions import Effect
-from dataplane.access.policy.document import Policy, Question
+from dataplane.access.policy.document import Policy, PolicyRequest
 from dataplane.access.policy.parse import MAX_POLICY_BYTES, parse_policy
-from dataplane.access.policy.patterns import Doubt, Values
+from dataplane.access.policy.patterns import ConditionLookup, UnresolvedCondition
 from dataplane.access.policy.principals import principal_arn
 from dataplane.contracts.values import Principal
 from dataplane.errors import MalformedPolicy
@@ -35,9 +35,9 @@ def judge(
     *,
     principal: Principal | None = None,
     action: str = "s3:GetObject",
-    values: Values = lambda _key: None,
+    values: ConditionLookup = lambda _key: None,
 ) -> Effect | None:
-    return policy.judge(Question(principal, False, (action,), "photos/a", values))
+    return policy.judge(PolicyRequest(principal, False, (action,), "photos/a", values))
 
 
 @pytest.mark.parametrize(
@@ -171,8 +171,12 @@ def test_what_is_in_doubt_counts_against_the_caller() -> None:
     condition = {"NotIpAddress": {"aws:SourceIp": "10.0.0.0/8"}}
     for effect in Effect:
         one = policy(Effect=effect.value, Condition=condition)
-        assert judge(one, values=lambda _key: Doubt.UNKNOWN) is (Effect.DENY if effect is Effect.DENY else None)
-        assert judge(one, values=lambda _key: Doubt.SETTLED) is (Effect.ALLOW if effect is Effect.ALLOW else None)
+        assert judge(one, values=lambda _key: UnresolvedCondition.UNKNOWN) is (
+            Effect.DENY if effect is Effect.DENY else None
+        )
+        assert judge(one, values=lambda _key: UnresolvedCondition.SETTLED) is (
+            Effect.ALLOW if effect is Effect.ALLOW else None
+        )
 
 
 def test_dates_and_numbers() -> None:
@@ -239,7 +243,7 @@ def test_the_catalogue_is_consistent() -> None:
         assert key == key.lower()
         assert actions <= {*ACTIONS, "s3:ListAllMyBuckets"}
         assert actions or not key.startswith("s3:")
-    assert all(actions_with(f"{key}/a" if key == PRINCIPAL_TAG else key) for key in VARIABLES)
+    assert all(actions_for_key(f"{key}/a" if key == PRINCIPAL_TAG else key) for key in VARIABLES)
 
 
 def test_tags_are_asked_for_only_where_they_count() -> None:

@@ -12,8 +12,8 @@ import pytest
 from dataplane.access.tokens import (
     LIFETIME_SECONDS,
     MAX_SCOPES,
-    cut_to_grants,
     granted_scopes,
+    intersect_grants,
     issue_token,
     parse_scope,
     verify_token,
@@ -149,4 +149,4 @@ def test_a_token_too_large_to_send_is_not_issued() -> None:
 def test_a_token_shrinks_with_the_grants() -> None:
     """What whoever accepts a token does with it: a grant that was revoked since is gone from it."""
     scopes = verify_token(SECRET, token(PHOTOS, LISTS), now=NOW).scopes
-    assert cut_to_grants(scopes, (LISTS,)) == (LISTS,)
+    assert intersect_grants(scopes, (LISTS,)) == (LISTS,)

@@ -6,7 +6,7 @@ import pytest
 
 from dataplane.contracts.values import InlineBody
 from dataplane.crypto.envelope import INLINE_BINDING, TAG_BYTES, Envelope
-from dataplane.crypto.keys import BrokenSeal, KeyRing
+from dataplane.crypto.keys import DecryptionError, KeyRing
 
 RING = KeyRing("one", {"one": b"o" * 32})
 
@@ -24,21 +24,21 @@ def test_a_segment_opens_in_its_place_only() -> None:
     _, cipher = Envelope(RING).create(b"blob")
     sealed = cipher.seal(1, b"text", last=False)
     assert cipher.open(1, memoryview(sealed), last=False) == b"text"
-    with pytest.raises(BrokenSeal, match="segment 2"):
+    with pytest.raises(DecryptionError, match="segment 2"):
         cipher.open(2, sealed, last=False)
 
 
 def test_a_cut_body_does_not_open() -> None:
     """An inner segment is not taken for the last one: dropping the tail is noticed."""
     _, cipher = Envelope(RING).create(b"blob")
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         cipher.open(0, cipher.seal(0, b"text", last=False), last=True)
 
 
 def test_a_key_opens_its_own_body_only() -> None:
     envelope = Envelope(RING)
     encryption, _ = envelope.create(b"blob")
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         envelope.cipher(encryption, b"other blob")
 
 
@@ -46,7 +46,7 @@ def test_an_altered_segment_does_not_open() -> None:
     _, cipher = Envelope(RING).create(b"blob")
     sealed = bytearray(cipher.seal(0, b"text", last=True))
     sealed[0] ^= 1
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         cipher.open(0, sealed, last=True)
 
 
@@ -70,5 +70,5 @@ def test_an_inline_key_opens_no_blob() -> None:
     body = envelope.seal_inline(b"text")
     assert body.encryption is not None
     assert RING.unwrap(body.encryption, INLINE_BINDING)
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         envelope.cipher(body.encryption, b"blob")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.contracts.values import Encryption
-from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, WRAPPED_KEY_BYTES, BrokenSeal, KeyRing
+from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, WRAPPED_KEY_BYTES, DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 
 OLD, NEW = b"o" * 32, b"n" * 32
@@ -33,7 +33,7 @@ def test_sealing_twice_gives_different_bytes() -> None:
 def test_another_context_does_not_open() -> None:
     ring = KeyRing("one", {"one": OLD})
     key_id, sealed = ring.seal(b"secret", "credential:a")
-    with pytest.raises(BrokenSeal, match="credential:b"):
+    with pytest.raises(DecryptionError, match="credential:b"):
         ring.open(key_id, sealed, "credential:b")
 
 
@@ -43,13 +43,13 @@ def test_an_altered_byte_does_not_open(position: int) -> None:
     key_id, sealed = ring.seal(b"secret", "c")
     broken = bytearray(sealed)
     broken[position] ^= 1
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         ring.open(key_id, bytes(broken), "c")
 
 
 def test_cut_bytes_do_not_open() -> None:
     ring = KeyRing("one", {"one": OLD})
-    with pytest.raises(BrokenSeal, match="truncated"):
+    with pytest.raises(DecryptionError, match="truncated"):
         ring.open("one", b"short", "c")
 
 
@@ -69,7 +69,7 @@ def test_a_key_that_is_gone_is_named() -> None:
 
 def test_same_id_with_another_key_does_not_open() -> None:
     key_id, sealed = KeyRing("one", {"one": OLD}).seal(b"secret", "c")
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         KeyRing("one", {"one": NEW}).open(key_id, sealed, "c")
 
 
@@ -78,14 +78,14 @@ def test_data_keys_wrap_and_unwrap() -> None:
     encryption = ring.wrap(b"d" * KEY_BYTES, b"blob")
     assert len(encryption.wrapped_key) == WRAPPED_KEY_BYTES
     assert ring.unwrap(encryption, b"blob") == b"d" * KEY_BYTES
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         ring.unwrap(encryption, b"other")
 
 
 def test_a_sealed_secret_is_no_data_key() -> None:
     ring = KeyRing("one", {"one": OLD})
     key_id, sealed = ring.seal(b"d" * KEY_BYTES, "blob")
-    with pytest.raises(BrokenSeal):
+    with pytest.raises(DecryptionError):
         ring.unwrap(Encryption(key_id, sealed), b"blob")
 
 

@@ -8,16 +8,24 @@ import random
 
 import pytest
 
-from dataplane.contracts.values import Profile
-from dataplane.erasure.codec import Codec, codec_for
+from dataplane.contracts.values import ErasureProfile
+from dataplane.erasure.codec import ErasureCodec, codec_for
 
-LADDER = [Profile(1, 1), Profile(1, 3), Profile(2, 1), Profile(2, 2), Profile(4, 2), Profile(6, 3), Profile(8, 4)]
+LADDER = [
+    ErasureProfile(1, 1),
+    ErasureProfile(1, 3),
+    ErasureProfile(2, 1),
+    ErasureProfile(2, 2),
+    ErasureProfile(4, 2),
+    ErasureProfile(6, 3),
+    ErasureProfile(8, 4),
+]
 SIZES = [1, 2, 3, 5, 16, 1000, 65_537]
 
 
 @pytest.mark.parametrize("profile", LADDER, ids=str)
 @pytest.mark.parametrize("size", SIZES)
-def test_any_k_fragments_give_the_segment(profile: Profile, size: int) -> None:
+def test_any_k_fragments_give_the_segment(profile: ErasureProfile, size: int) -> None:
     segment = random.Random(size).randbytes(size)
     codec = codec_for(profile)
     fragments = [bytes(fragment) for fragment in codec.encode(segment)]
@@ -29,8 +37,8 @@ def test_any_k_fragments_give_the_segment(profile: Profile, size: int) -> None:
 @pytest.mark.parametrize("size", SIZES)
 def test_no_parity_splits_and_joins(size: int) -> None:
     segment = random.Random(size).randbytes(size)
-    for profile in (Profile(1, 0), Profile(3, 0)):
-        codec = Codec(profile)
+    for profile in (ErasureProfile(1, 0), ErasureProfile(3, 0)):
+        codec = ErasureCodec(profile)
         fragments = codec.encode(segment)
         assert len(fragments) == profile.k
         assert codec.decode(dict(enumerate(fragments)), size) == segment
@@ -39,34 +47,34 @@ def test_no_parity_splits_and_joins(size: int) -> None:
 def test_data_fragments_are_the_segment_itself() -> None:
     """Systematic: so a read of good data shards decodes nothing."""
     segment = bytes(range(256)) * 4
-    fragments = codec_for(Profile(4, 2)).encode(segment)
+    fragments = codec_for(ErasureProfile(4, 2)).encode(segment)
     assert b"".join(fragments[:4]) == segment
-    assert not codec_for(Profile(4, 2)).missing_data([0, 1, 2, 3])
-    assert codec_for(Profile(4, 2)).missing_data([0, 1, 2, 4])
+    assert not codec_for(ErasureProfile(4, 2)).missing_data([0, 1, 2, 3])
+    assert codec_for(ErasureProfile(4, 2)).missing_data([0, 1, 2, 4])
 
 
 @pytest.mark.parametrize(
     ("profile", "digest"),
     [
-        (Profile(1, 1), "7cd96d9d94feb79338eb81009744fff4"),
-        (Profile(2, 1), "f74d1f277f5a04022546680da1c4cbe8"),
-        (Profile(4, 2), "4501827193b6e46bc18b28b8dc01c688"),
-        (Profile(8, 3), "a760127d9d23d67e638c89465eeedfb9"),
+        (ErasureProfile(1, 1), "7cd96d9d94feb79338eb81009744fff4"),
+        (ErasureProfile(2, 1), "f74d1f277f5a04022546680da1c4cbe8"),
+        (ErasureProfile(4, 2), "4501827193b6e46bc18b28b8dc01c688"),
+        (ErasureProfile(8, 3), "a760127d9d23d67e638c89465eeedfb9"),
     ],
     ids=str,
 )
-def test_fragments_match_those_that_earlier_versions_stored(profile: Profile, digest: str) -> None:
+def test_fragments_match_those_that_earlier_versions_stored(profile: ErasureProfile, digest: str) -> None:
     fragments = codec_for(profile).encode(hashlib.shake_128(b"segment").digest(65_537))
     assert hashlib.sha256(b"".join(fragments)).hexdigest().startswith(digest)
 
 
 def test_a_mirror_is_a_whole_copy() -> None:
-    assert [bytes(f) for f in codec_for(Profile(1, 1)).encode(b"mirror")] == [b"mirror", b"mirror"]
+    assert [bytes(f) for f in codec_for(ErasureProfile(1, 1)).encode(b"mirror")] == [b"mirror", b"mirror"]
 
 
 def test_reconstruct_makes_the_lost_fragments() -> None:
     segment = random.Random(1).randbytes(10_001)
-    codec = codec_for(Profile(4, 2))
+    codec = codec_for(ErasureProfile(4, 2))
     fragments = [bytes(f) for f in codec.encode(segment)]
     left = {i: fragments[i] for i in (1, 2, 4, 5)}
     assert codec.reconstruct(left, len(segment), [0, 3]) == [fragments[0], fragments[3]]
@@ -76,14 +84,14 @@ def test_reconstruct_makes_the_lost_fragments() -> None:
 def test_other_buffers_decode_too(kind: type[bytearray] | type[memoryview]) -> None:
     """The library aborts the process on these; the wrapper makes bytes of them."""
     segment = random.Random(2).randbytes(4001)
-    codec = codec_for(Profile(4, 2))
+    codec = codec_for(ErasureProfile(4, 2))
     fragments = [kind(bytes(f)) for f in codec.encode(segment)]
     assert codec.decode({i: fragments[i] for i in (0, 2, 4, 5)}, len(segment)) == segment
     assert codec.decode(dict(enumerate(fragments[:4])), len(segment)) == segment
 
 
 def test_what_cannot_be_coded_is_refused() -> None:
-    codec = codec_for(Profile(2, 1))
+    codec = codec_for(ErasureProfile(2, 1))
     with pytest.raises(TypeError, match="bytearray"):
         codec.encode(bytearray(b"text"))  # type: ignore[arg-type]
     with pytest.raises(ValueError, match="empty"):
@@ -95,10 +103,10 @@ def test_what_cannot_be_coded_is_refused() -> None:
     with pytest.raises(ValueError, match="no fragment 7"):
         codec.decode({0: b"ab", 7: b"ab"}, 4)
     with pytest.raises(ValueError, match="cannot do"):
-        Codec(Profile(0, 2))
+        ErasureCodec(ErasureProfile(0, 2))
     with pytest.raises(ValueError, match="cannot do"):
-        Codec(Profile(20, 13))
+        ErasureCodec(ErasureProfile(20, 13))
 
 
 def test_one_driver_per_profile() -> None:
-    assert codec_for(Profile(4, 2)) is codec_for(Profile(4, 2))
+    assert codec_for(ErasureProfile(4, 2)) is codec_for(ErasureProfile(4, 2))

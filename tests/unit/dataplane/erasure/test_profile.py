@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 from dataplane.erasure.profile import candidate_profiles, choose_profile, parse_profile
 
 
@@ -41,17 +41,17 @@ def test_write_quorum(profile: str, quorum: int) -> None:
 
 
 def test_a_wanted_profile_wins_while_it_fits() -> None:
-    wanted = Profile(3, 3)
+    wanted = ErasureProfile(3, 3)
     assert choose_profile(6, wanted=wanted) == wanted
-    assert choose_profile(5, wanted=wanted) == Profile(2, 2)
+    assert choose_profile(5, wanted=wanted) == ErasureProfile(2, 2)
 
 
 def test_the_floor_refuses_less() -> None:
-    floor = Profile(2, 1)
-    assert choose_profile(3, floor=floor) == Profile(2, 1)
-    assert choose_profile(2, floor=floor) == Profile(1, 1)
+    floor = ErasureProfile(2, 1)
+    assert choose_profile(3, floor=floor) == ErasureProfile(2, 1)
+    assert choose_profile(2, floor=floor) == ErasureProfile(1, 1)
     assert choose_profile(1, floor=floor) is None
-    assert choose_profile(3, floor=Profile(4, 2)) is None
+    assert choose_profile(3, floor=ErasureProfile(4, 2)) is None
 
 
 @pytest.mark.parametrize("text", ["4+2", " 1+0 ", "20+12"])
@@ -66,6 +66,6 @@ def test_bad_profiles_are_named(text: str) -> None:
 
 
 def test_candidates_begin_with_what_is_wanted() -> None:
-    listed = candidate_profiles(wanted=Profile(2, 2))
+    listed = candidate_profiles(wanted=ErasureProfile(2, 2))
     assert [str(profile) for profile in listed] == ["2+2", "8+4", "6+3", "4+2", "2+1", "1+1", "1+0"]
-    assert [str(profile) for profile in candidate_profiles(floor=Profile(4, 2))] == ["8+4", "6+3", "4+2", "2+2"]
+    assert [str(profile) for profile in candidate_profiles(floor=ErasureProfile(4, 2))] == ["8+4", "6+3", "4+2", "2+2"]

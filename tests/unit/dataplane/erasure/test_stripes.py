@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import Profile
-from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, SegmentRange, Stripes
+from dataplane.contracts.values import ErasureProfile
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, SegmentRange, StripeLayout
 
 SEGMENT = 1000
 
 
-def stripes(size: int, *, sealed: bool = True, profile: Profile = Profile(4, 2)) -> Stripes:
-    return Stripes(size, SEGMENT, profile, sealed)
+def stripes(size: int, *, sealed: bool = True, profile: ErasureProfile = ErasureProfile(4, 2)) -> StripeLayout:
+    return StripeLayout(size, SEGMENT, profile, sealed)
 
 
 def test_segments_and_their_lengths() -> None:

@@ -10,8 +10,8 @@ import pytest
 
 from dataplane.checksums import new_digest
 from dataplane.contracts.values import BlobRecord, Checksum, ChecksumAlgorithm, ChecksumType, PartRecord
-from dataplane.jobs.verify.content_check import PartsProof, RunProof
-from dataplane.objects.checksums import can_be, of_parts, result_of
+from dataplane.jobs.verify.content_check import ContentCheck, MultipartCheck
+from dataplane.objects.checksums import finish_checksum, multipart_checksum, supports_type
 from tests.support.metadata import make_blob
 
 DATA = random.Random(3).randbytes(10_000)
@@ -21,11 +21,11 @@ PIECES = [DATA[:4_000], DATA[4_000:4_001], DATA[4_001:]]
 def checksum_of(data: bytes, algorithm: ChecksumAlgorithm) -> Checksum:
     running = new_digest(algorithm)
     running.update(data)
-    return result_of(algorithm, running)
+    return finish_checksum(algorithm, running)
 
 
 def run_fault(data: bytes, etag: str, checksum: Checksum | None = None) -> str:
-    proof = RunProof(etag, checksum)
+    proof = ContentCheck(etag, checksum)
     for piece in (data[:100], data[100:]):
         for digest in proof.digests:
             digest.update(piece)
@@ -45,7 +45,7 @@ def test_a_run_is_compared_with_etag_and_checksum(algorithm: ChecksumAlgorithm) 
 
 def test_what_is_no_digest_of_the_bytes_is_not_compared() -> None:
     composite = Checksum(ChecksumAlgorithm.SHA256, "AAAA-2", ChecksumType.COMPOSITE)
-    assert RunProof("0123-2", composite).digests == []
+    assert ContentCheck("0123-2", composite).digests == []
     assert run_fault(DATA, "0123-2", composite) == ""
 
 
@@ -64,7 +64,7 @@ def parts_of(pieces: Sequence[bytes], algorithm: ChecksumAlgorithm | None) -> li
 
 
 def parts_fault(pieces: Sequence[bytes], parts: Sequence[PartRecord], etag: str, checksum: Checksum | None) -> str:
-    proof = PartsProof(etag, checksum)
+    proof = MultipartCheck(etag, checksum)
     for piece, part in zip(pieces, parts, strict=True):
         for digest in proof.digests:
             digest.update(piece)
@@ -72,13 +72,15 @@ def parts_fault(pieces: Sequence[bytes], parts: Sequence[PartRecord], etag: str,
     return proof.fault()
 
 
-PAIRS = [(algorithm, kind) for algorithm in ChecksumAlgorithm for kind in ChecksumType if can_be(algorithm, kind)]
+PAIRS = [
+    (algorithm, kind) for algorithm in ChecksumAlgorithm for kind in ChecksumType if supports_type(algorithm, kind)
+]
 
 
 @pytest.mark.parametrize(("algorithm", "kind"), PAIRS)
 def test_an_object_in_parts_is_compared_as_the_engine_made_it(algorithm: ChecksumAlgorithm, kind: ChecksumType) -> None:
     parts = parts_of(PIECES, algorithm)
-    checksum = of_parts(algorithm, kind, parts)
+    checksum = multipart_checksum(algorithm, kind, parts)
     etag = hashlib.md5(b"".join(bytes.fromhex(part.etag) for part in parts)).hexdigest() + "-3"
     assert parts_fault(PIECES, parts, etag, checksum) == ""
     assert parts_fault(PIECES, parts, etag, None) == ""
@@ -88,7 +90,9 @@ def test_an_object_in_parts_is_compared_as_the_engine_made_it(algorithm: Checksu
 
 
 def test_composite_is_not_compared_where_a_part_has_none_of_it() -> None:
-    checksum = of_parts(ChecksumAlgorithm.SHA1, ChecksumType.COMPOSITE, parts_of(PIECES, ChecksumAlgorithm.SHA1))
+    checksum = multipart_checksum(
+        ChecksumAlgorithm.SHA1, ChecksumType.COMPOSITE, parts_of(PIECES, ChecksumAlgorithm.SHA1)
+    )
     assert parts_fault(PIECES, parts_of(PIECES, None), "unknown", checksum) == ""
 
 

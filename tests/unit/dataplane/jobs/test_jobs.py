@@ -13,18 +13,18 @@ import pytest
 from prometheus_client import REGISTRY
 
 from dataplane.contracts.values import DeleteItem, ObjectAttributes
-from dataplane.jobs.cleanup.completed_uploads import ForgetUploads
-from dataplane.jobs.cleanup.delete_bucket import DeleteBucket
-from dataplane.jobs.cleanup.delete_object import DeleteObject, ShardsLeftError
-from dataplane.jobs.cleanup.expire_spool import ExpireSpool
-from dataplane.jobs.redundancy.repair_blob import RepairBlob
+from dataplane.jobs.cleanup.completed_uploads import CompletedUploadsJob
+from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
+from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
+from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.jobs.steward_jobs import node_periodic, region_periodic, steward_tasks
-from dataplane.jobs.store_metrics import MeasureStores
+from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
+from dataplane.jobs.store_metrics import StoreMetricsJob
 from dataplane.metadata.journal.journal import Journal
 from dataplane.runtime import failpoints
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.doubles.memory_tasks import MemoryLeaseRows
 from tests.support.engine import MemoryBody, make_stores, running_engine
@@ -41,7 +41,7 @@ async def test_shards_go_with_the_last_reference(tmp_path: Path) -> None:
         source = await engine.objects.open(bucket, "key")
         await engine.objects.copy(bucket, source, bucket, "copy", PLAIN)
         assert source.blob is not None
-        job, payload = DeleteObject(metadata, engine.stores.transport), {"blob_id": str(source.blob.id)}
+        job, payload = DeleteObjectHandler(metadata, engine.stores.transport), {"blob_id": str(source.blob.id)}
 
         await engine.objects.delete(bucket, [DeleteItem("key")])
         await job.run(payload)
@@ -56,7 +56,7 @@ async def test_shards_go_with_the_last_reference(tmp_path: Path) -> None:
 
 async def test_an_unknown_blob_is_done(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 1)
-    await DeleteObject(MemoryMetadata(), stores.transport).run({"blob_id": str(uuid4())})
+    await DeleteObjectHandler(MemoryMetadata(), stores.transport).run({"blob_id": str(uuid4())})
     stores.transport.close()
 
 
@@ -69,8 +69,8 @@ async def test_a_store_that_is_away_is_asked_again(tmp_path: Path) -> None:
         (blob_id,) = metadata.released
         away = engine.stores.paths[2]
         away.rename(tmp_path / "away")
-        job = DeleteObject(metadata, engine.stores.transport)
-        with pytest.raises(ShardsLeftError, match="1 of 6 shards"):
+        job = DeleteObjectHandler(metadata, engine.stores.transport)
+        with pytest.raises(ShardDeletionError, match="1 of 6 shards"):
             await job.run({"blob_id": str(blob_id)})
         assert metadata.released == [blob_id]
         (tmp_path / "away").rename(away)
@@ -86,7 +86,7 @@ async def test_a_crash_between_shards_and_row_is_made_good(tmp_path: Path) -> No
         await engine.objects.put(bucket, "key", MemoryBody(DATA), PLAIN)
         await engine.objects.delete(bucket, [DeleteItem("key")])
         (blob_id,) = metadata.released
-        job = DeleteObject(metadata, engine.stores.transport)
+        job = DeleteObjectHandler(metadata, engine.stores.transport)
         with failpoints.armed("jobs.shards_removed", failpoints.failing(5)), pytest.raises(OSError, match="Input"):
             await job.run({"blob_id": str(blob_id)})
         await job.run({"blob_id": str(blob_id)})
@@ -95,7 +95,7 @@ async def test_a_crash_between_shards_and_row_is_made_good(tmp_path: Path) -> No
 
 def test_deletion_never_gives_up() -> None:
     stores_never_used = None
-    kind = DeleteObject(MemoryMetadata(), stores_never_used, grace_seconds=5.0).task_kind()  # type: ignore[arg-type]
+    kind = DeleteObjectHandler(MemoryMetadata(), stores_never_used, grace_seconds=5.0).task_kind()  # type: ignore[arg-type]
     assert (kind.name, kind.settle_seconds) == ("DeleteObject", 5.0)
     assert kind.retry.after_failure(10_000, 0.0) is not None
 
@@ -107,16 +107,16 @@ async def test_old_temporary_files_expire(tmp_path: Path) -> None:
     for file in (old, young):
         file.write_bytes(b"half")
     os.utime(old, (1, 1))
-    await ExpireSpool([*stores.paths, tmp_path / "not there"], expire_after_seconds=60.0).run()
+    await SpoolCleanupJob([*stores.paths, tmp_path / "not there"], expire_after_seconds=60.0).run()
     assert (old.exists(), young.exists()) == (False, True)
     shutil.rmtree(stores.paths[0])
-    await ExpireSpool(stores.paths, expire_after_seconds=0.0).run()
+    await SpoolCleanupJob(stores.paths, expire_after_seconds=0.0).run()
     assert not young.exists()
 
 
 async def test_stores_are_measured(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 2)
-    job = MeasureStores(stores.transport.spaces)
+    job = StoreMetricsJob(stores.transport.spaces)
     await job.run()
 
     def value(name: str, store: str) -> float | None:
@@ -137,17 +137,17 @@ async def test_completed_uploads_are_forgotten_page_by_page(tmp_path: Path) -> N
         left = 2500
         asked: list[float] = []
 
-        async def forget_finished(self, lease: HeldLease, *, older_than_seconds: float, limit: int) -> int:
+        async def prune_completed(self, lease: HeldLease, *, older_than_seconds: float, limit: int) -> int:
             self.asked.append(older_than_seconds)
             gone = min(self.left, limit)
             self.left -= gone
             return gone
 
     uploads = Uploads()
-    await ForgetUploads(uploads).run(HeldLease("forget-uploads", "me", 1, 30.0, 0.0))
+    await CompletedUploadsJob(uploads).run(HeldLease("forget-uploads", "me", 1, 30.0, 0.0))
     assert uploads.left == 0
     assert uploads.asked == [24 * 3600.0] * 3
-    await ForgetUploads(uploads, remembered_seconds=60.0).run(HeldLease("forget-uploads", "me", 1, 30.0, 0.0))
+    await CompletedUploadsJob(uploads, retention_seconds=60.0).run(HeldLease("forget-uploads", "me", 1, 30.0, 0.0))
     assert uploads.asked[3:] == [60.0]
 
 
@@ -155,32 +155,32 @@ async def test_a_retired_bucket_loses_its_uploads_page_by_page() -> None:
     class Uploads:
         left = {7: 250}
 
-        async def abort_of_retired(self, bucket_id: int, *, limit: int) -> int:
+        async def abort_for_deleted_bucket(self, bucket_id: int, *, limit: int) -> int:
             gone = min(self.left[bucket_id], limit)
             self.left[bucket_id] -= gone
             return gone
 
     uploads = Uploads()
-    await DeleteBucket(uploads).run({"bucket_id": 7})
+    await DeleteBucketHandler(uploads).run({"bucket_id": 7})
     assert uploads.left == {7: 0}
 
 
 async def test_the_steward_does_all_of_it(tmp_path: Path) -> None:
     stores, metadata = make_stores(tmp_path, 1), MemoryMetadata()
     never_asked: Any = None
-    repair = RepairBlob(never_asked, stores.transport, dict, Throttle(1.0), bytes_per_second=1.0)
+    repair = RepairHandler(never_asked, stores.transport, dict, Throttle(1.0), bytes_per_second=1.0)
     registry = steward_tasks(metadata, stores.transport, never_asked, repair, delete_grace_seconds=1.0)
     assert {(kind.name, kind.settle_seconds) for kind in registry} == {
         ("DeleteObject", 1.0),
         ("DeleteBucket", 0.0),
         ("RepairBlob", 0.0),
     }
-    periodic = node_periodic(stores.transport, stores.paths)
+    periodic = node_periodic_jobs(stores.transport, stores.paths)
     assert {job.name for job in periodic} == {"expire-spool", "measure-stores"}
-    keeper = LeaseKeeper(MemoryLeaseRows(), "me")
+    keeper = LeaseManager(MemoryLeaseRows(), "me")
     pool: Any = SimpleNamespace(read=steward_tasks)  # never called
     for seconds, more in ((0.0, set()), (5.0, {"abandoned-uploads"})):
-        periodic = region_periodic(
+        periodic = region_periodic_jobs(
             pool,
             never_asked,
             keeper,

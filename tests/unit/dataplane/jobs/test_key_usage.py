@@ -6,8 +6,8 @@ import logging
 
 import pytest
 
-from dataplane.jobs.key_usage import WARN_FROM, KeyUses
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.jobs.key_usage import WARNING_THRESHOLD, KeyUsageJob
+from dataplane.tasks.leased import LeaseManager
 from dataplane.telemetry import metrics
 from tests.support.doubles.memory_tasks import MemoryPassRows
 
@@ -23,7 +23,7 @@ class Region:
         async def changes() -> int:
             return self.changes
 
-        await KeyUses(key_id, changes, self._rows).periodic_job(LeaseKeeper(self._rows, "test")).run()
+        await KeyUsageJob(key_id, changes, self._rows).periodic_job(LeaseManager(self._rows, "test")).run()
         [metric] = metrics.SERVER_KEY_USES.collect()
         return int(metric.samples[0].value)
 
@@ -41,10 +41,10 @@ async def test_uses_are_counted_since_the_key_is_the_current_one() -> None:
 
 async def test_a_warning_comes_long_before_the_bound(caplog: pytest.LogCaptureFixture) -> None:
     region = Region()
-    region.changes = WARN_FROM - 1
+    region.changes = WARNING_THRESHOLD - 1
     await region.uses("primary")
     assert not caplog.records
-    region.changes = WARN_FROM
+    region.changes = WARNING_THRESHOLD
     with caplog.at_level(logging.WARNING):
         await region.uses("primary")
     assert "rotate it" in caplog.text

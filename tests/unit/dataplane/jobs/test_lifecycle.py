@@ -7,10 +7,10 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from dataplane.contracts.values import BucketRecord
-from dataplane.jobs.cleanup.lifecycle import Lifecycle, Reach
-from dataplane.jobs.scans.passes import PassKeeper
+from dataplane.jobs.cleanup.lifecycle import LifecycleDependencies, LifecycleJob
+from dataplane.jobs.scans.passes import PassRunner
 from dataplane.lifecycle.rules import Calendar
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
 
 HOUR = 3600.0
@@ -36,11 +36,13 @@ class Asked:
         return None
 
 
-def job(asked: Asked, clock: ManualClock, day_seconds: float = 86400.0) -> Lifecycle:
+def job(asked: Asked, clock: ManualClock, day_seconds: float = 86400.0) -> LifecycleJob:
     rows = MemoryPassRows()
     nothing_is_reached: None = None
-    reach = Reach(asked, nothing_is_reached, nothing_is_reached, nothing_is_reached, Calendar(day_seconds))  # type: ignore[arg-type]
-    return Lifecycle(reach, PassKeeper(rows, LeaseKeeper(rows, "me"), clock=clock))
+    reach = LifecycleDependencies(
+        asked, nothing_is_reached, nothing_is_reached, nothing_is_reached, Calendar(day_seconds)
+    )  # type: ignore[arg-type]
+    return LifecycleJob(reach, PassRunner(rows, LeaseManager(rows, "me"), clock=clock))
 
 
 async def test_all_rules_after_midnight_and_new_ones_each_hour() -> None:

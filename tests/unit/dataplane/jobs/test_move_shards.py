@@ -9,11 +9,11 @@ from uuid import UUID
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import BlobRecord, Profile, RepairReason, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.values import BlobRecord, ErasureProfile, RepairReason, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy import move_shards
-from dataplane.jobs.redundancy.move_shards import MOVES, SETTLE_SECONDS, MoveShards
-from dataplane.jobs.scans.passes import PassKeeper
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.jobs.redundancy.move_shards import MOVES, SETTLE_SECONDS, EvacuationJob
+from dataplane.jobs.scans.passes import PassRunner
+from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
 
 
@@ -61,7 +61,7 @@ class World:
         for blob_id, index, _ in self.reports:
             place = next(i for i, blob in enumerate(self.blobs) if blob.id == blob_id)
             blob = self.blobs[place]
-            free = next(n for n, c in self.conditions.items() if c.takes_shards and n not in blob.stores)
+            free = next(n for n, c in self.conditions.items() if c.accepts_shards and n not in blob.stores)
             stores = list(blob.stores)
             stores[index] = free
             self.blobs[place] = replace(blob, stores=tuple(stores))
@@ -75,28 +75,28 @@ def world() -> World:
         world.conditions[number] = StoreCondition(StoreRecord(number, f"s{number}", "node"))
     for number in range(10):
         stores = tuple((number + i) % 7 + 1 for i in range(6))
-        world.blobs.append(BlobRecord(UUID(int=number + 1), 1, Profile(4, 2), 1 << 20, stores, None))
+        world.blobs.append(BlobRecord(UUID(int=number + 1), 1, ErasureProfile(4, 2), 1 << 20, stores, None))
     return world
 
 
 @pytest.fixture
-def job(world: World) -> MoveShards:
+def job(world: World) -> EvacuationJob:
     leases = MemoryPassRows()
-    passes = PassKeeper(leases, LeaseKeeper(leases, "me", clock=world.clock), clock=world.clock)
-    return MoveShards(world, world, world, lambda: world.conditions, world.on_empty, reports=world, passes=passes)
+    passes = PassRunner(leases, LeaseManager(leases, "me", clock=world.clock), clock=world.clock)
+    return EvacuationJob(world, world, world, lambda: world.conditions, world.on_empty, reports=world, passes=passes)
 
 
 def metric(store: int, state: str) -> float | None:
     return REGISTRY.get_sample_value("anvil_repair_leaving_shards", {"store": str(store), "state": state})
 
 
-async def test_nothing_moves_while_all_is_well(world: World, job: MoveShards) -> None:
+async def test_nothing_moves_while_all_is_well(world: World, job: EvacuationJob) -> None:
     await job.run()
     assert world.reports == []
     assert world.emptied == []
 
 
-async def test_shards_leave_a_store_that_is_removed(world: World, job: MoveShards) -> None:
+async def test_shards_leave_a_store_that_is_removed(world: World, job: EvacuationJob) -> None:
     world.set(3, StoreState.LEAVING)
     await job.run()
     on_three = {(b.id, b.stores.index(3), RepairReason.MOVED) for b in world.blobs if 3 in b.stores}
@@ -112,7 +112,7 @@ async def test_shards_leave_a_store_that_is_removed(world: World, job: MoveShard
     assert metric(3, "all") == 0
 
 
-async def test_a_store_is_not_done_with_before_all_processes_know(world: World, job: MoveShards) -> None:
+async def test_a_store_is_not_done_with_before_all_processes_know(world: World, job: EvacuationJob) -> None:
     world.blobs.clear()
     world.set(3, StoreState.LEAVING)
     await job.run()
@@ -122,7 +122,7 @@ async def test_a_store_is_not_done_with_before_all_processes_know(world: World, 
     assert world.emptied == [3]
 
 
-async def test_shards_without_a_place_are_counted_and_wait_for_a_new_store(world: World, job: MoveShards) -> None:
+async def test_shards_without_a_place_are_counted_and_wait_for_a_new_store(world: World, job: EvacuationJob) -> None:
     world.blobs = [replace(blob, stores=(1, 2, 3, 4, 5, 6)) for blob in world.blobs]
     seventh = world.conditions.pop(7)
     world.set(3, StoreState.LEAVING)
@@ -136,7 +136,7 @@ async def test_shards_without_a_place_are_counted_and_wait_for_a_new_store(world
     assert metric(3, "stuck") == 0
 
 
-async def test_a_store_that_takes_nothing_or_does_not_work_is_no_place(world: World, job: MoveShards) -> None:
+async def test_a_store_that_takes_nothing_or_does_not_work_is_no_place(world: World, job: EvacuationJob) -> None:
     world.blobs = [replace(blob, stores=(1, 2, 3, 4, 5, 6)) for blob in world.blobs]
     world.set(3, StoreState.LEAVING)
     world.broken.add(7)
@@ -150,7 +150,7 @@ async def test_a_store_that_takes_nothing_or_does_not_work_is_no_place(world: Wo
 
 
 async def test_shards_of_a_store_that_is_away_for_long_are_rebuilt_and_it_is_not_done_with(
-    world: World, job: MoveShards
+    world: World, job: EvacuationJob
 ) -> None:
     world.set(5, away=True)
     await job.run()
@@ -164,7 +164,7 @@ async def test_shards_of_a_store_that_is_away_for_long_are_rebuilt_and_it_is_not
     assert metric(5, "all") == 0
 
 
-async def test_another_store_that_leaves_begins_the_pass_anew(world: World, job: MoveShards) -> None:
+async def test_another_store_that_leaves_begins_the_pass_anew(world: World, job: EvacuationJob) -> None:
     world.set(3, StoreState.LEAVING)
     await job.run()
     first = len(world.reports)
@@ -174,8 +174,8 @@ async def test_another_store_that_leaves_begins_the_pass_anew(world: World, job:
     assert {4} <= {b.stores[i] for blob_id, i, _ in world.reports for b in world.blobs if b.id == blob_id}
 
 
-async def test_pages(world: World, job: MoveShards, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(move_shards, "BLOBS_AT_ONCE", 3)
+async def test_pages(world: World, job: EvacuationJob, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(move_shards, "PAGE_SIZE", 3)
     world.set(3, StoreState.LEAVING)
     await job.run()
     assert (
@@ -186,14 +186,14 @@ async def test_pages(world: World, job: MoveShards, monkeypatch: pytest.MonkeyPa
 
 
 async def test_a_full_queue_is_waited_for_but_not_for_ever(
-    world: World, job: MoveShards, monkeypatch: pytest.MonkeyPatch
+    world: World, job: EvacuationJob, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     world.waiting = move_shards.MAX_WAITING_REPAIRS
-    monkeypatch.setattr(move_shards, "ROOM_WAIT_SECONDS", 0.0)
+    monkeypatch.setattr(move_shards, "QUEUE_WAIT_SECONDS", 0.0)
     world.set(3, StoreState.LEAVING)
     await job.run()
     assert world.reports
 
 
-def test_the_pass_has_a_name_of_its_own(job: MoveShards) -> None:
+def test_the_pass_has_a_name_of_its_own(job: EvacuationJob) -> None:
     assert job.periodic_job().name == MOVES

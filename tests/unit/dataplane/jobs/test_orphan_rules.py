@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 from dataplane.jobs.scans.orphan_rules import CLOCK_SKEW_SECONDS, OrphanRules
 from dataplane.shards.walk import FoundShard
 
@@ -35,23 +35,23 @@ def shard(made_at: float = NOW - 5000, index: int = 0) -> FoundShard:
 
 
 def row(found: FoundShard, refs: int) -> Row:
-    return Row(BlobRecord(found.blob_id, 1, Profile(1, 1), 1, (3, 4), None), refs)
+    return Row(BlobRecord(found.blob_id, 1, ErasureProfile(1, 1), 1, (3, 4), None), refs)
 
 
 def left_alone(found: FoundShard, row: Row | None, changed: float | None) -> dict[str, int]:
-    suspects = RULES.sort_out([(found, row)], {found.name: changed}, NOW)
+    suspects = RULES.classify([(found, row)], {found.name: changed}, NOW)
     assert not (suspects.unknown or suspects.released or suspects.misplaced)
-    return dict(suspects.left_alone)
+    return dict(suspects.skipped)
 
 
 def test_old_files_are_suspects_by_their_rows() -> None:
     unknown, released, misplaced = shard(NOW - 5000), shard(NOW - 5001), shard(NOW - 5002, index=1)
     rows = [(unknown, None), (released, row(released, 0)), (misplaced, row(misplaced, 2))]
-    suspects = RULES.sort_out(rows, {each.name: NOW - 101 for each, _ in rows}, NOW)
+    suspects = RULES.classify(rows, {each.name: NOW - 101 for each, _ in rows}, NOW)
     assert suspects.unknown == [unknown]
     assert suspects.released == [released]
     assert suspects.misplaced == [(misplaced, row(misplaced, 2))]
-    assert not suspects.left_alone
+    assert not suspects.skipped
 
 
 @pytest.mark.parametrize("refs", [None, 0, 1])
@@ -68,14 +68,14 @@ def test_files_from_before_the_store_are_foreign() -> None:
     assert not RULES.is_foreign(blob_id(edge + 1))
     assert RULES.is_foreign(uuid.uuid4()), "never an id of ours"
     old = shard(edge - 1)
-    suspects = RULES.sort_out([(old, row(old, 0))], {old.name: NOW - 500}, NOW)
+    suspects = RULES.classify([(old, row(old, 0))], {old.name: NOW - 500}, NOW)
     assert suspects.released == [old], "a row says that it is ours"
 
 
 def test_what_is_gone_or_no_file_is_no_suspect() -> None:
     found = shard()
     assert left_alone(found, None, None) == {"strange": 1}
-    assert not RULES.sort_out([(found, None)], {}, NOW).left_alone
+    assert not RULES.classify([(found, None)], {}, NOW).skipped
     beyond = shard(index=2)
     assert left_alone(beyond, row(beyond, 1), NOW - 500) == {"strange": 1}, "the blob has no third shard"
 

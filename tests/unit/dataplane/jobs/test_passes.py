@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from dataplane.jobs.scans import passes as passes_module
-from dataplane.jobs.scans.passes import EndedPass, PassInterrupted, PassKeeper, PassState, Progress, request_pass
-from dataplane.tasks.leased import LeaseKeeper
+from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassResult, PassRunner, PassState, request_pass
+from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
 
 
@@ -23,8 +23,8 @@ def clock() -> ManualClock:
     return ManualClock()
 
 
-def keeper(rows: MemoryPassRows, clock: ManualClock, **options: Any) -> PassKeeper:
-    return PassKeeper(rows, LeaseKeeper(rows, "me"), clock=clock, **options)
+def keeper(rows: MemoryPassRows, clock: ManualClock, **options: Any) -> PassRunner:
+    return PassRunner(rows, LeaseManager(rows, "me"), clock=clock, **options)
 
 
 def always(_state: PassState) -> bool:
@@ -40,7 +40,7 @@ def test_states_survive_their_row() -> None:
         options={"remove_orphans": True},
         requested={},
         about={"1": "mark"},
-        last=EndedPass(0.5, 0.7, {"bad": 1}, 300.0),
+        last=PassResult(0.5, 0.7, {"bad": 1}, 300.0),
     )
     assert PassState.of(state.as_cursor()) == state
     assert PassState.of(None) == PassState()
@@ -49,12 +49,12 @@ def test_states_survive_their_row() -> None:
 
 def test_when_a_pass_is_due() -> None:
     assert PassState().due(0, 1000), "never done"
-    assert PassState(began=5.0, last=EndedPass(0, 1, {})).due(6, 1000), "under way"
-    assert PassState(requested={}, last=EndedPass(0, 1, {})).due(2, 1000), "asked for"
-    done = PassState(last=EndedPass(100, 400, {}))
+    assert PassState(began=5.0, last=PassResult(0, 1, {})).due(6, 1000), "under way"
+    assert PassState(requested={}, last=PassResult(0, 1, {})).due(2, 1000), "asked for"
+    done = PassState(last=PassResult(100, 400, {}))
     assert not done.due(1099, 1000)
     assert done.due(1100, 1000), "counted from its beginning"
-    sooner = PassState(last=EndedPass(100, 400, {}, again_seconds=50))
+    sooner = PassState(last=PassResult(100, 400, {}, again_seconds=50))
     assert not sooner.due(449, 1000)
     assert sooner.due(450, 1000)
 
@@ -68,7 +68,7 @@ async def test_what_was_found_is_durable_before_the_place(
     async def settle() -> None:
         order.append((rows.cursor or {}).get("place"))
 
-    async def work(progress: Progress) -> None:
+    async def work(progress: PassProgress) -> None:
         for number in range(4):
             await progress.reached(f"place-{number}")
             clock.seconds += 2.5
@@ -84,7 +84,7 @@ async def test_what_was_found_is_durable_before_the_place(
 async def test_an_interrupted_pass_keeps_its_place(rows: MemoryPassRows, clock: ManualClock) -> None:
     seen: list[str] = []
 
-    async def work(progress: Progress) -> None:
+    async def work(progress: PassProgress) -> None:
         seen.append(progress.state.place)
         if len(seen) < 3:
             progress.count("seen")
@@ -102,7 +102,7 @@ async def test_an_interrupted_pass_keeps_its_place(rows: MemoryPassRows, clock: 
 
 
 async def test_what_fails_is_raised_and_goes_on_from_the_last_save(rows: MemoryPassRows, clock: ManualClock) -> None:
-    async def work(progress: Progress) -> None:
+    async def work(progress: PassProgress) -> None:
         await progress.begin_phase("second")
         raise RuntimeError("broken")
 
@@ -116,7 +116,7 @@ async def test_what_fails_is_raised_and_goes_on_from_the_last_save(rows: MemoryP
 async def test_another_holder_keeps_it_from_beginning(rows: MemoryPassRows, clock: ManualClock) -> None:
     rows.steal("another")
 
-    async def work(_progress: Progress) -> None:
+    async def work(_progress: PassProgress) -> None:
         raise AssertionError("must not run")
 
     assert (await keeper(rows, clock).run("name", work, due=always)).began is None
@@ -125,7 +125,7 @@ async def test_another_holder_keeps_it_from_beginning(rows: MemoryPassRows, cloc
 async def test_options_hold_for_the_pass_that_was_asked_for(rows: MemoryPassRows, clock: ManualClock) -> None:
     seen: list[dict[str, bool]] = []
 
-    async def work(progress: Progress) -> None:
+    async def work(progress: PassProgress) -> None:
         seen.append(dict(progress.state.options))
 
     passes = keeper(rows, clock)
@@ -140,7 +140,7 @@ async def test_options_hold_for_the_pass_that_was_asked_for(rows: MemoryPassRows
 async def test_a_cancelled_pass_gives_its_lease_back(rows: MemoryPassRows, clock: ManualClock) -> None:
     begun = asyncio.Event()
 
-    async def work(progress: Progress) -> None:
+    async def work(progress: PassProgress) -> None:
         await progress.begin_phase("waiting")
         begun.set()
         await asyncio.Event().wait()

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from blake3 import blake3
 
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
-from dataplane.jobs.redundancy.recode import Recode
+from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.shards.reader import ShardReader
 from dataplane.tasks.lease_state import HeldLease
@@ -38,15 +38,15 @@ async def test_the_bytes_are_those_that_were_stored(tmp_path: Path, size: int, s
     async with open_six(tmp_path) as stores:
         old = replace(await write_blob(stores, data, sealed=sealed), content_hash=blake3(data).digest())
         row = Row()
-        recode = Recode(row, stores.transport, Envelope(RING), Throttle(1 << 40), spare_bytes=0)
+        recode = BlobRecoder(row, stores.transport, Envelope(RING), Throttle(1 << 40), spare_bytes=0)
         if size and not sealed:
             files = stores.shard_files()
             wrong = replace(old, content_hash=bytes(32))
-            assert not await recode.run(LEASE, wrong, [Profile(2, 2)], stores.records)
+            assert not await recode.run(LEASE, wrong, [ErasureProfile(2, 2)], stores.records)
             assert (row.asked, stores.shard_files()) == ([], files)
-        assert await recode.run(LEASE, old, [Profile(2, 2)], stores.records)
+        assert await recode.run(LEASE, old, [ErasureProfile(2, 2)], stores.records)
         assert row.blob is not None
-        assert (row.blob.id, row.blob.profile, row.asked) == (old.id, Profile(2, 2), [LEASE])
+        assert (row.blob.id, row.blob.profile, row.asked) == (old.id, ErasureProfile(2, 2), [LEASE])
         await stores.transport.delete(old.shards_id, dict(enumerate(old.stores)))
         assert len(stores.shard_files()) == 4
         read = ShardReader(stores.transport, Envelope(RING)).read(row.blob, 0, size)

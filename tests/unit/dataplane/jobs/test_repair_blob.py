@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import BlobRecord, Profile, StoreCondition, StoreState
+from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
-from dataplane.jobs.redundancy.repair_blob import RepairBlob, RepairIncomplete
+from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.runtime.failpoints import armed, failing
 from dataplane.shards.inspect import ShardState, inspect_shard
@@ -55,7 +55,7 @@ class Case:
     async def repair(self, *named: int, reason: str = "corrupt") -> None:
         for record in self.stores.records:
             self.conditions.setdefault(record.number, StoreCondition(record))
-        job = RepairBlob(
+        job = RepairHandler(
             self.rows, self.stores.transport, lambda: self.conditions, Throttle(RATE), bytes_per_second=RATE
         )
         await job.run({"blob_id": str(self.first.id), "shards": {str(index): reason for index in named}})
@@ -77,7 +77,7 @@ class Case:
 async def make_case(root: Path, count: int) -> Case:
     stores = make_stores(root, count)
     writer = ShardWriter(
-        stores.transport, Envelope(RING), WriteSettings(segment_bytes=SEGMENT, wanted_profile=Profile(4, 2))
+        stores.transport, Envelope(RING), WriteSettings(segment_bytes=SEGMENT, wanted_profile=ErasureProfile(4, 2))
     )
     writing = writer.begin(len(DATA))
     for start in range(0, len(DATA), SEGMENT):
@@ -311,7 +311,7 @@ async def test_two_repairs_of_one_blob_at_once_do_no_harm(eight: Case) -> None:
 
 async def test_tasks_of_an_older_form_are_understood(six: Case) -> None:
     six.file(1).unlink()
-    job = RepairBlob(six.rows, six.stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
+    job = RepairHandler(six.rows, six.stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
     await job.run({"blob_id": str(six.first.id), "shards": [1]})
     await six.require_whole()
 
@@ -319,8 +319,8 @@ async def test_tasks_of_an_older_form_are_understood(six: Case) -> None:
 def test_a_slow_rate_gives_an_attempt_the_time_it_takes(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 1)
     try:
-        slow = RepairBlob(Rows(None), stores.transport, dict, Throttle(1 << 20), bytes_per_second=1 << 20)
-        fast = RepairBlob(Rows(None), stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
+        slow = RepairHandler(Rows(None), stores.transport, dict, Throttle(1 << 20), bytes_per_second=1 << 20)
+        fast = RepairHandler(Rows(None), stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
         assert slow.task_kind().longest_seconds > 10 * fast.task_kind().longest_seconds
         assert fast.task_kind().retry.after_failure(10_000, 0.0) == 600
     finally:

@@ -8,12 +8,12 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, Profile, StoreCondition, StoreRecord, StoreState
-from dataplane.jobs.redundancy.repair_plan import RepairPlan, Unmet, has_place, plan_repair
+from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
+from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, has_destination, plan_repair
 from dataplane.shards.inspect import ShardState
 
 GOOD, MISSING, CORRUPT, UNREACHABLE = ShardState.GOOD, ShardState.MISSING, ShardState.CORRUPT, ShardState.UNREACHABLE
-BLOB = BlobRecord(UUID(int=7), 1000, Profile(4, 2), 1 << 20, (1, 2, 3, 4, 5, 6), None)
+BLOB = BlobRecord(UUID(int=7), 1000, ErasureProfile(4, 2), 1 << 20, (1, 2, 3, 4, 5, 6), None)
 RECORDS = {number: StoreRecord(number, f"store-{number}", "node") for number in range(1, 10)}
 
 
@@ -55,16 +55,16 @@ def test_a_store_that_takes_nothing_loses_its_shard_to_another(why: str) -> None
     found = plan([MISSING, *[GOOD] * 5], stores=7, **{why: [1]})  # type: ignore[arg-type]
     assert found == RepairPlan(moves={0: 7})
     found = plan([MISSING, *[GOOD] * 5], stores=6, **{why: [1]})  # type: ignore[arg-type]
-    assert found == RepairPlan(unmet={0: Unmet.NO_PLACE})
+    assert found == RepairPlan(unmet={0: RepairFailureReason.NO_PLACE})
 
 
 def test_a_store_that_is_away_for_a_moment_is_waited_for() -> None:
-    assert plan([UNREACHABLE, *[GOOD] * 5], stores=7) == RepairPlan(unmet={0: Unmet.WAITING})
+    assert plan([UNREACHABLE, *[GOOD] * 5], stores=7) == RepairPlan(unmet={0: RepairFailureReason.WAITING})
 
 
 def test_a_store_that_is_away_for_long_is_replaced_by_another() -> None:
     assert plan([UNREACHABLE, *[GOOD] * 5], stores=7, away=[1]) == RepairPlan(moves={0: 7})
-    assert plan([UNREACHABLE, *[GOOD] * 5], stores=6, away=[1]) == RepairPlan(unmet={0: Unmet.NO_PLACE})
+    assert plan([UNREACHABLE, *[GOOD] * 5], stores=6, away=[1]) == RepairPlan(unmet={0: RepairFailureReason.NO_PLACE})
 
 
 def test_a_store_that_was_long_away_and_is_back_keeps_its_shards() -> None:
@@ -73,7 +73,7 @@ def test_a_store_that_was_long_away_and_is_back_keeps_its_shards() -> None:
 
 def test_good_shards_leave_a_store_that_is_leaving() -> None:
     assert plan([GOOD] * 6, stores=8, leaving=[3]).moves.keys() == {2}
-    assert plan([GOOD] * 6, stores=6, leaving=[3]) == RepairPlan(unmet={2: Unmet.NO_PLACE})
+    assert plan([GOOD] * 6, stores=6, leaving=[3]) == RepairPlan(unmet={2: RepairFailureReason.NO_PLACE})
 
 
 def test_no_store_gets_two_shards() -> None:
@@ -83,14 +83,16 @@ def test_no_store_gets_two_shards() -> None:
 
 def test_what_is_lost_gets_the_last_place_before_what_only_moves() -> None:
     found = plan([GOOD, GOOD, UNREACHABLE, GOOD, GOOD, GOOD], stores=7, leaving=[1], away=[3])
-    assert found == RepairPlan(moves={2: 7}, unmet={0: Unmet.NO_PLACE})
+    assert found == RepairPlan(moves={2: 7}, unmet={0: RepairFailureReason.NO_PLACE})
 
 
 def test_a_store_nobody_knows_is_waited_for() -> None:
     strange = replace(BLOB, stores=(99, 2, 3, 4, 5, 6))
-    assert plan([UNREACHABLE, *[GOOD] * 5], stores=7, blob=strange) == RepairPlan(unmet={0: Unmet.WAITING})
+    assert plan([UNREACHABLE, *[GOOD] * 5], stores=7, blob=strange) == RepairPlan(
+        unmet={0: RepairFailureReason.WAITING}
+    )
 
 
 def test_whether_there_is_a_place() -> None:
-    assert has_place(BLOB, [1, 2, 7])
-    assert not has_place(BLOB, [1, 2, 3, 4, 5, 6])
+    assert has_destination(BLOB, [1, 2, 7])
+    assert not has_destination(BLOB, [1, 2, 3, 4, 5, 6])

@@ -56,7 +56,7 @@ async def test_reports_of_one_blob_become_one_request() -> None:
 
 async def test_a_shard_just_reported_is_not_reported_again_until_later() -> None:
     sink, clock = Sink(), ManualClock()
-    queue = RepairQueue(sink, gather_seconds=0, remember_seconds=10, clock=clock)
+    queue = RepairQueue(sink, gather_seconds=0, dedup_seconds=10, clock=clock)
     for _ in range(1000):
         queue.report(blob(1), 0, RepairReason.MISSING)
     await sink.wrote_something()
@@ -83,7 +83,7 @@ async def test_what_was_reported_a_moment_ago_makes_a_blob_more_urgent() -> None
 
 async def test_a_sweep_forgets_nothing_and_is_told_of_failure() -> None:
     sink = Sink()
-    queue = RepairQueue(sink, gather_seconds=60, remember_seconds=0)
+    queue = RepairQueue(sink, gather_seconds=60, dedup_seconds=0)
     queue.report(blob(1), 0, RepairReason.MISSING)
     sink.failing = 1
     with pytest.raises(ConnectionError):

@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from dataplane.jobs.store_metrics import FULL_BYTES, MeasureStores
+from dataplane.jobs.store_metrics import FULL_BYTES, StoreMetricsJob
 from dataplane.transport.base import ShardFailure, StoreSpace
 
 
@@ -16,7 +16,7 @@ async def test_a_full_store_is_logged_once(caplog: pytest.LogCaptureFixture) -> 
     async def spaces() -> dict[int, StoreSpace | ShardFailure]:
         return {3: StoreSpace(100 << 30, free_bytes.pop()), 4: StoreSpace(100 << 30, 1 << 30)}
 
-    measure = MeasureStores(spaces)
+    measure = StoreMetricsJob(spaces)
     caplog.set_level(logging.INFO, "dataplane.jobs.store_metrics")
     while free_bytes:
         await measure.run()

@@ -6,7 +6,14 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, after, before_nul, beyond, beyond_suffix, start_of
+from dataplane.metadata.listings.keyspace import (
+    BEYOND_ANY_KEY,
+    delimiter_end,
+    key_successor,
+    page_start,
+    prefix_end,
+    truncate_at_nul,
+)
 
 TEXT = st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\0"), max_size=5)
 LAST = "\U0010ffff"
@@ -26,12 +33,12 @@ LAST = "\U0010ffff"
     ],
 )
 def test_beyond(prefix: str, expected: str | None) -> None:
-    assert beyond(prefix) == expected
+    assert prefix_end(prefix) == expected
 
 
 @given(prefix=TEXT, rest=TEXT, other=TEXT)
 def test_beyond_separates_what_is_below_a_prefix_from_what_follows(prefix: str, rest: str, other: str) -> None:
-    border = beyond(prefix)
+    border = prefix_end(prefix)
     if border is None:
         assert prefix.strip(LAST) == ""
         return
@@ -43,12 +50,12 @@ def test_beyond_separates_what_is_below_a_prefix_from_what_follows(prefix: str, 
 
 @given(key=TEXT, other=TEXT)
 def test_after_is_the_next_key(key: str, other: str) -> None:
-    assert (other > key) == (other >= after(key))
+    assert (other > key) == (other >= key_successor(key))
 
 
 @given(key=TEXT, marker=st.text(max_size=4))
 def test_a_marker_with_nul_sorts_the_same(key: str, marker: str) -> None:
-    assert (key > marker) == (key > before_nul(marker)) or marker.partition("\0")[0] == key
+    assert (key > marker) == (key > truncate_at_nul(marker)) or marker.partition("\0")[0] == key
 
 
 @pytest.mark.parametrize(
@@ -66,9 +73,9 @@ def test_a_marker_with_nul_sorts_the_same(key: str, marker: str) -> None:
     ],
 )
 def test_start_of(prefix: str, delimiter: str, marker: str, expected: str) -> None:
-    assert start_of(prefix, delimiter, marker) == expected
+    assert page_start(prefix, delimiter, marker) == expected
 
 
 def test_beyond_a_delimiter_of_last_code_points_is_longer_than_any_key() -> None:
-    assert beyond_suffix("/") == "0"
-    assert len(beyond_suffix(LAST).encode()) > 1024
+    assert delimiter_end("/") == "0"
+    assert len(delimiter_end(LAST).encode()) > 1024

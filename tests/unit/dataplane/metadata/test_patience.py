@@ -6,7 +6,7 @@ from typing import cast
 
 from psycopg_pool import ConnectionPool
 
-from dataplane.metadata.database.timeout_connection import HOPELESS_AFTER, HOPELESS_WAIT_SECONDS, Patience
+from dataplane.metadata.database.timeout_connection import OUTAGE_THRESHOLD, OUTAGE_WAIT_SECONDS, PoolWaitPolicy
 
 
 class Pool:
@@ -18,14 +18,14 @@ class Pool:
 
 
 def test_patience_ends_and_begins_anew() -> None:
-    patience, pool = Patience(), Pool()
+    patience, pool = PoolWaitPolicy(), Pool()
     for _ in range(2):
-        patience.regain()
+        patience.restore_timeout()
         assert pool.timeout == 10
-        for _ in range(HOPELESS_AFTER - 1):
-            patience.lose(cast("ConnectionPool", pool))
+        for _ in range(OUTAGE_THRESHOLD - 1):
+            patience.on_reconnect_failed(cast("ConnectionPool", pool))
             assert pool.timeout == 10, "it may only restart"
         for _ in range(2):
-            patience.lose(cast("ConnectionPool", pool))
-            assert pool.timeout == HOPELESS_WAIT_SECONDS
-    assert pool.checks == 2 * (HOPELESS_AFTER + 1)
+            patience.on_reconnect_failed(cast("ConnectionPool", pool))
+            assert pool.timeout == OUTAGE_WAIT_SECONDS
+    assert pool.checks == 2 * (OUTAGE_THRESHOLD + 1)

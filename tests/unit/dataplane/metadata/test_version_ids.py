@@ -8,7 +8,7 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from dataplane.metadata.versions.version_ids import ID_LENGTH, created_of, new_id
+from dataplane.metadata.versions.version_ids import ID_LENGTH, id_timestamp, new_id
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 MOMENTS = st.integers(0, 2**55 - 1).map(lambda microseconds: EPOCH + timedelta(microseconds=microseconds))
@@ -23,7 +23,7 @@ def test_order_is_the_order_of_time(first: datetime, second: datetime) -> None:
 @given(MOMENTS)
 def test_an_id_tells_its_time(moment: datetime) -> None:
     identifier = new_id(moment)
-    assert created_of(identifier) == moment
+    assert id_timestamp(identifier) == moment
     assert len(identifier) == ID_LENGTH
     assert set(identifier) <= set("0123456789abcdefghijklmnopqrstuv")
 
@@ -35,4 +35,4 @@ def test_ids_of_one_moment_differ() -> None:
 
 @pytest.mark.parametrize("text", ["", "null", "x" * 32, "A" * 32, "0" * 31, "é" * 32])
 def test_what_is_no_id(text: str) -> None:
-    assert created_of(text) is None
+    assert id_timestamp(text) is None

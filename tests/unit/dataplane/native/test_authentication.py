@@ -14,7 +14,7 @@ from dataplane.access.tokens import issue_token
 from dataplane.contracts.identity import Session
 from dataplane.contracts.values import Credential, Grant
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
-from dataplane.native.authentication import Callers
+from dataplane.native.authentication import CallAuthenticator
 from tests.support.doubles.memory_directory import MemoryDirectory
 
 SECRET = "a secret of more than thirty-two bytes"
@@ -46,11 +46,11 @@ def directory() -> MemoryDirectory:
 
 
 @pytest.fixture
-def callers(directory: MemoryDirectory) -> Callers:
-    return Callers(directory, SECRET, StoppedClock())
+def callers(directory: MemoryDirectory) -> CallAuthenticator:
+    return CallAuthenticator(directory, SECRET, StoppedClock())
 
 
-async def test_a_credential(callers: Callers) -> None:
+async def test_a_credential(callers: CallAuthenticator) -> None:
     call = Call(("authorization", "Bearer AKID:s3/cr+t"))
     assert (await callers.require_relations(call, [("relation:read", "folder")])).grants == (READ, WRITE)
     with pytest.raises(AccessDenied, match="relation:read on 'document'"):
@@ -58,7 +58,7 @@ async def test_a_credential(callers: Callers) -> None:
 
 
 async def test_a_token_has_the_grants_that_it_was_made_for_and_that_the_app_still_has(
-    callers: Callers, directory: MemoryDirectory
+    callers: CallAuthenticator, directory: MemoryDirectory
 ) -> None:
     token = issue_token(SECRET, directory.credentials["AKID"].principal, (READ,), now=NOW, token_id="id")
     call = Call(("authorization", f"bearer {token}"))
@@ -81,7 +81,7 @@ def add_session(directory: MemoryDirectory, expires_at: datetime, policy: str = 
     return Call(("authorization", "Bearer TEMP:temporary"), ("x-amz-security-token", "token"))
 
 
-async def test_a_temporary_credential_until_it_expires(callers: Callers, directory: MemoryDirectory) -> None:
+async def test_a_temporary_credential_until_it_expires(callers: CallAuthenticator, directory: MemoryDirectory) -> None:
     call = add_session(directory, NOW + timedelta(seconds=1))
     await callers.require_relations(call, [("relation:read", "folder")])
     with pytest.raises(InvalidCredential):  # it is none without its token
@@ -90,7 +90,9 @@ async def test_a_temporary_credential_until_it_expires(callers: Callers, directo
         await callers.principal(add_session(directory, NOW))
 
 
-async def test_a_session_policy_limits_relationships_too(callers: Callers, directory: MemoryDirectory) -> None:
+async def test_a_session_policy_limits_relationships_too(
+    callers: CallAuthenticator, directory: MemoryDirectory
+) -> None:
     statement = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}
     policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
     call = add_session(directory, NOW + timedelta(hours=1), policy)
@@ -98,7 +100,7 @@ async def test_a_session_policy_limits_relationships_too(callers: Callers, direc
         await callers.require_relations(call, [("relation:read", "folder")])
 
 
-async def test_a_call_says_where_it_comes_from(callers: Callers) -> None:
+async def test_a_call_says_where_it_comes_from(callers: CallAuthenticator) -> None:
     said = (
         ("anvil-client-address", "203.0.113.9"),
         ("anvil-client-agent", "grpc-go"),
@@ -110,13 +112,13 @@ async def test_a_call_says_where_it_comes_from(callers: Callers) -> None:
 
 
 @pytest.mark.parametrize("bearer", ["AKID:wrong", "NOBODY:s3/cr+t", "AKID:", ":", "AKID:" + "x" * 300])
-async def test_a_wrong_credential(callers: Callers, bearer: str) -> None:
+async def test_a_wrong_credential(callers: CallAuthenticator, bearer: str) -> None:
     with pytest.raises(InvalidCredential):
         await callers.principal(Call(("authorization", f"Bearer {bearer}")))
 
 
 @pytest.mark.parametrize("metadata", [(), (("authorization", "Basic AKID"),), (("authorization", "Bearer a.b.c"),)])
-async def test_no_token(callers: Callers, metadata: tuple[tuple[str, str], ...]) -> None:
+async def test_no_token(callers: CallAuthenticator, metadata: tuple[tuple[str, str], ...]) -> None:
     with pytest.raises(InvalidToken):
         await callers.principal(Call(*metadata))
 
@@ -143,7 +145,11 @@ def with_policies(directory: MemoryDirectory, own: dict[str, str], boundary: dic
     ],
 )
 async def test_iam_policies_limit_the_grants_for_relationships(
-    callers: Callers, directory: MemoryDirectory, own: dict[str, str], boundary: dict[str, str] | None, reason: str
+    callers: CallAuthenticator,
+    directory: MemoryDirectory,
+    own: dict[str, str],
+    boundary: dict[str, str] | None,
+    reason: str,
 ) -> None:
     call = with_policies(directory, own, boundary)
     token = issue_token(SECRET, directory.credentials["AKID"].principal, (READ,), now=NOW, token_id="id")
@@ -152,7 +158,9 @@ async def test_iam_policies_limit_the_grants_for_relationships(
             await callers.require_relations(each, [("relation:read", "folder")])
 
 
-async def test_a_policy_allows_a_token_nothing_beyond_its_scopes(callers: Callers, directory: MemoryDirectory) -> None:
+async def test_a_policy_allows_a_token_nothing_beyond_its_scopes(
+    callers: CallAuthenticator, directory: MemoryDirectory
+) -> None:
     await callers.require_relations(
         with_policies(directory, {"Effect": "Allow", "Action": "*"}), [("relation:read", "*")]
     )

@@ -14,7 +14,7 @@ import pytest
 from dataplane.contracts.values import CompletedPart, Grant, ObjectAttributes, ObjectVersion, Versioning
 from dataplane.native.v1 import auth_pb2, links_pb2
 from dataplane.native.v1 import objects_pb2 as messages
-from dataplane.objects.bytes_body import WholeBody
+from dataplane.objects.bytes_body import BytesBody
 from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import Client, NativeApi, native_api, refused
 
@@ -99,7 +99,7 @@ async def test_a_range_looks_up_only_its_parts(  # noqa: PLR0917
     upload = (await api.objects.create_upload(bucket, "parts", ObjectAttributes(owner="acme"), None, None)).upload_id
     named = []
     for number, data in enumerate((b"aaaa", b"bbbb", b"cccc"), 1):
-        part = await api.objects.upload_part(bucket, "parts", upload, number, WholeBody(data))
+        part = await api.objects.upload_part(bucket, "parts", upload, number, BytesBody(data))
         named.append(CompletedPart(number, part.etag))
     await api.objects.complete_upload(bucket, "parts", upload, named)
     await client.CreateLink(links_pb2.CreateLinkRequest(bucket="photos", key="link", target_key="parts"))

@@ -9,12 +9,12 @@ import pytest
 
 from dataplane.contracts.pages import ListedObject, ObjectPage
 from dataplane.errors import InvalidKey
-from dataplane.native.stream_records import Place, Records, record_key
+from dataplane.native.stream_records import RecordLister, RecordPosition, record_key
 
-PLACES = [Place(number, number) for number in range(700)]
+PLACES = [RecordPosition(number, number) for number in range(700)]
 
 
-async def last_place(old: list[Place], new: list[Place], change_after: int) -> Place | None:
+async def last_place(old: list[RecordPosition], new: list[RecordPosition], change_after: int) -> RecordPosition | None:
     """Search a stream whose records change from `old` to `new` after `change_after` listings."""
     listings = 0
 
@@ -26,7 +26,7 @@ async def last_place(old: list[Place], new: list[Place], change_after: int) -> P
         listed = [ListedObject(key, 1, "", datetime.now(UTC)) for key in keys if key > after]
         return ObjectPage(tuple(listed[:limit]), (), None)
 
-    found = await Records(Mock(list_objects=list_objects)).last(Mock(id=1), "log")
+    found = await RecordLister(Mock(list_objects=list_objects)).last(Mock(id=1), "log")
     return found.place if found else None
 
 
@@ -38,4 +38,4 @@ async def test_the_stream_changes_during_the_search(count: int, change_after: in
 
 async def test_a_page_of_records_with_the_same_offset_is_rejected() -> None:
     with pytest.raises(InvalidKey, match="same offset"):
-        await last_place([], [Place(0, number) for number in range(100)], 0)
+        await last_place([], [RecordPosition(0, number) for number in range(100)], 0)

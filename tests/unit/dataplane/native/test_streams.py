@@ -62,7 +62,7 @@ async def test_records_follow_each_other(api: NativeApi) -> None:
 
 async def test_writers_do_not_mix(api: NativeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     """More records than are looked at together."""
-    monkeypatch.setattr(stream_records, "_LISTED", 7)
+    monkeypatch.setattr(stream_records, "_PAGE_SIZE", 7)
     client = api.client()
     sent = [b"%d" % number * (number + 1) for number in range(40)]
     appended = await asyncio.gather(*(client.AppendRecord(record(data)) for data in sent))

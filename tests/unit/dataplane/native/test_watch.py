@@ -16,9 +16,9 @@ from dataplane.contracts.pages import ListedObject, ObjectPage
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied
 from dataplane.metadata.tasks.kinds import JournalKind
-from dataplane.native.authentication import Callers
-from dataplane.native.authorizer import Wanted as WantedCall
-from dataplane.native.authorizer import Watchable
+from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.authorizer import AccessRequest as WantedCall
+from dataplane.native.authorizer import WatchScope
 from dataplane.native.servicers.watch import WatchServicer
 from dataplane.native.services import NativeService
 from dataplane.native.v1 import watch_pb2_grpc
@@ -26,7 +26,7 @@ from dataplane.native.v1.watch_pb2 import WatchRequest, WatchResponse
 from dataplane.runtime.clock import SYSTEM_CLOCK
 from dataplane.watch import feed
 from dataplane.watch import watches as watches_module
-from dataplane.watch.watches import Watches
+from dataplane.watch.watches import WatchManager
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_journal import BUCKETS, START, MemoryJournal
 from tests.support.grpc_servers import ServeGrpc
@@ -42,11 +42,11 @@ class Rules:
     def __init__(self) -> None:
         self.prefix: str | None = ""
 
-    async def watch(self, wanted: WantedCall) -> Watchable:
+    async def watch(self, wanted: WantedCall) -> WatchScope:
         if self.prefix is None or not wanted.query["prefix"].startswith(self.prefix):
             raise AccessDenied
         assert (wanted.operation, wanted.bucket) == ("ListenNotification", BUCKET.name)
-        return Watchable(BUCKET, TwoObjects())
+        return WatchScope(BUCKET, TwoObjects())
 
 
 class TwoObjects:
@@ -63,7 +63,7 @@ class Node:
 
     def __init__(self, journal: MemoryJournal, limit: int) -> None:
         self.rules = Rules()
-        self.watches = Watches(journal, "secret", limit=limit)
+        self.watches = WatchManager(journal, "secret", limit=limit)
         self.stub: Any = None
 
     def watch(self, **wanted: Any) -> Any:
@@ -86,7 +86,7 @@ def start(
     @asynccontextmanager
     async def started(limit: int = 10) -> AsyncIterator[Node]:
         node = Node(journal, limit)
-        callers = Callers(directory, "a secret of more than thirty-two bytes", SYSTEM_CLOCK)
+        callers = CallAuthenticator(directory, "a secret of more than thirty-two bytes", SYSTEM_CLOCK)
         servicer = WatchServicer(callers, node.rules, node.watches)  # type: ignore[arg-type]
         add_to = partial(watch_pb2_grpc.add_WatchServiceServicer_to_server, servicer)
         async with serve_grpc(tmp_path, [NativeService("anvil.v1.WatchService", add_to)]) as channel:
@@ -164,7 +164,7 @@ async def test_a_cancelled_call_frees_its_watch(start: Callable[..., Any]) -> No
 async def test_permissions_are_asked_for_again(
     start: Callable[..., Any], journal: MemoryJournal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watches_module, "PERMISSION_SECONDS", 0)
+    monkeypatch.setattr(watches_module, "REAUTHORIZE_SECONDS", 0)
     async with start() as node:
         node.rules.prefix = "a/"
         assert (await refused(node.watch())).code() is grpc.StatusCode.PERMISSION_DENIED
@@ -178,7 +178,7 @@ async def test_permissions_are_asked_for_again(
 async def test_the_first_listing_ends_when_the_permission_does(
     start: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watches_module, "PERMISSION_SECONDS", 0)
+    monkeypatch.setattr(watches_module, "REAUTHORIZE_SECONDS", 0)
     async with start() as node:
         list_objects = TwoObjects.list_objects
 
@@ -196,7 +196,7 @@ async def test_the_first_listing_ends_when_the_permission_does(
 
 def test_a_quiet_watch_notices_a_withdrawn_permission_within_a_minute() -> None:
     """It wakes every `QUIET_SECONDS`, and a change of permissions takes a second to reach it."""
-    assert watches_module.PERMISSION_SECONDS + watches_module.QUIET_SECONDS + 1 < 60
+    assert watches_module.REAUTHORIZE_SECONDS + watches_module.HEARTBEAT_SECONDS + 1 < 60
 
 
 async def test_nobody_watches_without_a_credential(start: Callable[..., Any]) -> None:

@@ -9,7 +9,7 @@ import pytest
 from aiohttp.abc import AbstractResolver, ResolveResult
 
 from dataplane.net import resolver as net_resolver
-from dataplane.net.resolver import LastingResolver
+from dataplane.net.resolver import CachingResolver
 
 
 class NameServer(AbstractResolver):
@@ -37,17 +37,17 @@ class NameServer(AbstractResolver):
 
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(net_resolver, "USUAL_SECONDS", 0.01)
-    monkeypatch.setattr(net_resolver, "MOST_SECONDS", 0.05)
+    monkeypatch.setattr(net_resolver, "FALLBACK_SECONDS", 0.01)
+    monkeypatch.setattr(net_resolver, "MAX_SECONDS", 0.05)
 
 
-async def address_of(resolver: LastingResolver) -> str:
+async def address_of(resolver: CachingResolver) -> str:
     return (await resolver.resolve("anvil2", 7443))[0]["host"]
 
 
 async def test_what_was_found_lasts_while_no_name_server_answers() -> None:
     server = NameServer()
-    resolver = LastingResolver(server)
+    resolver = CachingResolver(server)
     assert await address_of(resolver) == "10.0.0.1"
     server.lives.clear()
     server.address = "10.0.0.2"
@@ -62,19 +62,19 @@ async def test_what_was_found_lasts_while_no_name_server_answers() -> None:
 
 async def test_a_name_that_was_never_found_is_an_error_in_bounded_time() -> None:
     server = NameServer()
-    resolver = LastingResolver(server)
+    resolver = CachingResolver(server)
     server.lives.clear()
     with pytest.raises(OSError, match="no DNS server answers for anvil2"):
         await address_of(resolver)
     server.lives.set()
     server.error = UnicodeError("label too long")
     with pytest.raises(OSError, match="is not a host name"):
-        await LastingResolver(server).resolve("a" * 64)
+        await CachingResolver(server).resolve("a" * 64)
     await resolver.close()
 
 
 async def test_the_machine_knows_itself() -> None:
-    resolver = LastingResolver()
+    resolver = CachingResolver()
     [found, *_] = await resolver.resolve("localhost", 7443)
     assert (found["host"], found["port"], found["family"]) == ("127.0.0.1", 7443, socket.AF_INET)
     await resolver.close()

@@ -10,8 +10,8 @@ import pytest
 
 from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
-from dataplane.notifications.messages import EVENT_OF, event_record, signature
-from dataplane.notifications.subscriptions import SUPPORTED_EVENTS, Destination
+from dataplane.notifications.messages import EVENT_NAMES, event_record, signature
+from dataplane.notifications.subscriptions import SUPPORTED_EVENTS, NotificationDestination
 
 MOMENT = datetime(2026, 1, 2, 3, 4, 5, 6789, tzinfo=UTC)
 BUCKET = BucketRecord(7, "photos", 3, "acme", "eu-west-1", MOMENT)
@@ -41,7 +41,7 @@ def test_a_record_is_as_s3_writes_it() -> None:
 
 
 def test_all_events_have_one_version() -> None:
-    assert {event_record(event(kind), BUCKET, "")["eventVersion"] for kind in EVENT_OF} == {"2.5"}
+    assert {event_record(event(kind), BUCKET, "")["eventVersion"] for kind in EVENT_NAMES} == {"2.5"}
 
 
 @pytest.mark.parametrize("kind", [JournalKind.DELETE, JournalKind.EXPIRED])
@@ -50,19 +50,19 @@ def test_what_is_gone_has_no_size(kind: JournalKind) -> None:
 
 
 def test_every_event_of_the_journal_can_be_asked_for() -> None:
-    assert set(EVENT_OF.values()) <= SUPPORTED_EVENTS
-    assert set(JournalKind) - set(EVENT_OF) == {JournalKind.LOCK}
+    assert set(EVENT_NAMES.values()) <= SUPPORTED_EVENTS
+    assert set(JournalKind) - set(EVENT_NAMES) == {JournalKind.LOCK}
 
 
 def test_only_the_bucket_tenants_own_webhook_is_meant() -> None:
-    assert Destination("arn:aws:lambda:eu-west-1:acme:function:hook").among({"hook": 5}, BUCKET) == 5
-    assert Destination("arn:aws:sns:eu-west-1:other:hook").among({"hook": 5}, BUCKET) is None
+    assert NotificationDestination("arn:aws:lambda:eu-west-1:acme:function:hook").among({"hook": 5}, BUCKET) == 5
+    assert NotificationDestination("arn:aws:sns:eu-west-1:other:hook").among({"hook": 5}, BUCKET) is None
 
 
 def test_a_webhook_as_minio_names_it() -> None:
-    assert Destination("arn:minio:sqs::hook:webhook").among({"hook": 5, "webhook": 6}, BUCKET) == 5
-    assert Destination("arn:minio:sqs:us-east-1:hook:webhook").among({"hook": 5}, BUCKET) == 5
-    assert Destination("arn:minio:sqs::acme:webhook").among({"hook": 5}, BUCKET) is None
+    assert NotificationDestination("arn:minio:sqs::hook:webhook").among({"hook": 5, "webhook": 6}, BUCKET) == 5
+    assert NotificationDestination("arn:minio:sqs:us-east-1:hook:webhook").among({"hook": 5}, BUCKET) == 5
+    assert NotificationDestination("arn:minio:sqs::acme:webhook").among({"hook": 5}, BUCKET) is None
 
 
 def test_the_signature_is_of_time_and_body() -> None:

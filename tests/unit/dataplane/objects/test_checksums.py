@@ -13,8 +13,8 @@ from uuid import uuid4
 import pytest
 
 from dataplane.checksums import new_digest
-from dataplane.contracts.values import BlobRecord, Checksum, ChecksumAlgorithm, ChecksumType, PartRecord, Profile
-from dataplane.objects.checksums import can_be, default_type, of_parts, result_of
+from dataplane.contracts.values import BlobRecord, Checksum, ChecksumAlgorithm, ChecksumType, ErasureProfile, PartRecord
+from dataplane.objects.checksums import default_type, finish_checksum, multipart_checksum, supports_type
 from dataplane.objects.digests import PARALLEL_PIECE_BYTES, DigestFeed
 
 KNOWN = {
@@ -36,11 +36,11 @@ CRCS = [ChecksumAlgorithm.CRC32, ChecksumAlgorithm.CRC32C, ChecksumAlgorithm.CRC
 def checksum_of(algorithm: ChecksumAlgorithm, data: bytes) -> Checksum:
     running = new_digest(algorithm)
     running.update(data)
-    return result_of(algorithm, running)
+    return finish_checksum(algorithm, running)
 
 
 def part(number: int, data: bytes, algorithm: ChecksumAlgorithm | None) -> PartRecord:
-    blob = BlobRecord(uuid4(), len(data), Profile(1, 0), 1 << 20, (1,), None)
+    blob = BlobRecord(uuid4(), len(data), ErasureProfile(1, 0), 1 << 20, (1,), None)
     return PartRecord(number, len(data), "", blob, checksum_of(algorithm, data) if algorithm else None)
 
 
@@ -54,29 +54,31 @@ def test_pieces_give_what_the_whole_gives(algorithm: ChecksumAlgorithm) -> None:
     running = new_digest(algorithm)
     for piece in (b"", b"123", b"4", b"56789"):
         running.update(piece)
-    assert result_of(algorithm, running) == checksum_of(algorithm, b"123456789")
+    assert finish_checksum(algorithm, running) == checksum_of(algorithm, b"123456789")
 
 
 @pytest.mark.parametrize("algorithm", CRCS)
 def test_combined_crcs_are_those_of_the_whole(algorithm: ChecksumAlgorithm) -> None:
     datas = [random.Random(n).randbytes(n) for n in (100_000, 1, 0, 65_537)]
     parts = [part(number, data, algorithm) for number, data in enumerate(datas, 1)]
-    assert of_parts(algorithm, ChecksumType.FULL_OBJECT, parts) == checksum_of(algorithm, b"".join(datas))
+    assert multipart_checksum(algorithm, ChecksumType.FULL_OBJECT, parts) == checksum_of(algorithm, b"".join(datas))
 
 
 def test_a_part_without_the_checksum_leaves_the_object_without() -> None:
     algorithm = ChecksumAlgorithm.CRC32
-    assert of_parts(algorithm, ChecksumType.COMPOSITE, [part(1, b"a", algorithm), part(2, b"b", None)]) is None
-    assert of_parts(algorithm, ChecksumType.COMPOSITE, [part(1, b"a", ChecksumAlgorithm.SHA1)]) is None
+    assert (
+        multipart_checksum(algorithm, ChecksumType.COMPOSITE, [part(1, b"a", algorithm), part(2, b"b", None)]) is None
+    )
+    assert multipart_checksum(algorithm, ChecksumType.COMPOSITE, [part(1, b"a", ChecksumAlgorithm.SHA1)]) is None
 
 
 def test_which_types_are_possible() -> None:
-    possible = {(a, k) for a in ChecksumAlgorithm for k in ChecksumType if can_be(a, k)}
+    possible = {(a, k) for a in ChecksumAlgorithm for k in ChecksumType if supports_type(a, k)}
     full = {algorithm for algorithm, kind in possible if kind is ChecksumType.FULL_OBJECT}
     composite = {algorithm for algorithm, kind in possible if kind is ChecksumType.COMPOSITE}
     assert full == set(CRCS)
     assert composite == set(ChecksumAlgorithm) - {ChecksumAlgorithm.CRC64NVME}
-    assert all(can_be(algorithm, default_type(algorithm)) for algorithm in ChecksumAlgorithm)
+    assert all(supports_type(algorithm, default_type(algorithm)) for algorithm in ChecksumAlgorithm)
 
 
 class Recorder:

@@ -393,13 +393,13 @@ async def test_shards_that_are_read_for_long_are_asked_for(tmp_path: Path, metad
         assert version.blob is not None
         reading = engine.objects.read(version, 0, version.size)
         await anext(reading)
-        await engine.objects.keep_what_is_read()
+        await engine.objects.protect_active_reads()
         assert metadata.postponed == [], "it has only begun"
-        await engine.objects.keep_what_is_read()
-        await engine.objects.keep_what_is_read()
+        await engine.objects.protect_active_reads()
+        await engine.objects.protect_active_reads()
         assert metadata.postponed == [{version.blob.id}] * 2
         await reading.aclose()
-        await engine.objects.keep_what_is_read()
+        await engine.objects.protect_active_reads()
         assert len(metadata.postponed) == 2
 
 

@@ -8,10 +8,10 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, Profile, StoreRecord
-from dataplane.placement.balance import better_places
+from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreRecord
+from dataplane.placement.balance import rebalance_targets
 from dataplane.placement.domains import domain_count, fullest_cell, spread
-from dataplane.placement.rendezvous import ranked
+from dataplane.placement.rendezvous import rank_stores
 
 BLOBS = [random.Random(seed).randbytes(16) for seed in range(2000)]
 
@@ -23,12 +23,12 @@ def store(number: int, *, node: str = "", weight: float = 1.0, read_only: bool =
 
 
 def first_choices(stores: list[StoreRecord]) -> dict[bytes, int]:
-    return {blob: ranked(blob, stores)[0].number for blob in BLOBS}
+    return {blob: rank_stores(blob, stores)[0].number for blob in BLOBS}
 
 
 def test_the_ranking_is_a_function_of_blob_and_stores() -> None:
     stores = [store(i) for i in range(6)]
-    assert ranked(BLOBS[0], stores) == ranked(BLOBS[0], list(reversed(stores)))
+    assert rank_stores(BLOBS[0], stores) == rank_stores(BLOBS[0], list(reversed(stores)))
 
 
 def test_equal_stores_get_equal_shares() -> None:
@@ -55,7 +55,7 @@ def test_a_new_store_takes_only_what_it_wins() -> None:
 
 def test_read_only_and_weightless_stores_take_nothing() -> None:
     stores = [store(0), store(1, read_only=True), store(2, weight=0.0)]
-    assert [chosen.number for chosen in ranked(BLOBS[0], stores)] == [0]
+    assert [chosen.number for chosen in rank_stores(BLOBS[0], stores)] == [0]
 
 
 def test_domains_are_nodes_or_else_stores() -> None:
@@ -67,15 +67,15 @@ def test_domains_are_nodes_or_else_stores() -> None:
 def test_shards_are_spread_over_nodes_first() -> None:
     stores = [store(i, node=f"n{i % 3}") for i in range(9)]
     for blob in BLOBS[:200]:
-        chosen = spread(ranked(blob, stores), 3)
+        chosen = spread(rank_stores(blob, stores), 3)
         assert len({one.node_id for one in chosen}) == 3
-        more = spread(ranked(blob, stores), 5)
+        more = spread(rank_stores(blob, stores), 5)
         assert max(Counter(one.node_id for one in more).values()) == 2
 
 
 def test_replacements_avoid_what_was_taken() -> None:
     stores = [store(i, node=f"n{i // 2}") for i in range(6)]
-    ranking = ranked(BLOBS[0], stores)
+    ranking = rank_stores(BLOBS[0], stores)
     taken = spread(ranking, 4)
     more = spread(ranking, 3, taken)
     assert len(more) == 2
@@ -84,21 +84,21 @@ def test_replacements_avoid_what_was_taken() -> None:
 
 def test_spread_keeps_the_ranking_where_it_can() -> None:
     stores = [store(i) for i in range(6)]
-    ranking = ranked(BLOBS[0], stores)
+    ranking = rank_stores(BLOBS[0], stores)
     assert spread(ranking, 4) == ranking[:4]
 
 
 def placed(blob: bytes, stores: list[StoreRecord], shards: int = 6) -> BlobRecord:
-    numbers = tuple(chosen.number for chosen in spread(ranked(blob, stores), shards))
-    return BlobRecord(UUID(bytes=blob), 1, Profile(shards - 2, 2), 1 << 20, numbers, None)
+    numbers = tuple(chosen.number for chosen in spread(rank_stores(blob, stores), shards))
+    return BlobRecord(UUID(bytes=blob), 1, ErasureProfile(shards - 2, 2), 1 << 20, numbers, None)
 
 
 def test_a_blob_is_where_it_was_written_until_a_store_comes() -> None:
     six = [store(i) for i in range(6)]
     seven = [*six, store(6)]
     blobs = [placed(blob, six) for blob in BLOBS]
-    assert not any(better_places(blob, six) for blob in blobs)
-    moves = [move for blob in blobs for move in better_places(blob, seven).items()]
+    assert not any(rebalance_targets(blob, six) for blob in blobs)
+    moves = [move for blob in blobs for move in rebalance_targets(blob, seven).items()]
     assert {number for _, number in moves} == {6}
     assert 0.13 < len(moves) / (6 * len(blobs)) < 0.155, "a seventh of all shards"
 
@@ -107,7 +107,7 @@ def test_shards_are_spread_over_nodes_that_come_later() -> None:
     one_node = [store(i, node="a") for i in range(6)]
     grown = [*one_node, *(store(6 + i, node="b") for i in range(6))]
     for blob in (placed(blob, one_node) for blob in BLOBS[:200]):
-        moves = better_places(blob, grown)
+        moves = rebalance_targets(blob, grown)
         after = [moves.get(index, number) for index, number in enumerate(blob.stores)]
         assert len(set(after)) == 6
         assert sum(number >= 6 for number in after) == 3
@@ -116,7 +116,7 @@ def test_shards_are_spread_over_nodes_that_come_later() -> None:
 def test_a_blob_on_a_store_that_takes_no_shards_is_left_to_repair() -> None:
     seven = [store(i) for i in range(7)]
     blob = placed(BLOBS[0], seven)
-    assert better_places(blob, [each for each in seven if each.number != blob.stores[0]]) == {}
+    assert rebalance_targets(blob, [each for each in seven if each.number != blob.stores[0]]) == {}
 
 
 def in_cells(*sizes: int, stores_each: int = 1) -> list[StoreRecord]:
@@ -145,7 +145,7 @@ def test_the_fullest_cell_is_as_empty_as_can_be(sizes: tuple[int, ...], shards: 
     assert fullest_cell(stores, shards) == most
     if most and shards <= sum(sizes):
         for blob in BLOBS[:50]:
-            chosen = spread(ranked(blob, stores), shards)
+            chosen = spread(rank_stores(blob, stores), shards)
             assert max(Counter(one.cell for one in chosen).values()) == most
             assert len({one.node_id for one in chosen}) == shards
 
@@ -153,7 +153,7 @@ def test_the_fullest_cell_is_as_empty_as_can_be(sizes: tuple[int, ...], shards: 
 def test_shards_are_spread_over_cells_before_nodes_and_over_nodes_before_stores() -> None:
     stores = in_cells(3, 3, 3, stores_each=2)
     for blob in BLOBS[:200]:
-        ranking = ranked(blob, stores)
+        ranking = rank_stores(blob, stores)
         assert len({one.cell for one in spread(ranking, 3)}) == 3
         assert len({one.node_id for one in spread(ranking, 9)}) == 9
         replacement = spread(ranking, 1, spread(ranking, 2))

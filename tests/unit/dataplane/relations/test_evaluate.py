@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from dataplane.errors import InvalidArgument, OverLimit
-from dataplane.relations.caveats import check_caveat, is_met
-from dataplane.relations.evaluate import MAX_DEPTH, Answer, Check, Facts
-from dataplane.relations.relationship import Relationship, Subject, Thing, parse_relationship
+from dataplane.relations.caveats import check_caveat, evaluate_caveat
+from dataplane.relations.evaluate import MAX_DEPTH, PermissionChecker, PermissionResult, RelationshipSet
+from dataplane.relations.relationship import ObjectRef, Relationship, Subject, parse_relationship
 from dataplane.relations.schema import Caveat, Schema
 from dataplane.relations.schema_parser import parse_schema
 from dataplane.relations.schema_validation import check_schema
@@ -50,14 +50,16 @@ FACTS = """
     """
 
 
-def holds(question: str, context: dict[str, Any] | None = None, facts: str = FACTS, schema: Schema = SCHEMA) -> Answer:
+def holds(
+    question: str, context: dict[str, Any] | None = None, facts: str = FACTS, schema: Schema = SCHEMA
+) -> PermissionResult:
     asked = parse_relationship(question)
 
-    def conditions(relationship: Relationship) -> Answer:
-        return is_met(schema.caveats[relationship.caveat], relationship.context, context or {})
+    def conditions(relationship: Relationship) -> PermissionResult:
+        return evaluate_caveat(schema.caveats[relationship.caveat], relationship.context, context or {})
 
-    known = Facts(map(parse_relationship, facts.split()), complete=True)
-    return Check(schema, known, asked.subject, conditions).holds(asked.resource, asked.relation)
+    known = RelationshipSet(map(parse_relationship, facts.split()), complete=True)
+    return PermissionChecker(schema, known, asked.subject, conditions).holds(asked.resource, asked.relation)
 
 
 @pytest.mark.parametrize(
@@ -102,10 +104,10 @@ def test_groups_within_each_other_have_a_limit() -> None:
 
 
 def test_unknown_objects_are_asked_for() -> None:
-    facts = Facts()
-    check = Check(SCHEMA, facts, Subject("user", "ann"), lambda _: Answer(True))
-    assert check.holds(Thing("folder", "b"), "view").holds is False
-    assert check.wanted == {Thing("folder", "b")}
+    facts = RelationshipSet()
+    check = PermissionChecker(SCHEMA, facts, Subject("user", "ann"), lambda _: PermissionResult(True))
+    assert check.holds(ObjectRef("folder", "b"), "view").holds is False
+    assert check.wanted == {ObjectRef("folder", "b")}
 
 
 @pytest.mark.parametrize(
@@ -131,14 +133,14 @@ def test_unknown_objects_are_asked_for() -> None:
 def test_caveats(parameters: dict[str, str], expression: str, context: dict[str, Any], expected: bool | None) -> None:
     caveat = Caveat("tested", parameters, expression)
     check_caveat(caveat)
-    assert is_met(caveat, {}, context).holds is expected
+    assert evaluate_caveat(caveat, {}, context).holds is expected
 
 
 @pytest.mark.parametrize("type_name", ["string", "duration"])
 def test_a_text_that_is_no_duration_is_refused_at_once(type_name: str) -> None:
     caveat = Caveat("tested", {"wait": type_name}, "duration(wait) > duration('1h')")
     with pytest.raises(InvalidArgument):
-        is_met(caveat, {}, {"wait": "a" * 4000 + "!"})
+        evaluate_caveat(caveat, {}, {"wait": "a" * 4000 + "!"})
 
 
 @pytest.mark.parametrize(
@@ -159,4 +161,4 @@ def test_a_caveat_that_cannot_be_used(parameters: dict[str, str], expression: st
 
 def test_a_caveat_that_is_neither_true_nor_false_allows_nothing() -> None:
     with pytest.raises(InvalidArgument, match="must be true or false"):
-        is_met(Caveat("tested", {"name": "string"}, "name"), {}, {"name": "ann"})
+        evaluate_caveat(Caveat("tested", {"name": "string"}, "name"), {}, {"name": "ann"})

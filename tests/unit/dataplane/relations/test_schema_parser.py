@@ -12,12 +12,12 @@ from dataplane.relations.schema import (
     Exclusion,
     Expression,
     Intersection,
-    Named,
-    Nobody,
+    Nil,
+    RelationRef,
     Union,
 )
 from dataplane.relations.schema_parser import parse_schema
-from dataplane.relations.schema_validation import check_fits, check_schema
+from dataplane.relations.schema_validation import check_relationship, check_schema
 
 DOCUMENTS = """
 use expiration
@@ -48,13 +48,13 @@ def expression(text: str) -> Expression:
 @pytest.mark.parametrize(
     ("text", "meaning"),
     [
-        ("one", Named("one")),
-        ("nil", Nobody()),
-        ("one + two & three", Intersection((Union((Named("one"), Named("two"))), Named("three")))),
-        ("one - two + three", Exclusion(Named("one"), Union((Named("two"), Named("three"))))),
-        ("one & two - three", Exclusion(Intersection((Named("one"), Named("two"))), Named("three"))),
-        ("one - two - three", Exclusion(Exclusion(Named("one"), Named("two")), Named("three"))),
-        ("one - (two - three)", Exclusion(Named("one"), Exclusion(Named("two"), Named("three")))),
+        ("one", RelationRef("one")),
+        ("nil", Nil()),
+        ("one + two & three", Intersection((Union((RelationRef("one"), RelationRef("two"))), RelationRef("three")))),
+        ("one - two + three", Exclusion(RelationRef("one"), Union((RelationRef("two"), RelationRef("three"))))),
+        ("one & two - three", Exclusion(Intersection((RelationRef("one"), RelationRef("two"))), RelationRef("three"))),
+        ("one - two - three", Exclusion(Exclusion(RelationRef("one"), RelationRef("two")), RelationRef("three"))),
+        ("one - (two - three)", Exclusion(RelationRef("one"), Exclusion(RelationRef("two"), RelationRef("three")))),
         ("parent->view", Arrow("parent", "view")),
         ("parent.any(view)", Arrow("parent", "view")),
         ("parent.all(view)", Arrow("parent", "view", every=True)),
@@ -130,11 +130,11 @@ def test_a_relationship_fits_the_schema_or_is_told_why_not(text: str, reason: st
     schema = parse_schema(DOCUMENTS)
     if reason is None:
         relationship = parse_relationship(text)
-        check_fits(schema, relationship)
+        check_relationship(schema, relationship)
         assert parse_relationship(str(relationship)) == relationship
     else:
         with pytest.raises(InvalidArgument) as refused:
-            check_fits(schema, parse_relationship(text))
+            check_relationship(schema, parse_relationship(text))
         assert reason in str(refused.value)
 
 
@@ -142,5 +142,5 @@ def test_a_long_chain_of_exclusions_is_accepted() -> None:
     relations = "relation viewer: user relation banned: user"
     schema = parse_schema(f"definition user {{ {relations} permission view = viewer{' - banned' * 5000} }}")
     check_schema(schema)
-    expected = Exclusion(Named("viewer"), Union((Named("banned"),) * 5000))
+    expected = Exclusion(RelationRef("viewer"), Union((RelationRef("banned"),) * 5000))
     assert schema.definitions["user"].permissions["view"] == expected

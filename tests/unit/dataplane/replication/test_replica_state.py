@@ -9,22 +9,22 @@ import pytest
 
 from dataplane.contracts.values import LockMode, Retention
 from dataplane.replication.replica_state import (
-    Attribute,
-    Attributes,
     Replica,
+    ReplicaAttribute,
+    ReplicaAttributes,
     ReplicaState,
-    Update,
+    ReplicaUpdate,
+    plan_updates,
     read_state,
-    updates,
     write_state,
 )
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
-NONE, HELD, LIFTED = Attributes(), Attributes(legal_hold=True), Attributes(legal_hold=False)
+NONE, HELD, LIFTED = ReplicaAttributes(), ReplicaAttributes(legal_hold=True), ReplicaAttributes(legal_hold=False)
 
 
-def kept(days: float, mode: LockMode = LockMode.GOVERNANCE) -> Attributes:
-    return Attributes(retention=Retention(mode, NOW + timedelta(days=days)))
+def kept(days: float, mode: LockMode = LockMode.GOVERNANCE) -> ReplicaAttributes:
+    return ReplicaAttributes(retention=Retention(mode, NOW + timedelta(days=days)))
 
 
 @pytest.mark.parametrize(
@@ -40,8 +40,10 @@ def kept(days: float, mode: LockMode = LockMode.GOVERNANCE) -> Attributes:
         (NONE, NONE, HELD, False),
     ],
 )
-def test_legal_holds(wanted: Attributes, sent: Attributes, seen: Attributes | None, is_sent: bool) -> None:
-    assert updates(wanted, sent, seen, (), NOW) == [Update(Attribute.LEGAL_HOLD)] * is_sent
+def test_legal_holds(
+    wanted: ReplicaAttributes, sent: ReplicaAttributes, seen: ReplicaAttributes | None, is_sent: bool
+) -> None:
+    assert plan_updates(wanted, sent, seen, (), NOW) == [ReplicaUpdate(ReplicaAttribute.LEGAL_HOLD)] * is_sent
 
 
 @pytest.mark.parametrize(
@@ -57,20 +59,28 @@ def test_legal_holds(wanted: Attributes, sent: Attributes, seen: Attributes | No
     ],
 )
 def test_a_retention_only_gets_stronger(
-    wanted: Attributes, seen: Attributes, expected: Attributes | None, bypass: bool
+    wanted: ReplicaAttributes, seen: ReplicaAttributes, expected: ReplicaAttributes | None, bypass: bool
 ) -> None:
-    found = updates(wanted, seen, seen, (), NOW)
-    assert found == ([] if expected is None else [Update(Attribute.RETENTION, expected.retention, bypass)])
+    found = plan_updates(wanted, seen, seen, (), NOW)
+    assert found == (
+        [] if expected is None else [ReplicaUpdate(ReplicaAttribute.RETENTION, expected.retention, bypass)]
+    )
 
 
 def test_an_unconfirmed_update_is_undone_if_the_original_changed_back() -> None:
-    found = updates(LIFTED, LIFTED, None, {Attribute.ACL, Attribute.TAGS, Attribute.LEGAL_HOLD}, NOW)
-    assert [each.attribute for each in found] == [Attribute.LEGAL_HOLD, Attribute.ACL, Attribute.TAGS]
+    found = plan_updates(
+        LIFTED, LIFTED, None, {ReplicaAttribute.ACL, ReplicaAttribute.TAGS, ReplicaAttribute.LEGAL_HOLD}, NOW
+    )
+    assert [each.attribute for each in found] == [
+        ReplicaAttribute.LEGAL_HOLD,
+        ReplicaAttribute.ACL,
+        ReplicaAttribute.TAGS,
+    ]
 
 
 def test_the_state_comes_back_as_it_was_stored() -> None:
-    sent = Attributes(False, kept(1).retention, "public-read", "digest")
-    full = Replica(("1", "2"), sent, frozenset((Attribute.ACL,)), True, ("A sentence.",))
+    sent = ReplicaAttributes(False, kept(1).retention, "public-read", "digest")
+    full = Replica(("1", "2"), sent, frozenset((ReplicaAttribute.ACL,)), True, ("A sentence.",))
     state = ReplicaState({"far:b": full, "b": Replica(sent=NONE), "c": Replica()}, True, True, True, "A reason.")
     assert read_state(json.loads(json.dumps(write_state(state))), was_completed=False) == state
     assert read_state(None, was_completed=True).untracked

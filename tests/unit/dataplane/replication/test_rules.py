@@ -8,13 +8,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from dataplane.contracts.values import BucketRecord
-from dataplane.lifecycle.rules import Filter
+from dataplane.lifecycle.rules import RuleFilter
 from dataplane.replication.rules import (
-    Replication,
+    ReplicationConfig,
     ReplicationRule,
     adds_existing,
+    carry_over_start_times,
     read_replication,
-    replacing,
     write_replication,
 )
 
@@ -23,12 +23,12 @@ HOUR = timedelta(hours=1)
 
 
 def rule(name: str, bucket: str = "copy", *, enabled: bool = True, **given: object) -> ReplicationRule:
-    which = Filter(str(given.pop("prefix", "")), tuple(given.pop("tags", ())))  # type: ignore[arg-type]
+    which = RuleFilter(str(given.pop("prefix", "")), tuple(given.pop("tags", ())))  # type: ignore[arg-type]
     return ReplicationRule(name, enabled, which, bucket, given.pop("since", NOW), **given)  # type: ignore[arg-type]
 
 
 def chosen(rules: list[ReplicationRule], key: str, *, marker: bool = False, **tags: str) -> list[str]:
-    return [each.id for each in Replication(tuple(rules), "").rules_for(key, NOW, tags, marker=marker)]
+    return [each.id for each in ReplicationConfig(tuple(rules), "").rules_for(key, NOW, tags, marker=marker)]
 
 
 def test_prefix_and_tags_choose() -> None:
@@ -47,21 +47,21 @@ def test_the_highest_priority_counts_for_a_destination() -> None:
 
 
 def test_what_was_written_before_is_left_out() -> None:
-    replication = Replication((rule("a", since=NOW + HOUR),), "")
+    replication = ReplicationConfig((rule("a", since=NOW + HOUR),), "")
     assert not replication.rules_for("a", NOW, {})
     assert replication.rules_for("a", NOW + HOUR, {})
 
 
 def test_a_new_configuration_goes_on_where_the_former_one_was() -> None:
-    former = Replication((rule("a", prefix="a/"), rule("b", "other")), "")
-    fresh = Replication(tuple(rule(name, prefix=name, since=NOW + HOUR) for name in ("a/", "b/")), "")
-    assert [each.since for each in replacing(former, fresh).rules] == [NOW, NOW + HOUR]
-    assert replacing(None, fresh) == fresh
+    former = ReplicationConfig((rule("a", prefix="a/"), rule("b", "other")), "")
+    fresh = ReplicationConfig(tuple(rule(name, prefix=name, since=NOW + HOUR) for name in ("a/", "b/")), "")
+    assert [each.since for each in carry_over_start_times(former, fresh).rules] == [NOW, NOW + HOUR]
+    assert carry_over_start_times(None, fresh) == fresh
 
 
 def test_rules_come_back_as_they_were_stored() -> None:
     rules = (rule("ä", prefix="a", tags=[("k", "v")], priority=3, markers=True, storage_class="GLACIER"), rule("b"))
-    replication = Replication(rules, "<ReplicationConfiguration/>")
+    replication = ReplicationConfig(rules, "<ReplicationConfiguration/>")
     assert read_replication(write_replication(replication)) == replication
 
 
@@ -70,7 +70,7 @@ def test_documents_that_nobody_checked_have_no_rules() -> None:
 
 
 def test_older_nodes_can_read_rules_with_a_mandate_and_ids_and_the_reverse() -> None:
-    replication = Replication((rule("a", destination_id=7),), "", {"actor": "app:acme/copier"})
+    replication = ReplicationConfig((rule("a", destination_id=7),), "", {"actor": "app:acme/copier"})
     stored = json.loads(write_replication(replication))
     assert read_replication(json.dumps(stored)) == replication
     # Older nodes pass the fields of a rule to a constructor, and read only these two fields of the document.
@@ -85,7 +85,7 @@ def test_older_nodes_can_read_rules_with_a_mandate_and_ids_and_the_reverse() -> 
         "storage_class",
     }
     old = json.dumps({name: stored[name] for name in ("rules", "document")})
-    assert read_replication(old) == Replication((rule("a"),), "")
+    assert read_replication(old) == ReplicationConfig((rule("a"),), "")
 
 
 @pytest.mark.parametrize(
@@ -106,8 +106,8 @@ def test_which_bucket_of_the_name_is_the_destination(
 
 
 def test_only_a_new_destination_for_existing_objects_needs_completed_versions_checked() -> None:
-    former = Replication((rule("a", existing=True, destination_id=1),), "")
-    assert not adds_existing(Replication((rule("a", existing=True),), ""), former)
-    assert not adds_existing(former, Replication((*former.rules, rule("b", "other")), ""))
-    assert adds_existing(former, Replication((*former.rules, rule("b", "other", existing=True)), ""))
-    assert adds_existing(former, Replication((rule("a", existing=True, destination_id=2),), ""))
+    former = ReplicationConfig((rule("a", existing=True, destination_id=1),), "")
+    assert not adds_existing(ReplicationConfig((rule("a", existing=True),), ""), former)
+    assert not adds_existing(former, ReplicationConfig((*former.rules, rule("b", "other")), ""))
+    assert adds_existing(former, ReplicationConfig((*former.rules, rule("b", "other", existing=True)), ""))
+    assert adds_existing(former, ReplicationConfig((rule("a", existing=True, destination_id=2),), ""))

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import random
 
-from dataplane.search.fusion import fused
+from dataplane.search.fusion import fuse_rankings
 
 
 def test_what_both_rankings_have_comes_first() -> None:
-    assert fused(["a", "b", "c"], ["c", "d"]) == ["c", "a", "b", "d"]
-    assert fused(["b", "a"], ["a", "b"]) == ["a", "b"]
-    assert fused(["b"], []) == ["b"]
-    assert fused() == []
+    assert fuse_rankings(["a", "b", "c"], ["c", "d"]) == ["c", "a", "b", "d"]
+    assert fuse_rankings(["b", "a"], ["a", "b"]) == ["a", "b"]
+    assert fuse_rankings(["b"], []) == ["b"]
+    assert fuse_rankings() == []
 
 
 def test_random_rankings() -> None:
@@ -20,7 +20,7 @@ def test_random_rankings() -> None:
     for _ in range(200):
         keys = [str(number) for number in range(chance.randint(1, 30))]
         first, second = (chance.sample(keys, len(keys)) for _ in range(2))
-        found = fused(first, second)
+        found = fuse_rankings(first, second)
         assert sorted(found) == sorted(keys)
         places = {key: (first.index(key), second.index(key), found.index(key)) for key in keys}
         for one in places.values():

@@ -48,7 +48,7 @@ def wait_for_users(sync: DirectorySync, path: str, users: int) -> None:
     deadline = threading.Event()
     for _ in range(10_000):
         with sync._changed:
-            if path in sync._turns and sync._turns[path].users == users:
+            if path in sync._states and sync._states[path].users == users:
                 return
         deadline.wait(0.001)
     raise AssertionError("the threads did not come")
@@ -69,7 +69,7 @@ def test_latecomers_share_the_next_sync(monkeypatch: pytest.MonkeyPatch, tmp_pat
         thread.join(10)
     assert gate.count == 2
     assert failures == []
-    assert sync._turns == {}
+    assert sync._states == {}
 
 
 def test_a_failure_reaches_those_it_concerns(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
@@ -101,7 +101,7 @@ def test_a_failure_is_not_made_good_by_the_next_sync(monkeypatch: pytest.MonkeyP
         with pytest.raises(OSError, match="Input/output"):
             changed_before.sync()
     sync.sync(path)
-    assert sync._turns == {}
+    assert sync._states == {}
 
 
 def test_a_directory_made_anew_is_not_taken_for_the_old_one(tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_a_directory_made_anew_is_not_taken_for_the_old_one(tmp_path: Path) -> N
                 new.sync()
         old.sync()
     assert os.listdir(leaf) == ["kept"]
-    assert sync._turns == {}
+    assert sync._states == {}
 
 
 def test_writers_of_a_moment_share_one_open_directory(tmp_path: Path) -> None:
@@ -149,4 +149,4 @@ def test_a_real_directory_is_synced(tmp_path: Path) -> None:
     sync.sync(str(tmp_path))
     with pytest.raises(FileNotFoundError):
         sync.sync(str(tmp_path / "missing"))
-    assert sync._turns == {}
+    assert sync._states == {}

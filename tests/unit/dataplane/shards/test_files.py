@@ -19,7 +19,7 @@ from dataplane.shards import layout
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import NotAStore, prepare_store, read_identity
-from dataplane.transport.base import ShardMissing, ShardUnreadable, StoreFailed, StoreHasNoRoom
+from dataplane.transport.base import ShardMissing, ShardUnreadable, StoreFailed, StoreFull
 
 BLOB = UUID("01890a5d-ac96-774b-bcce-b302099a8057")
 HEADER = b"h" * SHARD_HEADER_BYTES
@@ -115,7 +115,7 @@ def test_space_is_checked_before_writing(tmp_path: Path) -> None:
     identity = prepare_store(tmp_path)
     full = StoreDirectory(1, tmp_path, identity.id, reserve_bytes=1 << 60)
     assert full.space().free_bytes == 0
-    with pytest.raises(StoreHasNoRoom):
+    with pytest.raises(StoreFull):
         full.create(BLOB, 0, files_module.UNCHECKED_BYTES + 1)
     roomy = StoreDirectory(1, tmp_path, identity.id, reserve_bytes=0).space()
     assert 0 < roomy.free_bytes <= roomy.total_bytes
@@ -134,7 +134,7 @@ def test_a_growing_shard_does_not_take_what_is_kept_free(tmp_path: Path, monkeyp
     pending = store.create(BLOB, 0, 0)
     pending.append([bytes(files_module.WRITEBACK_BYTES)])
     monkeypatch.setattr(os, "statvfs", lambda _path: os.statvfs_result((1,) * 4 + (0,) * 6))
-    with pytest.raises(StoreHasNoRoom):
+    with pytest.raises(StoreFull):
         pending.append([bytes(files_module.WRITEBACK_BYTES)])
 
 
@@ -161,7 +161,7 @@ def test_a_late_writer_that_fails_leaves_the_repaired_shard(store: StoreDirector
 @pytest.mark.parametrize("error", [errno.ENOSPC, errno.EDQUOT])
 def test_a_full_drive_is_told_from_a_broken_one(store: StoreDirectory, error: int) -> None:
     pending = store.create(BLOB, 0, 100)
-    with failpoints.armed("shards.appended", failpoints.failing(error)), pytest.raises(StoreHasNoRoom):
+    with failpoints.armed("shards.appended", failpoints.failing(error)), pytest.raises(StoreFull):
         pending.append([b"bytes"])
     pending.discard()
 

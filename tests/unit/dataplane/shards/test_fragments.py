@@ -9,15 +9,15 @@ from dataclasses import replace
 import pytest
 
 from dataplane.contracts.values import BlobRecord, RepairReason
-from dataplane.erasure.stripes import Stripes
+from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import ObjectDamaged
-from dataplane.shards.fragments import Patience
+from dataplane.shards.fragments import FragmentTimeouts
 from dataplane.shards.reader import ReadSettings, ShardReader
 from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.waiting import until
 from tests.unit.dataplane.shards.test_reader import DATA, ENVELOPE, SIZE, flip, metric, stored
 
-HURRIED = Patience(hedge_seconds=0.05, give_up_seconds=60)
+HURRIED = FragmentTimeouts(hedge_seconds=0.05, give_up_seconds=60)
 
 
 class Damage:
@@ -29,7 +29,7 @@ class Damage:
 
 
 async def read(
-    transport: MemoryTransport, blob: BlobRecord, *, patience: Patience = HURRIED, damage: Damage | None = None
+    transport: MemoryTransport, blob: BlobRecord, *, patience: FragmentTimeouts = HURRIED, damage: Damage | None = None
 ) -> bytes:
     reader = ShardReader(transport, ENVELOPE, ReadSettings(patience=patience), on_damage=damage)
     return b"".join([bytes(piece) async for piece in reader.read(blob, 0, SIZE)])
@@ -62,9 +62,9 @@ async def test_hedges_may_hang_as_well() -> None:
 async def test_a_store_that_is_slower_than_the_others_is_read_last() -> None:
     transport, blob = await stored()
     for store in transport.stores.values():
-        store.usual_seconds = 0.002
+        store.latency_seconds = 0.002
     slow = transport.stores[blob.stores[1]]
-    slow.usual_seconds = 0.2
+    slow.latency_seconds = 0.2
     assert await read(transport, blob) == DATA
     assert slow.reads == 0
     transport.stores[blob.stores[2]].live = transport.stores[blob.stores[3]].live = False
@@ -85,13 +85,13 @@ async def test_a_store_that_is_slower_than_the_others_is_read_last() -> None:
     ids=["unknown", "one is slow", "all have work", "of two", "all are slow", "none"],
 )
 def test_late_is_what_takes_longer_than_most(usual_ms: tuple[int, ...], late_ms: int) -> None:
-    assert Patience().late_after([each / 1000 for each in usual_ms]) == pytest.approx(late_ms / 1000)
+    assert FragmentTimeouts().hedge_delay([each / 1000 for each in usual_ms]) == pytest.approx(late_ms / 1000)
 
 
 async def test_an_answer_that_comes_late_is_taken() -> None:
     transport, blob = await stored()
     stall(transport, blob, 0, 4, 5)
-    reading = asyncio.create_task(read(transport, blob, patience=Patience(0.02, 30)))
+    reading = asyncio.create_task(read(transport, blob, patience=FragmentTimeouts(0.02, 30)))
     spare = transport.stores[blob.stores[4]]
     await until(lambda: spare.reads, "the spare is asked")
     assert not reading.done()
@@ -105,7 +105,7 @@ async def test_too_many_that_hang_are_a_clean_failure_in_time() -> None:
     stall(transport, blob, 0, 1, 2)
     began = time.monotonic()
     with pytest.raises(ObjectDamaged):
-        await read(transport, blob, patience=Patience(hedge_seconds=0.05, give_up_seconds=0.3))
+        await read(transport, blob, patience=FragmentTimeouts(hedge_seconds=0.05, give_up_seconds=0.3))
     assert time.monotonic() - began < 30
     assert asyncio.all_tasks() == {asyncio.current_task()}
 
@@ -113,7 +113,7 @@ async def test_too_many_that_hang_are_a_clean_failure_in_time() -> None:
 async def test_shards_with_one_bad_frame_each_still_make_the_whole() -> None:
     """Four of six are bad somewhere, and no segment has more than two bad fragments."""
     transport, blob = await stored()
-    stripes = Stripes.of(blob)
+    stripes = StripeLayout.of(blob)
     for index, segment in ((0, 1), (1, 2), (2, 3), (3, 4)):
         flip(transport, blob, index, stripes.frame_offset(segment) + 30)
     damage = Damage()

@@ -6,8 +6,8 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import Profile
-from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stripes
+from dataplane.contracts.values import ErasureProfile
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.frames import (
     BadFrame,
     ShardHeader,
@@ -19,14 +19,14 @@ from dataplane.shards.frames import (
 )
 
 BLOB = UUID("01890a5d-ac96-774b-bcce-b302099a8057")
-HEADER = ShardHeader(BLOB, 5, Stripes(123_456_789_012, 1 << 20, Profile(4, 2), sealed=True))
+HEADER = ShardHeader(BLOB, 5, StripeLayout(123_456_789_012, 1 << 20, ErasureProfile(4, 2), sealed=True))
 
 
 def test_headers_round_trip() -> None:
     packed = pack_header(HEADER)
     assert len(packed) == SHARD_HEADER_BYTES
     assert unpack_header(packed) == HEADER
-    plain = ShardHeader(BLOB, 0, Stripes(0, 1, Profile(1, 0), sealed=False))
+    plain = ShardHeader(BLOB, 0, StripeLayout(0, 1, ErasureProfile(1, 0), sealed=False))
     assert unpack_header(memoryview(pack_header(plain) + b"more")) == plain
 
 

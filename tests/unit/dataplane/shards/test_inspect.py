@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import Profile
-from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
+from dataplane.contracts.values import ErasureProfile
+from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.runtime import failpoints
 from dataplane.shards.inspect import PIECE_BYTES, ShardFinding, ShardState, inspect_shard
 from tests.support.crashes.damage import DAMAGE, open_six, shard_file, swap, write_blob
@@ -30,7 +30,7 @@ async def stores(tmp_path: Path) -> AsyncIterator[Stores]:
 @pytest.mark.parametrize("size", [0, 1, 64 << 10, len(DATA)])
 async def test_good_shards_are_good(stores: Stores, size: int) -> None:
     blob = await write_blob(stores, DATA[:size])
-    whole = Stripes.of(blob).shard_bytes
+    whole = StripeLayout.of(blob).shard_bytes
     for index in range(6):
         assert await inspect_shard(stores.transport, blob, index, full=True) == ShardFinding(ShardState.GOOD, whole)
         short = await inspect_shard(stores.transport, blob, index, full=False)
@@ -105,7 +105,7 @@ async def test_a_bad_sector_is_damage(stores: Stores) -> None:
 
 async def test_another_profile_than_the_row_says_is_wrong(stores: Stores) -> None:
     blob = await write_blob(stores, b"x" * 1000)
-    other = replace(blob, profile=Profile(4, 1))
+    other = replace(blob, profile=ErasureProfile(4, 1))
     assert (await inspect_shard(stores.transport, other, 0, full=False)).state is ShardState.CORRUPT
 
 
@@ -118,7 +118,7 @@ async def test_large_shards_are_read_in_bounded_pieces(stores: Stores) -> None:
         asked.append(number)
 
     finding = await inspect_shard(stores.transport, blob, 4, full=True, pace=pace)
-    assert finding == ShardFinding(ShardState.GOOD, Stripes.of(blob).shard_bytes)
+    assert finding == ShardFinding(ShardState.GOOD, StripeLayout.of(blob).shard_bytes)
     assert sum(asked) == finding.bytes_read
     assert len(asked) > 4
     assert max(asked) <= PIECE_BYTES + SHARD_HEADER_BYTES

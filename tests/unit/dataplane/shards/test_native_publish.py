@@ -15,12 +15,12 @@ from dataplane.shards import files
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.native_publish import native_publish
 from dataplane.transport.base import ShardFailure, StoreFailed
-from dataplane.transport.local import SIDE_BY_SIDE_BYTES
+from dataplane.transport.local import PARALLEL_WRITE_BYTES
 from tests.support.engine import Stores, make_stores
 
 HEADER = b"h" * SHARD_HEADER_BYTES
 INDEXES = range(4)
-TOGETHER = SIDE_BY_SIDE_BYTES + 1
+TOGETHER = PARALLEL_WRITE_BYTES + 1
 """Expected of a shard: smaller ones take a thread each while the drive is idle."""
 
 pytestmark = pytest.mark.skipif(native_publish() is None, reason="the native part was not built")

@@ -11,9 +11,9 @@ from dataclasses import replace
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import BlobRecord, Encryption, Profile
+from dataplane.contracts.values import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
-from dataplane.erasure.stripes import SHARD_HEADER_BYTES, Stripes
+from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged
 from dataplane.shards.reader import ReadSettings, ShardReader
 from dataplane.shards.store_selection import WriteSettings
@@ -72,7 +72,7 @@ async def test_a_third_loss_is_an_honest_failure() -> None:
 @pytest.mark.parametrize("encrypt", [True, False])
 @pytest.mark.parametrize("index", [0, 3])
 async def test_wrong_bytes_count_as_missing(index: int, encrypt: bool) -> None:
-    stripes = Stripes(SIZE, SEGMENT, Profile(4, 2), encrypt)
+    stripes = StripeLayout(SIZE, SEGMENT, ErasureProfile(4, 2), encrypt)
     spots = [
         0,
         20,
@@ -94,7 +94,7 @@ async def test_wrong_bytes_count_as_missing(index: int, encrypt: bool) -> None:
 
 async def test_different_shards_may_be_bad_in_different_segments() -> None:
     transport, blob = await stored()
-    stripes = Stripes.of(blob)
+    stripes = StripeLayout.of(blob)
     flip(transport, blob, 0, stripes.frame_offset(1) + 40)
     flip(transport, blob, 2, stripes.frame_offset(4) + 40)
     assert await read(transport, blob) == DATA

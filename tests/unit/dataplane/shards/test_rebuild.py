@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, Profile
+from dataplane.contracts.values import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.profile import LADDER
 from dataplane.runtime.failpoints import armed, failing
@@ -19,13 +19,13 @@ from dataplane.shards.fragments import TooFewFragmentsError
 from dataplane.shards.rebuild import rebuild_shards
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
-from dataplane.transport.base import StoreFailed, StoreHasNoRoom
+from dataplane.transport.base import StoreFailed, StoreFull
 from tests.support.crashes.damage import DAMAGE, shard_file
 from tests.support.engine import RING, Stores, make_stores
 
 SEGMENT = 8192
 SIZES = [0, 1, 100, SEGMENT - 1, SEGMENT, SEGMENT + 1, 3 * SEGMENT, 5 * SEGMENT + 123]
-PROFILES = [profile for _, profile in LADDER if profile.m] + [Profile(3, 2), Profile(1, 2)]
+PROFILES = [profile for _, profile in LADDER if profile.m] + [ErasureProfile(3, 2), ErasureProfile(1, 2)]
 
 
 @asynccontextmanager
@@ -38,7 +38,7 @@ async def opened(root: Path, count: int = 6) -> AsyncIterator[Stores]:
 
 
 async def stored(
-    stores: Stores, size: int = 5 * SEGMENT + 123, *, profile: Profile | None = None, sealed: bool = True
+    stores: Stores, size: int = 5 * SEGMENT + 123, *, profile: ErasureProfile | None = None, sealed: bool = True
 ) -> BlobRecord:
     settings = WriteSettings(segment_bytes=SEGMENT, wanted_profile=profile)
     writer = ShardWriter(stores.transport, Envelope(RING) if sealed else None, settings)
@@ -62,7 +62,7 @@ def contents(stores: Stores, blob: BlobRecord) -> list[bytes]:
 
 @pytest.mark.parametrize("sealed", [True, False])
 @pytest.mark.parametrize("profile", PROFILES, ids=str)
-async def test_rebuilt_shards_are_byte_identical(tmp_path: Path, profile: Profile, sealed: bool) -> None:
+async def test_rebuilt_shards_are_byte_identical(tmp_path: Path, profile: ErasureProfile, sealed: bool) -> None:
     async with opened(tmp_path, profile.shards) as stores:
         for size in SIZES:
             blob = await stored(stores, size, profile=profile, sealed=sealed)
@@ -102,7 +102,7 @@ async def test_a_corrupt_file_is_replaced(tmp_path: Path, damage: str) -> None:
 
 async def test_a_shard_goes_to_another_store(tmp_path: Path) -> None:
     async with opened(tmp_path, 7) as stores:
-        blob = await stored(stores, profile=Profile(4, 2))
+        blob = await stored(stores, profile=ErasureProfile(4, 2))
         spare = ({1, 2, 3, 4, 5, 6, 7} - set(blob.stores)).pop()
         before = contents(stores, blob)
         await rebuild_shards(stores.transport, blob, {1: spare})
@@ -147,7 +147,7 @@ async def test_a_failed_write_leaves_what_was_there(tmp_path: Path, place: str) 
         before = contents(stores, blob)
         with armed(place, failing(28)):
             rebuilt = await rebuild_shards(stores.transport, blob, targets(blob, 3), bad=[3])
-        assert isinstance(rebuilt.failures[3], StoreHasNoRoom)
+        assert isinstance(rebuilt.failures[3], StoreFull)
         assert contents(stores, blob) == before
 
 

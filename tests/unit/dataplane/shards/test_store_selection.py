@@ -6,13 +6,13 @@ import pytest
 
 from dataplane.contracts.values import StoreRecord
 from dataplane.erasure.profile import parse_profile
-from dataplane.shards.store_selection import better_profiles, fitting_profiles
+from dataplane.shards.store_selection import better_profiles, supported_profiles
 
 
 def best(present: str, stores: int, *, wanted: str = "", floor: str = "", cells: int = 1) -> str:
     """The profile that the blob gets; "" where it stays."""
     records = [StoreRecord(number, f"s{number}", f"n{number}", cell=f"c{number % cells}") for number in range(stores)]
-    fitting = fitting_profiles(
+    fitting = supported_profiles(
         records, floor=parse_profile(floor) if floor else None, wanted=parse_profile(wanted) if wanted else None
     )
     better = better_profiles(parse_profile(present), fitting, stores)

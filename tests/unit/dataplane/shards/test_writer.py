@@ -7,14 +7,14 @@ import random
 
 import pytest
 
-from dataplane.contracts.values import Profile
+from dataplane.contracts.values import ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.shards.frames import unpack_header
 from dataplane.shards.reader import ShardReader
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter, WrittenBlob
-from dataplane.transport.base import StoreHasNoRoom
+from dataplane.transport.base import StoreFull
 from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.engine import RING
 
@@ -102,7 +102,7 @@ async def test_too_few_stores_take_the_next_lower_profile() -> None:
     for number in (1, 2):
         transport.stores[number].fails_from = 0
     written = await write(writer_over(transport), data)
-    assert written.blob.profile == Profile(2, 2)
+    assert written.blob.profile == ErasureProfile(2, 2)
     assert await read(transport, written) == data
     assert {blob_id for _, blob_id, _ in transport.kept()} == {written.blob.id}
 
@@ -117,7 +117,7 @@ async def test_all_stores_failing_is_refused() -> None:
 
 async def test_the_floor_refuses_weaker_writes() -> None:
     transport = MemoryTransport(3)
-    writer = writer_over(transport, floor_profile=Profile(2, 2))
+    writer = writer_over(transport, floor_profile=ErasureProfile(2, 2))
     with pytest.raises(QuorumNotReached, match=r"MIN_PROFILE is 2\+2 and 3 stores are available"):
         await write(writer, b"data")
 
@@ -127,7 +127,7 @@ async def test_full_stores_take_no_shard() -> None:
     for number in (1, 2):
         transport.stores[number].free_bytes = 0
     written = await write(writer_over(transport), data)
-    assert written.blob.profile == Profile(2, 2)
+    assert written.blob.profile == ErasureProfile(2, 2)
     assert await read(transport, written) == data
 
 
@@ -142,7 +142,7 @@ async def test_no_spare_is_not_given_up_because_stores_are_full() -> None:
 async def test_stores_that_turn_out_full_say_so() -> None:
     transport = MemoryTransport(6)
     for store in transport.stores.values():
-        store.fails_from, store.failure = 1, StoreHasNoRoom("full")
+        store.fails_from, store.failure = 1, StoreFull("full")
     with pytest.raises(StorageFull):
         await write(writer_over(transport), data_of(3 * SEGMENT))
     assert transport.kept() == []
@@ -160,19 +160,19 @@ async def test_larger_shards_of_a_lower_profile_need_more_room() -> None:
 
 async def test_a_wanted_profile_is_used_while_it_fits() -> None:
     transport = MemoryTransport(6)
-    writer = writer_over(transport, wanted_profile=Profile(1, 5))
-    assert (await write(writer, data_of(SEGMENT))).blob.profile == Profile(1, 5)
+    writer = writer_over(transport, wanted_profile=ErasureProfile(1, 5))
+    assert (await write(writer, data_of(SEGMENT))).blob.profile == ErasureProfile(1, 5)
     # Whole copies fit on five stores only; fragments fit on all.
     transport.stores[6].free_bytes = 3000
-    assert (await write(writer, data_of(SEGMENT))).blob.profile == Profile(4, 2)
-    unspared = writer_over(transport, wanted_profile=Profile(1, 0))
-    assert (await write(unspared, data_of(SEGMENT))).blob.profile == Profile(1, 0)
+    assert (await write(writer, data_of(SEGMENT))).blob.profile == ErasureProfile(4, 2)
+    unspared = writer_over(transport, wanted_profile=ErasureProfile(1, 0))
+    assert (await write(unspared, data_of(SEGMENT))).blob.profile == ErasureProfile(1, 0)
 
 
 async def test_shards_are_spread_over_nodes() -> None:
     transport = MemoryTransport(6, nodes=3)
     written = await write(writer_over(transport), data_of(SEGMENT))
-    assert written.blob.profile == Profile(2, 1)
+    assert written.blob.profile == ErasureProfile(2, 1)
     assert len({transport.stores[number].record.node_id for number in written.blob.stores}) == 3
 
 

@@ -9,10 +9,10 @@ from contextlib import asynccontextmanager
 import pytest
 
 from dataplane.tasks import changes as changes_module
-from dataplane.tasks.changes import Changes
+from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import run_periodically
-from dataplane.tasks.registry import Payload, PeriodicJob, Registry, TaskKind
-from dataplane.tasks.rules import Pacing
+from dataplane.tasks.registry import PeriodicJob, TaskDefinition, TaskPayload, TaskRegistry
+from dataplane.tasks.rules import PollInterval
 from dataplane.tasks.worker import TaskWorker
 from tests.support.doubles.memory_tasks import MemoryTaskQueue
 from tests.support.waiting import until
@@ -21,7 +21,7 @@ LONG_SECONDS = 3600.0
 
 
 class Job:
-    def __init__(self, changes: Changes, *, changed_meanwhile: bool = False) -> None:
+    def __init__(self, changes: CommitWatcher, *, changed_meanwhile: bool = False) -> None:
         self.runs = 0
         self._changes = changes
         self._changed_meanwhile = changed_meanwhile
@@ -33,7 +33,7 @@ class Job:
 
 
 @asynccontextmanager
-async def beside(changes: Changes, *jobs: tuple[Job, float]) -> AsyncIterator[None]:
+async def beside(changes: CommitWatcher, *jobs: tuple[Job, float]) -> AsyncIterator[None]:
     """Runs each job every millisecond, or as seldom as the number beside it says."""
     stop = asyncio.Event()
     running = [
@@ -46,7 +46,7 @@ async def beside(changes: Changes, *jobs: tuple[Job, float]) -> AsyncIterator[No
 
 
 async def test_a_job_rests_until_something_changes() -> None:
-    changes = Changes()
+    changes = CommitWatcher()
     changes.show("1")
     resting, restless = Job(changes), Job(changes)
     async with beside(changes, (resting, LONG_SECONDS), (restless, 0.0)):
@@ -59,7 +59,7 @@ async def test_a_job_rests_until_something_changes() -> None:
 
 
 async def test_a_change_while_a_job_runs_is_not_missed() -> None:
-    changes = Changes()
+    changes = CommitWatcher()
     changes.show("1")
     job = Job(changes, changed_meanwhile=True)
     async with beside(changes, (job, LONG_SECONDS)):
@@ -67,8 +67,8 @@ async def test_a_change_while_a_job_runs_is_not_missed() -> None:
 
 
 async def test_nothing_rests_while_nobody_knows_of_changes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(changes_module, "LOOK_EVERY_SECONDS", 0.001)
-    changes, stop = Changes(), asyncio.Event()
+    monkeypatch.setattr(changes_module, "POLL_SECONDS", 0.001)
+    changes, stop = CommitWatcher(), asyncio.Event()
     answers = ["1"]
 
     async def look() -> str:
@@ -87,12 +87,14 @@ async def test_nothing_rests_while_nobody_knows_of_changes(monkeypatch: pytest.M
 
 
 async def test_an_empty_queue_is_not_asked_again_before_a_change() -> None:
-    queue, changes, stop = MemoryTaskQueue(), Changes(), asyncio.Event()
+    queue, changes, stop = MemoryTaskQueue(), CommitWatcher(), asyncio.Event()
     changes.show("1")
 
-    async def run(_payload: Payload) -> None: ...
+    async def run(_payload: TaskPayload) -> None: ...
 
-    worker = TaskWorker(queue, Registry([TaskKind("Kind", run)]), pacing=lambda: Pacing(0.001, 0.002), changes=changes)
+    worker = TaskWorker(
+        queue, TaskRegistry([TaskDefinition("Kind", run)]), pacing=lambda: PollInterval(0.001, 0.002), changes=changes
+    )
     working, restless = asyncio.create_task(worker.run(stop)), Job(changes)
     async with beside(changes, (restless, 0.0)):
         await until(lambda: queue.questions > 0 and restless.runs > 20)

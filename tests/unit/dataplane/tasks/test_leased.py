@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseKeeper, LeaseLostError
+from dataplane.tasks.leased import LeaseLostError, LeaseManager
 from tests.support.doubles.memory_tasks import ManualClock, MemoryLeaseRows
 from tests.support.waiting import until
 
@@ -18,7 +18,7 @@ async def test_work_runs_under_the_lease_and_gives_it_back() -> None:
     async def work(lease: HeldLease) -> None:
         seen.append((lease.token, rows.holder))
 
-    keeper = LeaseKeeper(rows, "me")
+    keeper = LeaseManager(rows, "me")
     assert await keeper.run("sweep", work)
     assert await keeper.run("sweep", work)
     assert seen == [(1, "me"), (2, "me")]
@@ -32,7 +32,7 @@ async def test_a_held_lease_is_not_taken() -> None:
     async def work(_lease: HeldLease) -> None:
         raise AssertionError("must not run")
 
-    assert not await LeaseKeeper(rows, "me").run("sweep", work)
+    assert not await LeaseManager(rows, "me").run("sweep", work)
     assert rows.holder == "another"
 
 
@@ -49,7 +49,7 @@ async def test_a_lease_that_came_too_late_is_given_back() -> None:
         raise AssertionError("must not run")
 
     rows = SlowRows()
-    assert not await LeaseKeeper(rows, "me", clock=clock).run("sweep", work)
+    assert not await LeaseManager(rows, "me", clock=clock).run("sweep", work)
     assert rows.holder == ""
 
 
@@ -59,7 +59,7 @@ async def test_long_work_renews() -> None:
     async def work(_lease: HeldLease) -> None:
         await until(lambda: rows.renewals >= 3, "it is renewed")
 
-    assert await LeaseKeeper(rows, "me", ttl_seconds=0.06).run("sweep", work)
+    assert await LeaseManager(rows, "me", ttl_seconds=0.06).run("sweep", work)
 
 
 async def test_a_stolen_lease_stops_the_work() -> None:
@@ -74,7 +74,7 @@ async def test_a_stolen_lease_stops_the_work() -> None:
             stopped = True
 
     with pytest.raises(LeaseLostError, match="'sweep'"):
-        await LeaseKeeper(rows, "me", ttl_seconds=0.05).run("sweep", work)
+        await LeaseManager(rows, "me", ttl_seconds=0.05).run("sweep", work)
     assert stopped
     assert (rows.holder, rows.token) == ("another", 2)
 
@@ -89,7 +89,7 @@ async def test_an_unreachable_database_stops_the_work_in_time() -> None:
         await asyncio.Event().wait()
 
     with pytest.raises(LeaseLostError):
-        await LeaseKeeper(rows, "me", ttl_seconds=0.2).run("sweep", work)
+        await LeaseManager(rows, "me", ttl_seconds=0.2).run("sweep", work)
     assert 0.15 < loop.time() - began < 2.0
 
 
@@ -100,7 +100,7 @@ async def test_failing_work_gives_the_lease_back() -> None:
         raise RuntimeError("broken")
 
     with pytest.raises(RuntimeError, match="broken"):
-        await LeaseKeeper(rows, "me").run("sweep", work)
+        await LeaseManager(rows, "me").run("sweep", work)
     assert rows.holder == ""
 
 
@@ -113,7 +113,7 @@ async def test_a_periodic_job_that_is_not_due_leaves_the_lease_alone() -> None:
     async def is_due() -> bool:
         return due
 
-    job = LeaseKeeper(rows, "me").periodic("job", work, 1.0, is_due=is_due)
+    job = LeaseManager(rows, "me").periodic("job", work, 1.0, is_due=is_due)
     await job.run()
     assert (ran, rows.token) == ([], 0)
     due = True

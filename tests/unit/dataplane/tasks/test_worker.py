@@ -13,17 +13,17 @@ from dataplane.errors import MetadataUnavailable
 from dataplane.tasks import periodic
 from dataplane.tasks import worker as worker_module
 from dataplane.tasks.periodic import run_periodically
-from dataplane.tasks.registry import Payload, PeriodicJob, Postponed, Registry, TaskKind
-from dataplane.tasks.rules import Pacing, RetryPolicy
+from dataplane.tasks.registry import PeriodicJob, TaskDefinition, TaskPayload, TaskPostponed, TaskRegistry
+from dataplane.tasks.rules import PollInterval, RetryPolicy
 from dataplane.tasks.worker import TaskWorker, run_tasks
 from tests.support.doubles.memory_tasks import MemoryTaskQueue
 from tests.support.waiting import until
 
 
 @asynccontextmanager
-async def working(queue: MemoryTaskQueue, *kinds: TaskKind) -> AsyncIterator[asyncio.Event]:
+async def working(queue: MemoryTaskQueue, *kinds: TaskDefinition) -> AsyncIterator[asyncio.Event]:
     stop = asyncio.Event()
-    worker = TaskWorker(queue, Registry(kinds), chance=lambda: 0.0, pacing=lambda: Pacing(0.001, 0.002))
+    worker = TaskWorker(queue, TaskRegistry(kinds), jitter=lambda: 0.0, pacing=lambda: PollInterval(0.001, 0.002))
     task = asyncio.create_task(worker.run(stop))
     try:
         yield stop
@@ -35,13 +35,13 @@ async def working(queue: MemoryTaskQueue, *kinds: TaskKind) -> AsyncIterator[asy
 async def test_tasks_are_run_and_completed() -> None:
     queue, seen = MemoryTaskQueue(), []
 
-    async def run(payload: Payload) -> None:
+    async def run(payload: TaskPayload) -> None:
         seen.append(payload["number"])
 
     for number in range(20):
         queue.add("Kind", number=number)
     queue.add("Other", number=99)
-    async with working(queue, TaskKind("Kind", run, concurrency=3)):
+    async with working(queue, TaskDefinition("Kind", run, concurrency=3)):
         await until(lambda: len(queue.tasks) == 1)
     assert sorted(seen) == list(range(20))
     labels = {"kind": "Kind", "outcome": "done"}
@@ -51,7 +51,7 @@ async def test_tasks_are_run_and_completed() -> None:
 async def test_concurrency_is_bounded() -> None:
     queue, running, most, go_on = MemoryTaskQueue(), 0, 0, asyncio.Event()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         nonlocal running, most
         running += 1
         most = max(most, running)
@@ -60,7 +60,7 @@ async def test_concurrency_is_bounded() -> None:
 
     for _ in range(7):
         queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run, concurrency=2)):
+    async with working(queue, TaskDefinition("Kind", run, concurrency=2)):
         await until(lambda: running == 2)
         go_on.set()
         await until(lambda: not queue.tasks)
@@ -70,14 +70,14 @@ async def test_concurrency_is_bounded() -> None:
 async def test_a_failed_task_waits_and_comes_back() -> None:
     queue, attempts = MemoryTaskQueue(), 0
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         nonlocal attempts
         attempts += 1
         if attempts == 1:
             raise RuntimeError("the store is away")
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run)):
+    async with working(queue, TaskDefinition("Kind", run)):
         await until(lambda: bool(task.last_error))
         assert task.last_error == "RuntimeError: the store is away"
         assert task.due == queue.clock.seconds + 1.0
@@ -89,14 +89,14 @@ async def test_a_failed_task_waits_and_comes_back() -> None:
 async def test_a_postponed_task_waits_as_long_as_it_says_and_loses_no_attempt() -> None:
     queue, attempts = MemoryTaskQueue(), 0
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         nonlocal attempts
         attempts += 1
         if attempts == 1:
-            raise Postponed("a backup reads it", 60.0)
+            raise TaskPostponed("a backup reads it", 60.0)
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run, retry=RetryPolicy(max_attempts=1))):
+    async with working(queue, TaskDefinition("Kind", run, retry=RetryPolicy(max_attempts=1))):
         await until(lambda: bool(task.last_error))
         assert (task.last_error, task.due) == ("a backup reads it", queue.clock.seconds + 60.0)
         queue.clock.seconds += 60.0
@@ -107,11 +107,11 @@ async def test_a_postponed_task_waits_as_long_as_it_says_and_loses_no_attempt() 
 async def test_a_task_dies_with_its_last_error() -> None:
     queue = MemoryTaskQueue()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         raise RuntimeError("x" * 5000)
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run, retry=RetryPolicy(max_attempts=1))):
+    async with working(queue, TaskDefinition("Kind", run, retry=RetryPolicy(max_attempts=1))):
         await until(lambda: task.dead)
     assert len(task.last_error) == worker_module.MAX_ERROR_CHARACTERS
 
@@ -119,13 +119,13 @@ async def test_a_task_dies_with_its_last_error() -> None:
 async def test_what_no_try_can_mend_dies_even_of_a_kind_that_never_gives_up() -> None:
     queue = MemoryTaskQueue()
 
-    async def run(payload: Payload) -> None:
+    async def run(payload: TaskPayload) -> None:
         if payload["away"]:
             raise OSError("the store is away")
 
     broken, patient = queue.add("Kind"), queue.add("Kind", away=True)
     broken.attempts = patient.attempts = 9
-    async with working(queue, TaskKind("Kind", run, retry=RetryPolicy(max_attempts=None))):
+    async with working(queue, TaskDefinition("Kind", run, retry=RetryPolicy(max_attempts=None))):
         await until(lambda: bool(broken.last_error and patient.last_error))
     assert (broken.dead, broken.last_error) == (True, "KeyError: 'away'")
     assert not patient.dead
@@ -134,11 +134,11 @@ async def test_what_no_try_can_mend_dies_even_of_a_kind_that_never_gives_up() ->
 async def test_an_attempt_does_not_take_for_ever() -> None:
     queue = MemoryTaskQueue()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         await asyncio.Event().wait()
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run, longest_seconds=0.05)):
+    async with working(queue, TaskDefinition("Kind", run, longest_seconds=0.05)):
         await until(lambda: bool(task.last_error))
     assert task.last_error == "timed out after 0.05 s"
 
@@ -146,11 +146,11 @@ async def test_an_attempt_does_not_take_for_ever() -> None:
 async def test_long_work_renews_its_task() -> None:
     queue, go_on = MemoryTaskQueue(), asyncio.Event()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         await go_on.wait()
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run, lease_seconds=0.06)):
+    async with working(queue, TaskDefinition("Kind", run, lease_seconds=0.06)):
         await until(lambda: queue.renewals >= 5)
         assert task.attempts == 1
         go_on.set()
@@ -160,7 +160,7 @@ async def test_long_work_renews_its_task() -> None:
 async def test_who_lost_a_task_stops_and_records_nothing() -> None:
     queue, stopped = MemoryTaskQueue(), False
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         nonlocal stopped
         queue.steal(task)
         try:
@@ -169,7 +169,7 @@ async def test_who_lost_a_task_stops_and_records_nothing() -> None:
             stopped = True
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run, lease_seconds=0.06)):
+    async with working(queue, TaskDefinition("Kind", run, lease_seconds=0.06)):
         await until(lambda: stopped)
     assert (task.attempts, task.last_error) == (2, "")
     labels = {"kind": "Kind", "outcome": "lost"}
@@ -180,7 +180,7 @@ async def test_an_unreachable_queue_stops_the_work_in_time() -> None:
     queue, begun, stopped = MemoryTaskQueue(), 0.0, 0.0
     loop = asyncio.get_running_loop()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         nonlocal begun, stopped
         begun = loop.time()
         queue.failure = ConnectionError("gone")
@@ -190,7 +190,7 @@ async def test_an_unreachable_queue_stops_the_work_in_time() -> None:
             stopped = loop.time()
 
     queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run, lease_seconds=0.3)):
+    async with working(queue, TaskDefinition("Kind", run, lease_seconds=0.3)):
         await until(lambda: bool(stopped))
     assert 0.2 < stopped - begun < 2.0
 
@@ -198,13 +198,13 @@ async def test_an_unreachable_queue_stops_the_work_in_time() -> None:
 async def test_what_kills_its_workers_dies_unrun() -> None:
     queue, runs = MemoryTaskQueue(), 0
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         nonlocal runs
         runs += 1
 
     task = queue.add("Kind")
     task.attempts = 3
-    async with working(queue, TaskKind("Kind", run, retry=RetryPolicy(max_attempts=3))):
+    async with working(queue, TaskDefinition("Kind", run, retry=RetryPolicy(max_attempts=3))):
         await until(lambda: task.dead)
     assert runs == 0
     assert task.last_error == "no result after 3 attempts: the worker exited or hung"
@@ -213,7 +213,7 @@ async def test_what_kills_its_workers_dies_unrun() -> None:
 async def test_a_kind_is_bounded_across_workers() -> None:
     queue, running, most, go_on = MemoryTaskQueue(), 0, 0, asyncio.Event()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         nonlocal running, most
         running += 1
         most = max(most, running)
@@ -222,7 +222,7 @@ async def test_a_kind_is_bounded_across_workers() -> None:
 
     for _ in range(9):
         queue.add("Kind")
-    kind = TaskKind("Kind", run, concurrency=2, total=3)
+    kind = TaskDefinition("Kind", run, concurrency=2, total=3)
     async with working(queue, kind), working(queue, kind):
         await until(lambda: running == 3)
         go_on.set()
@@ -233,12 +233,12 @@ async def test_a_kind_is_bounded_across_workers() -> None:
 async def test_a_task_settles_before_its_first_attempt() -> None:
     queue, seen = MemoryTaskQueue(), []
 
-    async def run(payload: Payload) -> None:
+    async def run(payload: TaskPayload) -> None:
         seen.append(payload)
 
     queue.add("Kind")
     queue.add("Eager")
-    async with working(queue, TaskKind("Kind", run, settle_seconds=60.0), TaskKind("Eager", run)):
+    async with working(queue, TaskDefinition("Kind", run, settle_seconds=60.0), TaskDefinition("Eager", run)):
         await until(lambda: len(queue.tasks) == 1)
         queue.clock.seconds += 60.0
         await until(lambda: not queue.tasks)
@@ -248,14 +248,14 @@ async def test_a_task_settles_before_its_first_attempt() -> None:
 async def test_a_slow_kind_does_not_starve_another() -> None:
     queue, stuck = MemoryTaskQueue(), asyncio.Event()
 
-    async def slow(_payload: Payload) -> None:
+    async def slow(_payload: TaskPayload) -> None:
         await stuck.wait()
 
-    async def quick(_payload: Payload) -> None: ...
+    async def quick(_payload: TaskPayload) -> None: ...
 
     queue.add("Slow")
     queue.add("Quick")
-    async with working(queue, TaskKind("Slow", slow, concurrency=1), TaskKind("Quick", quick)):
+    async with working(queue, TaskDefinition("Slow", slow, concurrency=1), TaskDefinition("Quick", quick)):
         await until(lambda: [task.kind for task in queue.tasks.values()] == ["Slow"])
         stuck.set()
         await until(lambda: not queue.tasks)
@@ -264,12 +264,12 @@ async def test_a_slow_kind_does_not_starve_another() -> None:
 async def test_a_stop_lets_running_tasks_end() -> None:
     queue, begun, go_on = MemoryTaskQueue(), asyncio.Event(), asyncio.Event()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         begun.set()
         await go_on.wait()
 
     queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run)) as stop:
+    async with working(queue, TaskDefinition("Kind", run)) as stop:
         await begun.wait()
         stop.set()
         go_on.set()
@@ -280,12 +280,12 @@ async def test_a_stop_does_not_wait_for_ever(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr(worker_module, "STOP_GRACE_SECONDS", 0.01)
     queue, begun = MemoryTaskQueue(), asyncio.Event()
 
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         begun.set()
         await asyncio.Event().wait()
 
     task = queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run)):
+    async with working(queue, TaskDefinition("Kind", run)):
         await begun.wait()
     # Nobody failed it: it was given back, for another worker to begin at once.
     assert (task.running, task.due, task.attempts - task.forgiven) == (False, queue.clock.seconds, 0)
@@ -305,10 +305,10 @@ async def test_an_unreachable_queue_is_asked_again(monkeypatch: pytest.MonkeyPat
     queue.claim = counted  # type: ignore[method-assign]
     queue.failure = ConnectionError("gone")
 
-    async def run(_payload: Payload) -> None: ...
+    async def run(_payload: TaskPayload) -> None: ...
 
     queue.add("Kind")
-    async with working(queue, TaskKind("Kind", run)):
+    async with working(queue, TaskDefinition("Kind", run)):
         await until(lambda: asked > 3)
         queue.failure = None
         await until(lambda: not queue.tasks)
@@ -326,11 +326,11 @@ async def test_an_unreachable_queue_is_asked_again(monkeypatch: pytest.MonkeyPat
 async def test_a_database_that_is_away_is_worth_no_traceback(
     failure: Exception, has_traceback: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async def run(_payload: Payload) -> None: ...
+    async def run(_payload: TaskPayload) -> None: ...
 
     queue = MemoryTaskQueue()
     queue.failure = failure
-    async with working(queue, TaskKind("Kind", run)):
+    async with working(queue, TaskDefinition("Kind", run)):
         await until(lambda: "Cannot claim tasks" in caplog.text)
     assert ("Traceback" in caplog.text) == has_traceback
 
@@ -347,11 +347,11 @@ async def test_the_queue_is_measured(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_a_queue_that_was_never_used_has_length_0() -> None:
-    async def run(_payload: Payload) -> None:
+    async def run(_payload: TaskPayload) -> None:
         pytest.fail("there is nothing to run")
 
     labels = {"kind": "NeverUsed", "state": "pending"}
-    async with working(MemoryTaskQueue(), TaskKind("NeverUsed", run)):
+    async with working(MemoryTaskQueue(), TaskDefinition("NeverUsed", run)):
         await until(lambda: REGISTRY.get_sample_value("anvil_task_queue_length", labels) == 0)
 
 
@@ -401,7 +401,7 @@ async def test_a_periodic_job_may_end_while_the_process_stops() -> None:
 async def test_run_tasks_does_both_until_stopped() -> None:
     queue, stop, done = MemoryTaskQueue(), asyncio.Event(), []
 
-    async def run(payload: Payload) -> None:
+    async def run(payload: TaskPayload) -> None:
         done.append(payload)
 
     async def tick() -> None:
@@ -409,7 +409,7 @@ async def test_run_tasks_does_both_until_stopped() -> None:
 
     queue.add("Kind")
     task = asyncio.create_task(
-        run_tasks(queue, Registry([TaskKind("Kind", run)]), [PeriodicJob("job", tick, 60.0)], stop)
+        run_tasks(queue, TaskRegistry([TaskDefinition("Kind", run)]), [PeriodicJob("job", tick, 60.0)], stop)
     )
     await until(lambda: len(done) == 2 and not queue.tasks)
     stop.set()
@@ -417,7 +417,7 @@ async def test_run_tasks_does_both_until_stopped() -> None:
 
 
 async def test_a_kind_that_is_not_wanted_waits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(worker_module, "UNWANTED_WAIT_SECONDS", 0.001)
+    monkeypatch.setattr(worker_module, "PAUSED_WAIT_SECONDS", 0.001)
     queue, seen, looks, wanted = MemoryTaskQueue(), [], 0, False
 
     def is_wanted() -> bool:
@@ -425,11 +425,11 @@ async def test_a_kind_that_is_not_wanted_waits(monkeypatch: pytest.MonkeyPatch) 
         looks += 1
         return wanted
 
-    async def run(payload: Payload) -> None:
+    async def run(payload: TaskPayload) -> None:
         seen.append(payload["number"])
 
     queue.add("Kind", number=1)
-    async with working(queue, TaskKind("Kind", run, wanted=is_wanted)):
+    async with working(queue, TaskDefinition("Kind", run, wanted=is_wanted)):
         await until(lambda: looks > 5)
         assert seen == []
         wanted = True
@@ -439,10 +439,10 @@ async def test_a_kind_that_is_not_wanted_waits(monkeypatch: pytest.MonkeyPatch) 
 async def test_idle_kinds_share_one_question_and_wake_for_a_task() -> None:
     queue, seen = MemoryTaskQueue(), []
 
-    async def run(payload: Payload) -> None:
+    async def run(payload: TaskPayload) -> None:
         seen.append(payload["number"])
 
-    kinds = [TaskKind(f"Kind{number}", run) for number in range(9)]
+    kinds = [TaskDefinition(f"Kind{number}", run) for number in range(9)]
     async with working(queue, *kinds):
         await until(lambda: queue.questions > 10)
         claims, questions = queue.claims, queue.questions

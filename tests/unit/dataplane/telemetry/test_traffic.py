@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from dataplane.contracts.values import BucketRecord
-from dataplane.telemetry.traffic import OWNERS_LIMIT, REGION, Tally, Traffic, percentile
+from dataplane.telemetry.traffic import MAX_TRACKED_BUCKETS, REGION, RequestTotals, TrafficCounter, percentile
 
 NOTHING = {"received_bytes": 0, "sent_bytes": 0}
 
@@ -18,7 +18,7 @@ def bucket(number: int, tenant: int = 1) -> BucketRecord:
 
 
 def test_request_counts_for_its_bucket_and_the_owner_of_the_bucket() -> None:
-    traffic = Traffic(lambda: None)
+    traffic = TrafficCounter(lambda: None)
     traffic.count(bucket(7, tenant=2), 1, "200", 0.01, received_bytes=10, sent_bytes=1)
     traffic.count(bucket(7, tenant=2), 1, "404", 0.01, **NOTHING)
     traffic.count(None, 1, "503", 0.01, **NOTHING)
@@ -34,7 +34,7 @@ def test_request_counts_for_its_bucket_and_the_owner_of_the_bucket() -> None:
 
 
 def test_reply_that_broke_off_is_an_error_of_the_server() -> None:
-    traffic = Traffic(lambda: None)
+    traffic = TrafficCounter(lambda: None)
     traffic.count(None, 0, "cut", 0.01, **NOTHING)
     traffic.count(None, 0, "304", 0.01, **NOTHING)
     assert traffic.take("n1")[REGION].server_errors == 1
@@ -42,7 +42,7 @@ def test_reply_that_broke_off_is_an_error_of_the_server() -> None:
 
 def test_first_request_after_each_time_is_told() -> None:
     told: list[None] = []
-    traffic = Traffic(lambda: told.append(None))
+    traffic = TrafficCounter(lambda: told.append(None))
     for _ in range(3):
         traffic.count(bucket(1), 1, "200", 0.1, **NOTHING)
     traffic.take("n1")
@@ -51,21 +51,21 @@ def test_first_request_after_each_time_is_told() -> None:
 
 
 def test_more_buckets_than_are_kept_count_for_their_tenant() -> None:
-    traffic = Traffic(lambda: None)
-    for number in range(1, OWNERS_LIMIT + 101):
+    traffic = TrafficCounter(lambda: None)
+    for number in range(1, MAX_TRACKED_BUCKETS + 101):
         traffic.count(bucket(number), 1, "200", 0.1, **NOTHING)
     taken = traffic.take("n1")
-    assert len(taken) == OWNERS_LIMIT + 3
-    assert taken["tenant/1"].requests == taken[REGION].requests == OWNERS_LIMIT + 100
+    assert len(taken) == MAX_TRACKED_BUCKETS + 3
+    assert taken["tenant/1"].requests == taken[REGION].requests == MAX_TRACKED_BUCKETS + 100
 
 
 @pytest.mark.parametrize("share", [0.5, 0.99])
 def test_percentile_of_two_joined_nodes_is_near_that_of_all_their_requests(share: float) -> None:
     chance = random.Random(16)
     seconds = [chance.lognormvariate(-4, 1.5) for _ in range(20_000)]
-    sums = Tally()
+    sums = RequestTotals()
     for part in (seconds[:3000], seconds[3000:]):
-        traffic = Traffic(lambda: None)
+        traffic = TrafficCounter(lambda: None)
         for each in part:
             traffic.count(None, 0, "200", each, **NOTHING)
         sums.add(traffic.take("n1")[REGION])
@@ -79,6 +79,6 @@ def test_percentile_of_nothing_is_not_known() -> None:
 
 
 def test_percentile_beyond_the_last_class_is_its_end() -> None:
-    sums = Tally()
+    sums = RequestTotals()
     sums.latencies[-1] = 1
     assert percentile(sums.latencies, 0.99) == pytest.approx(92.7, rel=0.01)

@@ -8,12 +8,12 @@ import threading
 
 import pytest
 
-from dataplane.transport.background_executor import MAX_WAITING_JOBS, QuietLane
+from dataplane.transport.background_executor import MAX_WAITING_JOBS, BackgroundExecutor
 from dataplane.transport.base import StoreFailed
 
 
 async def test_jobs_run_one_by_one_in_a_nice_thread() -> None:
-    lane = QuietLane("quiet")
+    lane = BackgroundExecutor("quiet")
     running = 0
 
     def job() -> tuple[int, int]:
@@ -32,7 +32,7 @@ async def test_jobs_run_one_by_one_in_a_nice_thread() -> None:
 
 
 async def test_failures_come_back() -> None:
-    lane = QuietLane("quiet")
+    lane = BackgroundExecutor("quiet")
     with pytest.raises(ZeroDivisionError):
         await lane.run(lambda: 1 // 0)
     assert await lane.run(lambda: "still there") == "still there"
@@ -40,7 +40,7 @@ async def test_failures_come_back() -> None:
 
 
 async def test_a_drive_that_hangs_is_told_and_piles_up_nothing() -> None:
-    lane, free, done = QuietLane("quiet"), threading.Event(), []
+    lane, free, done = BackgroundExecutor("quiet"), threading.Event(), []
     try:
         hanging = asyncio.create_task(lane.run(free.wait))
         await asyncio.sleep(0)
@@ -58,7 +58,7 @@ async def test_a_drive_that_hangs_is_told_and_piles_up_nothing() -> None:
 
 
 async def test_closing_does_not_wait_for_a_drive_that_hangs() -> None:
-    lane, begun, free = QuietLane("quiet"), threading.Event(), threading.Event()
+    lane, begun, free = BackgroundExecutor("quiet"), threading.Event(), threading.Event()
 
     def hang() -> bool:
         begun.set()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataplane.transport.cooldowns import FIRST_SECONDS, MOST_SECONDS, Cooldowns
+from dataplane.transport.cooldowns import INITIAL_SECONDS, MAX_SECONDS, Cooldowns
 
 
 def cooling_seconds(cooldowns: Cooldowns, now: float) -> float:
@@ -22,14 +22,14 @@ def test_many_failures_of_one_moment_count_once() -> None:
     cooldowns = Cooldowns()
     for _ in range(100):
         cooldowns.fail("a", 5.0)
-    assert not cooldowns.is_cooling("a", 5.0 + FIRST_SECONDS)
+    assert not cooldowns.is_cooling("a", 5.0 + INITIAL_SECONDS)
 
 
 def test_what_works_is_used_again_at_once() -> None:
     cooldowns = Cooldowns()
-    for now in (0.0, MOST_SECONDS, 2 * MOST_SECONDS):
+    for now in (0.0, MAX_SECONDS, 2 * MAX_SECONDS):
         cooldowns.fail("a", now)
     cooldowns.work("a")
-    assert not cooldowns.is_cooling("a", 2 * MOST_SECONDS)
-    assert cooling_seconds(cooldowns, 100.0) == FIRST_SECONDS
+    assert not cooldowns.is_cooling("a", 2 * MAX_SECONDS)
+    assert cooling_seconds(cooldowns, 100.0) == INITIAL_SECONDS
     assert not cooldowns.is_cooling("b", 100.0)

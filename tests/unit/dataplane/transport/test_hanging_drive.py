@@ -8,11 +8,11 @@ import threading
 import pytest
 
 from dataplane.transport import drive_executor
-from dataplane.transport.drive_executor import Lane
+from dataplane.transport.drive_executor import DriveExecutor
 
 
 async def test_a_lane_knows_that_its_drive_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
-    lane = Lane("store-1", read_threads=2, write_threads=1, max_waiting_jobs=8, timeout_seconds=30)
+    lane = DriveExecutor("store-1", read_threads=2, write_threads=1, max_waiting_jobs=8, timeout_seconds=30)
     began, answer = threading.Event(), threading.Event()
 
     def stuck() -> str:

@@ -18,8 +18,8 @@ from dataplane.shards import files
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.native_publish import WholeShard, native_publish
 from dataplane.transport.base import ShardFailure, StoreFailed, StoreSpace
-from dataplane.transport.drive_executor import Lane
-from dataplane.transport.local import SIDE_BY_SIDE_BYTES, LocalLimits, LocalTransport
+from dataplane.transport.drive_executor import DriveExecutor
+from dataplane.transport.local import PARALLEL_WRITE_BYTES, LocalLimits, LocalTransport
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.engine import Stores, make_stores
 from tests.support.waiting import until
@@ -58,7 +58,7 @@ async def read(transport: LocalTransport, blob_id: UUID, placed: dict[int, int])
 async def test_shards_of_one_drive_are_one_group_unless_they_are_small_and_it_is_idle(stores: Stores) -> None:
     blob_id, placed = new_blob_id(), {0: 1, 1: 2, 2: 3}
     assert len(stores.transport.write_groups(blob_id, placed, 100)) == 3
-    assert len(stores.transport.write_groups(blob_id, placed, SIDE_BY_SIDE_BYTES + 1)) == 1
+    assert len(stores.transport.write_groups(blob_id, placed, PARALLEL_WRITE_BYTES + 1)) == 1
     go_on = threading.Event()
     at_work = asyncio.create_task(stores.transport._lanes[1].write(go_on.wait))
     await until(lambda: stores.transport._lanes[1].busy)
@@ -84,7 +84,7 @@ async def test_large_shards_are_synced_side_by_side_on_an_idle_drive_and_in_turn
 
     async def write_large() -> None:
         threads.clear()
-        (group,) = stores.transport.write_groups(new_blob_id(), {0: 1, 1: 2, 2: 3}, SIDE_BY_SIDE_BYTES + 1)
+        (group,) = stores.transport.write_groups(new_blob_id(), {0: 1, 1: 2, 2: 3}, PARALLEL_WRITE_BYTES + 1)
         assert await group.append({i: [b"frame"] for i in range(3)}, dict.fromkeys(range(3), HEADER)) == {}
 
     go_on, free = threading.Event(), threading.Event()
@@ -118,9 +118,9 @@ async def test_what_the_control_plane_says_of_stores_is_obeyed(stores: Stores) -
         2: StoreCondition(second, StoreState.LEAVING),
         3: StoreCondition(third),
     }
-    stores.transport.obey(conditions)
+    stores.transport.apply_store_states(conditions)
     assert [record.number for record in await stores.transport.writable(0)] == [3]
-    stores.transport.obey({number: StoreCondition(stores.records[number - 1]) for number in (1, 2, 3)})
+    stores.transport.apply_store_states({number: StoreCondition(stores.records[number - 1]) for number in (1, 2, 3)})
     assert len(await stores.transport.writable(0)) == 3
 
 
@@ -131,7 +131,7 @@ async def test_nothing_is_waited_for_from_a_removed_store(stores: Stores) -> Non
     assert (await stores.transport.delete(blob_id, placed)).keys() == {1, 2}
     gone = StoreCondition(stores.records[1], StoreState.REMOVED)
     unknown = StoreCondition(replace(stores.records[1], number=99), StoreState.REMOVED)
-    stores.transport.obey({2: gone, 99: unknown})
+    stores.transport.apply_store_states({2: gone, 99: unknown})
     assert await stores.transport.delete(blob_id, placed) == {}
 
 
@@ -140,7 +140,7 @@ async def test_a_shard_of_an_unknown_store_has_no_group(stores: Stores) -> None:
 
 
 async def test_discarding_removes_the_group(stores: Stores) -> None:
-    (group,) = stores.transport.write_groups(new_blob_id(), {0: 1, 1: 2}, SIDE_BY_SIDE_BYTES + 1)
+    (group,) = stores.transport.write_groups(new_blob_id(), {0: 1, 1: 2}, PARALLEL_WRITE_BYTES + 1)
     await group.append({0: [b"a"], 1: [b"b"]}, {0: HEADER, 1: HEADER})
     assert len(stores.shard_files()) == 2
     await group.discard()
@@ -300,7 +300,7 @@ async def test_a_shard_that_a_hanging_drive_publishes_late(
 
 
 async def test_a_lane_takes_a_bounded_number_of_jobs() -> None:
-    lane = Lane("lane", read_threads=1, write_threads=1, max_waiting_jobs=2, timeout_seconds=5.0)
+    lane = DriveExecutor("lane", read_threads=1, write_threads=1, max_waiting_jobs=2, timeout_seconds=5.0)
     go_on = threading.Event()
     waiting = [asyncio.create_task(lane.read(go_on.wait)) for _ in range(2)]
     await asyncio.sleep(0)

@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts.tenant_limits import Held, Quota, Quotas
+from dataplane.contracts.tenant_limits import Quota, Quotas, QuotaUsage
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import StorageQuotaExceeded
-from dataplane.objects.bytes_body import WholeBody
+from dataplane.objects.bytes_body import BytesBody
 from dataplane.ports import Body
-from dataplane.usage.quotas import LOOK_SECONDS, QuotaKeeper
+from dataplane.usage.quotas import USAGE_CACHE_SECONDS, QuotaEnforcer
 
 BUCKET = BucketRecord(7, "photos", 1, "acme", "us-east-1", datetime.now(UTC))
 
@@ -26,12 +26,12 @@ class Region:
         self.held_bytes = self.held_objects = 0
         self.looks: list[Sequence[int]] = []
         self.seconds = 0.0
-        self.keeper = QuotaKeeper(self, self.buckets_of, self)
+        self.keeper = QuotaEnforcer(self, self.buckets_of, self)
 
-    async def held(self, bucket_ids: Sequence[int]) -> Held:
+    async def held(self, bucket_ids: Sequence[int]) -> QuotaUsage:
         self.looks.append(bucket_ids)
         await asyncio.sleep(0)
-        return Held(self.held_objects, self.held_bytes)
+        return QuotaUsage(self.held_objects, self.held_bytes)
 
     async def buckets_of(self, tenant_id: int) -> Sequence[int]:
         return [7, 8]
@@ -68,7 +68,7 @@ async def test_far_from_the_quota_one_look_serves_many_writes(region: Region) ->
     for _ in range(100):
         await region.write(bucket, 1)
     assert len(region.looks) == 1
-    region.seconds += LOOK_SECONDS
+    region.seconds += USAGE_CACHE_SECONDS
     await region.write(bucket, 1)
     assert len(region.looks) == 2
 
@@ -108,7 +108,7 @@ async def test_writes_in_the_air_count_and_failed_ones_do_not(region: Region) ->
 
 async def test_many_workers_pass_over_a_quota_by_nothing_as_long_as_they_take_turns(region: Region) -> None:
     """Each knows only what it wrote itself since its last look."""
-    bucket, workers = with_quota(10_000), [QuotaKeeper(region, region.buckets_of, region) for _ in range(8)]
+    bucket, workers = with_quota(10_000), [QuotaEnforcer(region, region.buckets_of, region) for _ in range(8)]
     written = 0
     while len(workers) > 0:
         for worker in tuple(workers):
@@ -140,7 +140,7 @@ async def test_askers_share_a_look(region: Region) -> None:
 
 
 async def test_a_body_without_a_length_is_stopped_where_the_quota_ends(region: Region) -> None:
-    class Unannounced(WholeBody):
+    class Unannounced(BytesBody):
         length = None  # type: ignore[assignment]
 
         async def pieces(self):  # type: ignore[no-untyped-def]

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from gossip.core.broadcast_queue import NewsQueue
+from gossip.core.broadcast_queue import BroadcastQueue
 
 ROOM = 1000
 
 
 def test_what_was_told_least_goes_first_and_each_so_many_times() -> None:
-    queue = NewsQueue(10)
+    queue = BroadcastQueue(10)
     queue.put(b"a", b"a" * 50)
     assert queue.take(ROOM, 3) == [b"a" * 50]
     queue.put(b"b", b"b" * 50)
@@ -17,7 +17,7 @@ def test_what_was_told_least_goes_first_and_each_so_many_times() -> None:
 
 
 def test_newer_news_take_the_place_of_older_ones() -> None:
-    queue = NewsQueue(10)
+    queue = BroadcastQueue(10)
     queue.put(b"a", b"old")
     queue.take(ROOM, 3)
     queue.put(b"a", b"new")
@@ -25,7 +25,7 @@ def test_newer_news_take_the_place_of_older_ones() -> None:
 
 
 def test_a_full_queue_lets_go_of_what_was_told_most() -> None:
-    queue = NewsQueue(2)
+    queue = BroadcastQueue(2)
     queue.put(b"a", b"a")
     queue.take(ROOM, 9)
     queue.put(b"b", b"b")
@@ -35,7 +35,7 @@ def test_a_full_queue_lets_go_of_what_was_told_most() -> None:
 
 
 def test_what_does_not_fit_waits() -> None:
-    queue = NewsQueue(10)
+    queue = BroadcastQueue(10)
     queue.put(b"a", b"a" * 500)
     queue.put(b"b", b"b" * 100)
     assert queue.take(200, 9) == [b"b" * 100]
@@ -43,7 +43,7 @@ def test_what_does_not_fit_waits() -> None:
 
 
 def test_small_news_fill_the_room_that_larger_ones_leave() -> None:
-    queue = NewsQueue(10)
+    queue = BroadcastQueue(10)
     queue.put(b"small", b"s")
     queue.take(ROOM, 9)
     queue.put(b"a", b"a" * 50)

@@ -6,13 +6,13 @@ import random
 
 import pytest
 
-from gossip.core.codec import MAX_INCARNATION, pack_message, pack_news
-from gossip.core.events import BroadcastReceived, Event, MemberChanged
-from gossip.core.messages import Accusation, Gossip, Status
-from gossip.core.metadata import Malformed, Metadata
+from gossip.core.codec import MAX_INCARNATION, pack_message, pack_update
+from gossip.core.events import BroadcastReceived, GossipEvent, MemberChanged
+from gossip.core.messages import Accusation, Gossip, MemberStatus
+from gossip.core.metadata import MalformedGossipError, MemberMetadata
 from gossip.core.swim import Swim
 
-HOME = Metadata(("/ip4/10.0.0.1/udp/7443/quic-v1",), "eu")
+HOME = MemberMetadata(("/ip4/10.0.0.1/udp/7443/quic-v1",), "eu")
 
 
 class Cluster:
@@ -23,7 +23,7 @@ class Cluster:
         self.nodes = {bytes([number]) * 16: self.made(bytes([number]) * 16) for number in range(1, size + 1)}
         self.reachable = set(self.nodes)
         self.cut: set[bytes] = set()
-        self.events: dict[bytes, list[Event]] = {node: [] for node in self.nodes}
+        self.events: dict[bytes, list[GossipEvent]] = {node: [] for node in self.nodes}
         first, *others = self.nodes
         for other in others if joined else ():
             self.exchange(other, first)
@@ -58,7 +58,7 @@ class Cluster:
             while (event := swim.next_event()) is not None:
                 self.events[node].append(event)
 
-    def beliefs(self, node: bytes) -> dict[bytes, Status]:
+    def beliefs(self, node: bytes) -> dict[bytes, MemberStatus]:
         return {member.id: member.status for member in self.nodes[node].members}
 
 
@@ -68,8 +68,8 @@ ONE, TWO, THREE = (bytes([number]) * 16 for number in (1, 2, 3))
 def test_who_joins_through_one_is_known_to_all() -> None:
     cluster = Cluster(3)
     cluster.run(1)
-    assert cluster.beliefs(ONE) == {TWO: Status.ALIVE, THREE: Status.ALIVE}
-    assert cluster.beliefs(TWO) == {ONE: Status.ALIVE, THREE: Status.ALIVE}
+    assert cluster.beliefs(ONE) == {TWO: MemberStatus.ALIVE, THREE: MemberStatus.ALIVE}
+    assert cluster.beliefs(TWO) == {ONE: MemberStatus.ALIVE, THREE: MemberStatus.ALIVE}
 
 
 def test_who_joins_through_a_newcomer_is_known_to_all() -> None:
@@ -82,7 +82,7 @@ def test_who_joins_through_a_newcomer_is_known_to_all() -> None:
     cluster.nodes[TWO].receive_state(cluster.nodes[ONE].state(cluster.now), ONE, cluster.now)
     assert THREE not in cluster.beliefs(ONE)
     cluster.run(2)
-    assert cluster.beliefs(ONE) == {TWO: Status.ALIVE, THREE: Status.ALIVE}
+    assert cluster.beliefs(ONE) == {TWO: MemberStatus.ALIVE, THREE: MemberStatus.ALIVE}
 
 
 def test_who_falls_silent_is_suspected_then_dead_and_alive_again_when_it_answers() -> None:
@@ -90,15 +90,15 @@ def test_who_falls_silent_is_suspected_then_dead_and_alive_again_when_it_answers
     cluster.run(1)
     cluster.reachable.discard(THREE)
     cluster.run(2)
-    assert cluster.beliefs(ONE)[THREE] is Status.SUSPECT
+    assert cluster.beliefs(ONE)[THREE] is MemberStatus.SUSPECT
     cluster.run(8)
-    assert cluster.beliefs(ONE)[THREE] is cluster.beliefs(TWO)[THREE] is Status.DEAD
+    assert cluster.beliefs(ONE)[THREE] is cluster.beliefs(TWO)[THREE] is MemberStatus.DEAD
     cluster.reachable.add(THREE)
     cluster.exchange(ONE, THREE)
     cluster.run(2)
-    assert all(set(cluster.beliefs(node).values()) == {Status.ALIVE} for node in (ONE, TWO, THREE))
+    assert all(set(cluster.beliefs(node).values()) == {MemberStatus.ALIVE} for node in (ONE, TWO, THREE))
     changes = [event for event in cluster.events[TWO] if isinstance(event, MemberChanged) and event.member.id == THREE]
-    assert [event.before for event in changes] == [None, Status.ALIVE, Status.SUSPECT, Status.DEAD]
+    assert [event.before for event in changes] == [None, MemberStatus.ALIVE, MemberStatus.SUSPECT, MemberStatus.DEAD]
 
 
 def test_two_that_cannot_hear_each_other_are_told_by_a_third_that_both_live() -> None:
@@ -106,7 +106,7 @@ def test_two_that_cannot_hear_each_other_are_told_by_a_third_that_both_live() ->
     cluster.run(1)
     cluster.cut = {ONE, TWO}
     cluster.run(20)
-    assert all(set(cluster.beliefs(node).values()) == {Status.ALIVE} for node in (ONE, TWO, THREE))
+    assert all(set(cluster.beliefs(node).values()) == {MemberStatus.ALIVE} for node in (ONE, TWO, THREE))
     assert not [event for event in cluster.events[THREE] if isinstance(event, MemberChanged) and event.before]
 
 
@@ -115,20 +115,20 @@ def test_who_leaves_is_known_to_have_left_at_once_and_may_come_back() -> None:
     cluster.run(1)
     cluster.nodes[THREE].leave(cluster.now)
     cluster.run(0.3)
-    assert cluster.beliefs(ONE)[THREE] is cluster.beliefs(TWO)[THREE] is Status.LEFT
+    assert cluster.beliefs(ONE)[THREE] is cluster.beliefs(TWO)[THREE] is MemberStatus.LEFT
     cluster.reachable.discard(THREE)
     cluster.run(15)
-    assert cluster.beliefs(ONE)[THREE] is Status.LEFT
+    assert cluster.beliefs(ONE)[THREE] is MemberStatus.LEFT
     cluster.reachable.add(THREE)
     cluster.nodes[THREE] = cluster.made(THREE)
     cluster.exchange(THREE, TWO)
     cluster.run(1)
-    assert cluster.beliefs(ONE)[THREE] is cluster.beliefs(TWO)[THREE] is Status.ALIVE
+    assert cluster.beliefs(ONE)[THREE] is cluster.beliefs(TWO)[THREE] is MemberStatus.ALIVE
 
 
 def test_new_metadata_reach_everybody() -> None:
     cluster = Cluster(3)
-    full = Metadata(HOME.addresses, "eu", "rack1", stores=2, capacity_bytes=10, free_bytes=0)
+    full = MemberMetadata(HOME.addresses, "eu", "rack1", stores=2, capacity_bytes=10, free_bytes=0)
     cluster.nodes[ONE].set_metadata(full, cluster.now)
     cluster.run(1)
     assert {member.metadata for node in (TWO, THREE) for member in cluster.nodes[node].members if member.id == ONE} == {
@@ -153,15 +153,15 @@ def test_who_stood_still_accuses_nobody_for_it() -> None:
     cluster = Cluster(3)
     cluster.run(1)
     cluster.nodes[ONE].handle_timer(cluster.now + 60)
-    assert set(cluster.beliefs(ONE).values()) == {Status.ALIVE}
+    assert set(cluster.beliefs(ONE).values()) == {MemberStatus.ALIVE}
     assert cluster.nodes[ONE].health_score > 0
 
 
 def test_news_are_not_told_for_ever() -> None:
     cluster = Cluster(3)
-    assert cluster.nodes[ONE].news_waiting > 0
+    assert cluster.nodes[ONE].pending_updates > 0
     cluster.run(2)
-    assert [swim.news_waiting for swim in cluster.nodes.values()] == [0, 0, 0]
+    assert [swim.pending_updates for swim in cluster.nodes.values()] == [0, 0, 0]
 
 
 def test_malformed_datagrams_change_nothing() -> None:
@@ -176,19 +176,19 @@ def test_malformed_datagrams_change_nothing() -> None:
         b"\x01\x00\x00\x00\x00\x01\x01",
         bytes(1500),
     ):
-        with pytest.raises(Malformed):
+        with pytest.raises(MalformedGossipError):
             swim.receive_datagram(data, TWO, cluster.now)
-    with pytest.raises(Malformed):
+    with pytest.raises(MalformedGossipError):
         swim.receive_state(b"\x01\x00\x05", TWO, cluster.now)
     assert (swim.members, swim.datagrams_to_send()) == (before, [])
 
 
 def test_who_is_accused_at_the_highest_incarnation_is_still_understood() -> None:
     cluster = Cluster(2)
-    accusation = pack_news(Accusation(Status.SUSPECT, ONE, MAX_INCARNATION, TWO))
+    accusation = pack_update(Accusation(MemberStatus.SUSPECT, ONE, MAX_INCARNATION, TWO))
     cluster.nodes[ONE].receive_datagram(pack_message(Gossip()) + accusation, TWO, cluster.now)
     cluster.run(1)
-    assert cluster.beliefs(TWO) == {ONE: Status.ALIVE}
+    assert cluster.beliefs(TWO) == {ONE: MemberStatus.ALIVE}
 
 
 def test_a_node_id_has_a_length() -> None:

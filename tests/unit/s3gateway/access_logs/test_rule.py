@@ -8,7 +8,7 @@ import pytest
 
 from dataplane.contracts.values import BucketRecord
 from s3gateway.settings import MAX_KEY_BYTES
-from s3gateway.shapes.rules.logging_rule import KeyFormat, LoggingRule, allows_keys, object_key
+from s3gateway.shapes.rules.logging_rule import KeyFormat, LoggingRule, has_valid_keys, object_key
 
 MOMENT = datetime(2026, 2, 6, 0, 0, 38, tzinfo=UTC)
 SOURCE = BucketRecord(1, "photos", 1, "acme", "eu", MOMENT)
@@ -20,10 +20,10 @@ def test_the_longest_prefix(key_format: KeyFormat) -> None:
     left = MAX_KEY_BYTES - len(object_key(bare, MOMENT, "0" * 16))
     for prefix, fits in (("x" * left, True), ("x" * (left + 1), False), ("ü" * (left // 2 + 1), False)):
         destination = LoggingRule("logs", prefix, key_format).destination(SOURCE, MOMENT)
-        assert allows_keys(destination) is fits
+        assert has_valid_keys(destination) is fits
         assert (len(object_key(destination, MOMENT, "0" * 16).encode()) <= MAX_KEY_BYTES) is fits
 
 
 def test_the_reserved_prefix() -> None:
-    assert not allows_keys(LoggingRule("logs", "_anvil/").destination(SOURCE, MOMENT))
-    assert allows_keys(LoggingRule("logs", "_anvil-logs/").destination(SOURCE, MOMENT))
+    assert not has_valid_keys(LoggingRule("logs", "_anvil/").destination(SOURCE, MOMENT))
+    assert has_valid_keys(LoggingRule("logs", "_anvil-logs/").destination(SOURCE, MOMENT))

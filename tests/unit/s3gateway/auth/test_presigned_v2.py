@@ -13,10 +13,10 @@ from botocore.config import Config
 
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.auth.payload import PayloadKind
-from s3gateway.auth.presigned_v2 import SIGNED_PARAMETERS, UNCOVERED_SUBRESOURCES
+from s3gateway.auth.presigned_v2 import SIGNED_PARAMETERS, UNSIGNED_SUBRESOURCES
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
-from s3gateway.routing.spec import Support
+from s3gateway.routing.spec import SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
@@ -230,9 +230,9 @@ async def test_what_is_not_covered_is_refused_by_name() -> None:
 
 
 def test_every_served_sub_resource_is_signed_or_refused() -> None:
-    served = {row.subresource for row in OPERATIONS if row.subresource and row.support is Support.SERVED}
-    assert served <= SIGNED_PARAMETERS | UNCOVERED_SUBRESOURCES
-    assert {"attributes", "retention", "legal-hold"} <= UNCOVERED_SUBRESOURCES
+    served = {row.subresource for row in OPERATIONS if row.subresource and row.support is SupportLevel.SERVED}
+    assert served <= SIGNED_PARAMETERS | UNSIGNED_SUBRESOURCES
+    assert {"attributes", "retention", "legal-hold"} <= UNSIGNED_SUBRESOURCES
     assert {"versionId", "partNumber", "uploadId", "uploads", "acl", "tagging"} <= SIGNED_PARAMETERS
 
 

@@ -11,7 +11,14 @@ from anvil.s3.signature import signing_key, string_to_sign
 from s3gateway.auth.header import parse_authorization
 from s3gateway.auth.payload import EMPTY_SHA256
 from s3gateway.auth.presigned import parse_presigned
-from s3gateway.auth.sigv4 import Claim, SignedHeaders, canonical_headers, canonical_query, canonical_request, verify
+from s3gateway.auth.sigv4 import (
+    SignatureClaim,
+    SignedHeaders,
+    canonical_headers,
+    canonical_query,
+    canonical_request,
+    verify,
+)
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 
@@ -78,7 +85,7 @@ EXAMPLES = {
 }
 
 
-def claim_of(example: S3Request) -> Claim:
+def claim_of(example: S3Request) -> SignatureClaim:
     return parse_authorization(example, example.headers[b"authorization"])
 
 

@@ -14,7 +14,7 @@ from dataplane.native.v1.objects_pb2 import PutObjectHeader, PutObjectRequest
 from dataplane.native.v1.watch_pb2 import WatchRequest
 from dataplane.watch import feed
 from dataplane.watch import watches as watches_module
-from dataplane.watch.watches import Watches
+from dataplane.watch.watches import WatchManager
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_journal import MemoryJournal
 from tests.support.doubles.memory_objects import MemoryObjects
@@ -30,13 +30,13 @@ FOLDER, MEMBER = "folder:photos/2026#reader@group:family#member", "group:family#
 
 async def test_who_may_see_less_than_before_watches_anew(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feed, "IDLE_SECONDS", 0.001)
-    monkeypatch.setattr(watches_module, "PERMISSION_SECONDS", 0)
+    monkeypatch.setattr(watches_module, "REAUTHORIZE_SECONDS", 0)
     directory, journal, permissions = MemoryDirectory(), MemoryJournal(), MemoryPermissions(FOLDER, MEMBER)
     directory.add_app(ACCESS_KEY, SECRET_KEY, app_name="ann")
     bucket = directory.add_bucket("photos")
     await directory.put_document(bucket, DocumentKind.RELATIONS, "on", actor="test")
     gateway = gateway_over(
-        directory, MemoryObjects(), permissions=permissions, watches=Watches(journal, "secret", limit=10)
+        directory, MemoryObjects(), permissions=permissions, watches=WatchManager(journal, "secret", limit=10)
     )
     exchange = Exchange(signed("GET", "/photos?events=s3%3A%2A"), stalls=True)
     request = asyncio.create_task(gateway(exchange.scope, exchange.receive, exchange.send))
@@ -52,7 +52,7 @@ async def test_a_watch_tells_what_is_shared_for_as_long_as_it_is(monkeypatch: py
     directory, journal, permissions = MemoryDirectory(), MemoryJournal(), MemoryPermissions(FOLDER, MEMBER)
     directory.add_app(ACCESS_KEY, SECRET_KEY, app_name="ann", grants=())
     bucket = directory.add_bucket("photos")
-    watches = Watches(journal, "secret", limit=10)
+    watches = WatchManager(journal, "secret", limit=10)
     gateway = gateway_over(directory, MemoryObjects(), permissions=permissions, watches=watches)
     refused = Exchange(signed("GET", "/photos?events=s3%3A%2A"))
     await gateway(refused.scope, refused.receive, refused.send)
@@ -81,7 +81,7 @@ async def test_a_watch_tells_what_is_shared_for_as_long_as_it_is(monkeypatch: py
 
 async def test_by_grpc_too(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(feed, "IDLE_SECONDS", 0.001)
-    monkeypatch.setattr(watches_module, "PERMISSION_SECONDS", 0)
+    monkeypatch.setattr(watches_module, "REAUTHORIZE_SECONDS", 0)
     permissions = MemoryPermissions(FOLDER, MEMBER)
     async with native_api(tmp_path, permissions=permissions) as api:
         api.add_app("ANN", grants=())

@@ -10,7 +10,7 @@ import tarfile
 import pytest
 
 from s3gateway.body import decompression
-from s3gateway.body.decompression import PIECE_BYTES, UnpackedSource
+from s3gateway.body.decompression import PIECE_BYTES, DecompressingSource
 from s3gateway.body.tar_reader import TarReader
 from s3gateway.http.errors import S3Error
 from tests.support.requests.archives import tar_of
@@ -28,7 +28,7 @@ class Pieces:
 
 
 async def unpack(data: bytes, *, size: int = 7000, max_bytes: int = 1 << 30) -> bytes:
-    source, plain = UnpackedSource(Pieces(data, size), max_bytes), b""
+    source, plain = DecompressingSource(Pieces(data, size), max_bytes), b""
     while piece := await source.read():
         assert len(piece) <= max(PIECE_BYTES, size)
         plain += piece

@@ -56,7 +56,7 @@ async def test_digests_are_those_of_an_object_by_default() -> None:
     assert await consume(body) == BODY
     assert body.md5_hex == hashlib.md5(BODY).hexdigest()
     assert body.checksum == Checksum(ChecksumAlgorithm.CRC64NVME, "jSnVw/bqjr4=")
-    assert body.announced_value() is None
+    assert body.declared_value() is None
 
 
 async def test_pieces_alone_choose_the_digests_too() -> None:
@@ -82,7 +82,7 @@ async def test_a_stored_checksum_beside_the_sent_one() -> None:
     body.expect_object(ChecksumAlgorithm.CRC64NVME)
     await consume(body)
     assert body.checksum == Checksum(ChecksumAlgorithm.CRC64NVME, "jSnVw/bqjr4=")
-    assert body.announced_value() == Checksum(ChecksumAlgorithm.CRC32, "DUoRhQ==")
+    assert body.declared_value() == Checksum(ChecksumAlgorithm.CRC32, "DUoRhQ==")
 
 
 async def test_finish_wants_the_last_byte() -> None:
@@ -180,10 +180,10 @@ async def test_what_a_presigned_url_says_of_frames_is_a_guess() -> None:
 
 
 def test_what_vouches_for_a_body() -> None:
-    assert not body_of(BODY).vouched_for
-    assert body_of(BODY, headers={b"content-md5": base64.b64encode(hashlib.md5(BODY).digest())}).vouched_for
-    assert body_of(BODY, headers={b"x-amz-checksum-crc32": b"DUoRhQ=="}).vouched_for
-    assert body_of(BODY, payload=PayloadAuthentication(PayloadKind.SIGNED, "0" * 64)).vouched_for
+    assert not body_of(BODY).has_integrity_check
+    assert body_of(BODY, headers={b"content-md5": base64.b64encode(hashlib.md5(BODY).digest())}).has_integrity_check
+    assert body_of(BODY, headers={b"x-amz-checksum-crc32": b"DUoRhQ=="}).has_integrity_check
+    assert body_of(BODY, payload=PayloadAuthentication(PayloadKind.SIGNED, "0" * 64)).has_integrity_check
 
 
 def test_checksum_headers_of_something_else_are_left_alone() -> None:

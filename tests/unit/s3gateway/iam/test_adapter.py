@@ -19,7 +19,7 @@ from dataplane.ports import AccountCall
 from s3gateway.app import S3Gateway
 from s3gateway.http.request import S3Request
 from s3gateway.iam.adapter import MAX_BODY_BYTES
-from s3gateway.iam.error_codes import refusal
+from s3gateway.iam.error_codes import to_iam_error
 from s3gateway.iam.responses import result_document
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
@@ -183,7 +183,7 @@ def every_error(kind: type[errors.DomainError] = errors.DomainError) -> Iterator
 @pytest.mark.parametrize("kind", list(every_error()))
 def test_every_domain_error_has_a_code(kind: type[errors.DomainError]) -> None:
     for service in ("iam", "sts"):
-        assert refusal(kind.__new__(kind), service).status >= 400
+        assert to_iam_error(kind.__new__(kind), service).status >= 400
 
 
 def test_lists_entries_and_moments() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.contracts.values import Grant
-from s3gateway.operations.copy_source import spellings
+from s3gateway.operations.copy_source import source_candidates
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.requests.gateway_client import GatewayClient, Reply
 
@@ -21,8 +21,8 @@ async def copied(client: GatewayClient, source: str) -> bytes:
 
 
 def test_only_the_key_is_respelled() -> None:
-    assert spellings("b/k?versionId=a+b") == ("b/k?versionId=a+b",)
-    assert spellings("b/a+b?versionId=a+b") == ("b/a+b?versionId=a+b", "b/a%20b?versionId=a+b")
+    assert source_candidates("b/k?versionId=a+b") == ("b/k?versionId=a+b",)
+    assert source_candidates("b/a+b?versionId=a+b") == ("b/a+b?versionId=a+b", "b/a%20b?versionId=a+b")
 
 
 async def test_a_plus_sign_may_be_a_space(client: GatewayClient) -> None:

@@ -9,14 +9,14 @@ import pytest
 
 from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidPart, PreconditionFailed
-from s3gateway.admission.inflight import FlightLimits, Flights
+from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response, xml_response
 from s3gateway.http.stream import RequestStream
 from s3gateway.operations.call import Call
-from s3gateway.operations.keepalive import answer_patiently
-from s3gateway.services import Services
+from s3gateway.operations.keepalive import respond_with_keepalive
+from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from s3gateway.xml.writer import DECLARATION
 from tests.support.doubles.memory_directory import MemoryDirectory
@@ -31,8 +31,8 @@ async def call(objects: MemoryObjects, directory: MemoryDirectory, bucket: Bucke
         return {"type": "http.disconnect"}
 
     context = RequestContext("0123456789ABCDEF", S3Request("POST", b"/data/key", b"uploadId=x", {}))
-    flight = Flights(FlightLimits()).enter()
-    services = Services(directory, objects, GatewaySettings(host_id="node-1"))  # type: ignore[arg-type]
+    flight = InflightRequests(InflightLimits()).enter()
+    services = GatewayServices(directory, objects, GatewaySettings(host_id="node-1"))  # type: ignore[arg-type]
     return Call(context, services, RequestStream(receive), flight)
 
 
@@ -54,15 +54,15 @@ async def joined(response: Response) -> bytes:
 async def test_quick_work_answers_with_its_own_reply(call: Call) -> None:
     ready = asyncio.Event()
     ready.set()
-    response = await answer_patiently(call, work(ready))
+    response = await respond_with_keepalive(call, work(ready))
     assert (response.status, response.body) == (200, DOCUMENT)
     with pytest.raises(PreconditionFailed):
-        await answer_patiently(call, work(ready, PreconditionFailed("If-Match")))
+        await respond_with_keepalive(call, work(ready, PreconditionFailed("If-Match")))
 
 
 async def test_slow_work_sends_blanks_first(call: Call) -> None:
     ready = asyncio.Event()
-    response = await answer_patiently(call, work(ready), patience_seconds=0, blank_seconds=0.001)
+    response = await respond_with_keepalive(call, work(ready), delay_seconds=0, interval_seconds=0.001)
     assert response.status == 200
     assert response.content_length is None
     body = response.body
@@ -76,8 +76,8 @@ async def test_slow_work_sends_blanks_first(call: Call) -> None:
 
 async def test_a_late_failure_is_told_in_the_body(call: Call) -> None:
     ready = asyncio.Event()
-    response = await answer_patiently(
-        call, work(ready, InvalidPart(3, "no such part")), patience_seconds=0, blank_seconds=0.001
+    response = await respond_with_keepalive(
+        call, work(ready, InvalidPart(3, "no such part")), delay_seconds=0, interval_seconds=0.001
     )
     ready.set()
     text = (await joined(response)).decode()
@@ -99,7 +99,7 @@ async def test_the_work_ends_with_its_reply(call: Call) -> None:
             raise
         raise AssertionError
 
-    response = await answer_patiently(call, endless, patience_seconds=0, blank_seconds=0.001)
+    response = await respond_with_keepalive(call, endless, delay_seconds=0, interval_seconds=0.001)
     body = response.body
     assert not isinstance(body, bytes)
     await anext(body)
@@ -118,7 +118,7 @@ async def test_a_cancelled_request_cancels_its_work(call: Call) -> None:
             cancelled.set()
         raise AssertionError
 
-    task = asyncio.ensure_future(answer_patiently(call, endless))
+    task = asyncio.ensure_future(respond_with_keepalive(call, endless))
     await started.wait()
     task.cancel()
     with pytest.raises(asyncio.CancelledError):

@@ -11,7 +11,7 @@ import pytest
 
 from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectHeaders, Versioning
 from dataplane.errors import ObjectDamaged
-from s3gateway.operations.extensions.links import LINK
+from s3gateway.operations.extensions.links import LINK_METADATA
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient
@@ -244,7 +244,7 @@ async def test_a_part_by_number(client: GatewayClient, parts_etag: str, number: 
 async def test_only_the_parts_that_are_read_are_looked_up(
     client: GatewayClient, objects: MemoryObjects, parts_etag: str, key: str
 ) -> None:
-    await client.put("/data/link", b"", headers={f"x-amz-meta-{LINK}": "parts"})
+    await client.put("/data/link", b"", headers={f"x-amz-meta-{LINK_METADATA}": "parts"})
     assert (await client.head(f"/data/{key}")).headers["content-length"] == "60"
     assert objects.parts_looked_up == 0
     assert (await client.get(f"/data/{key}", headers={"Range": "bytes=25-29"})).body == BODY[25:30]

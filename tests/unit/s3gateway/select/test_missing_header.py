@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from s3gateway.select.errors import Refused
+from s3gateway.select.errors import SelectError
 from s3gateway.select.missing_header import missing_header
 from s3gateway.select.object_input import first_record
 from s3gateway.select.selection import CsvInput
@@ -43,6 +43,6 @@ def test_long_headers_are_cut() -> None:
     ],
 )
 def test_files_that_are_saved_another_way(head: bytes, code: str, cause: str) -> None:
-    with pytest.raises(Refused, match=cause) as caught:
+    with pytest.raises(SelectError, match=cause) as caught:
         first_record(head, CsvInput("USE"))
     assert caught.value.code == code

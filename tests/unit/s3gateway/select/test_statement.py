@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from s3gateway.select.errors import Refused
-from s3gateway.select.statement import EVERY, parse_statement
+from s3gateway.select.errors import SelectError
+from s3gateway.select.statement import WILDCARD, parse_statement
 
 
 @pytest.mark.parametrize(
@@ -11,8 +11,8 @@ from s3gateway.select.statement import EVERY, parse_statement
     [
         ("S3Object", (), ""),
         ("s3object s", (), "s"),
-        ("S3Object[*] AS s", (EVERY,), "s"),
-        ('S3Object[*].a."b c"[2][*].from s', (EVERY, "a", "b c", 2, EVERY, "from"), "s"),
+        ("S3Object[*] AS s", (WILDCARD,), "s"),
+        ('S3Object[*].a."b c"[2][*].from s', (WILDCARD, "a", "b c", 2, WILDCARD, "from"), "s"),
     ],
 )
 def test_the_path_to_the_records(source: str, path: tuple[object, ...], alias: str) -> None:
@@ -24,5 +24,5 @@ def test_the_path_to_the_records(source: str, path: tuple[object, ...], alias: s
     "source", ["S3Object[", "S3Object[a]", "S3Object[*", "S3Object[1 2]", "S3Object.", "S3Object s.a"]
 )
 def test_broken_paths(source: str) -> None:
-    with pytest.raises(Refused, match="Unsupported"):
+    with pytest.raises(SelectError, match="Unsupported"):
         parse_statement(f"SELECT * FROM {source}")

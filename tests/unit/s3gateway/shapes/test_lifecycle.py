@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from dataplane.lifecycle.rules import Configuration, Filter
+from dataplane.lifecycle.rules import LifecycleConfig, RuleFilter
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.rules.lifecycle import parse_lifecycle
 from s3gateway.shapes.rules.lifecycle_document import lifecycle_document
@@ -28,7 +28,7 @@ def filtered(predicates: str, actions: str = DAYS) -> str:
     return rule(actions, f"<Filter>{predicates}</Filter>")
 
 
-def read(rules: str, minimum: str | None = None) -> Configuration:
+def read(rules: str, minimum: str | None = None) -> LifecycleConfig:
     names = (f"made-{number}" for number in itertools.count())
     document = (
         f'<LifecycleConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{rules}</LifecycleConfiguration>'
@@ -65,10 +65,10 @@ def test_a_rule_without_an_id_gets_one() -> None:
 def test_predicates_side_by_side_are_joined() -> None:
     """As Ceph takes them; S3 refuses them."""
     configuration = read(filtered(f"<Prefix>p</Prefix>{TAG}"))
-    assert configuration.rules[0].filter == Filter("p", (("a", "1"),))
+    assert configuration.rules[0].filter == RuleFilter("p", (("a", "1"),))
     assert b"<Filter><And><Prefix>p</Prefix><Tag>" in lifecycle_document(configuration)
     mixed = read(filtered(f"<Prefix>p/</Prefix>{TAG}<And><Prefix>p</Prefix>{OTHER_TAG}</And>"))
-    assert mixed.rules[0].filter == Filter("p/", (("a", "1"), ("b", "")))
+    assert mixed.rules[0].filter == RuleFilter("p/", (("a", "1"), ("b", "")))
 
 
 def test_dates_of_clients() -> None:

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from s3gateway.http.errors import S3Error
-from s3gateway.xml.reader import MAX_DEPTH, MAX_ELEMENTS, SHAPE_NAMES, parse
+from s3gateway.xml.reader import MAX_DEPTH, MAX_ELEMENTS, ROOT_ALIASES, parse
 
 
 def refused(data: bytes, root: str = "") -> None:
@@ -44,7 +44,7 @@ def test_names_lose_their_namespaces() -> None:
 
 def test_roots_that_are_called_as_their_type() -> None:
     """JavaScript's SDK before 3.22, Rusoto and a release of PHP's did so."""
-    for shape, name in SHAPE_NAMES.items():
+    for shape, name in ROOT_ALIASES.items():
         assert parse(f"<{shape}><a/></{shape}>".encode(), name).name == name
         assert parse(f"<a><{shape}/></a>".encode()).children[0].name == shape
 

@@ -7,44 +7,44 @@ from dataclasses import replace
 
 import apsw
 
-from anvil.personaldb.engine.conflicts import Conflict, dropped_row
-from anvil.personaldb.engine.declarations import Declarations, flag
+from anvil.personaldb.engine.conflicts import MergeConflict, dropped_row
+from anvil.personaldb.engine.declarations import Declarations, format_flag
 from anvil.personaldb.engine.errors import DeclarationNeededError, SyncError
-from anvil.personaldb.engine.merging.orphans import Detacher
+from anvil.personaldb.engine.merging.orphans import ReferenceDetacher
 from anvil.personaldb.engine.merging.row_references import find_references
-from anvil.personaldb.format.changesets import ROW_ERRORS, find_row, keyed, put_row
+from anvil.personaldb.format.changesets import ROW_ERRORS, find_row, key_condition, put_row
 from anvil.personaldb.format.conversion import enforce_constraints, make_derived, relax_tables
 from anvil.personaldb.format.errors import NotShareable
 from anvil.personaldb.format.layout import TableLayout, layout_of, same_key, same_row
-from anvil.personaldb.format.lineage import Name, by_name
-from anvil.personaldb.format.migration import Fill
-from anvil.personaldb.format.schema import Schema, make_schema
-from anvil.personaldb.format.values import Row, bound, name_of, selected
+from anvil.personaldb.format.lineage import QualifiedName, lineage_by_name
+from anvil.personaldb.format.migration import FillValue
+from anvil.personaldb.format.schema import SqliteSchema, make_schema
+from anvil.personaldb.format.values import Row, bind_values, quote_identifier, select_rows
 
 
 def fill_required_columns(
     database: apsw.Connection,
     tables: Collection[TableLayout],
-    fills: Mapping[Name, Fill],
+    fills: Mapping[QualifiedName, FillValue],
     declarations: Declarations,
     wording: tuple[str, str],
-) -> list[Conflict]:
+) -> list[MergeConflict]:
     """Give a value to the rows that were written before a column became NOT NULL. Raise `DeclarationNeededError`.
 
     `wording` names these rows for the error, and begins the sentence that says what to do.
     """
-    conflicts: list[Conflict] = []
+    conflicts: list[MergeConflict] = []
     missing: list[str] = []
     for table in tables:
         for name in table.value_columns:
             if table.columns[name].not_null:
                 conflicts += _fill(database, table, name, fills.get((table.name, name)), declarations)
                 if database.execute(
-                    f"SELECT 1 FROM main.{name_of(table.name)} WHERE {name_of(name)} IS NULL LIMIT 1"
+                    f"SELECT 1 FROM main.{quote_identifier(table.name)} WHERE {quote_identifier(name)} IS NULL LIMIT 1"
                 ).get:
                     missing.append(f"{table.name}.{name}")
     if missing:
-        flags = [flag("--fill", f"{name}=SQL") for name in missing]
+        flags = [format_flag("--fill", f"{name}=SQL") for name in missing]
         whose, remedy = wording
         raise DeclarationNeededError(
             f"{whose} have no value for the NOT NULL column {', '.join(missing)}, and the migration did not give one "
@@ -56,80 +56,80 @@ def fill_required_columns(
 
 
 def _fill(
-    database: apsw.Connection, table: TableLayout, name: str, fill: Fill | None, declarations: Declarations
-) -> Iterator[Conflict]:
-    rows, column = f"main.{name_of(table.name)}", name_of(name)
+    database: apsw.Connection, table: TableLayout, name: str, fill: FillValue | None, declarations: Declarations
+) -> Iterator[MergeConflict]:
+    rows, column = f"main.{quote_identifier(table.name)}", quote_identifier(name)
     update, where = f"UPDATE {rows} SET {column} =", f"WHERE {column} IS NULL"
     if (expression := declarations.fill_for(table.name, name)) is not None:
         try:
             database.execute(f"{update} ({expression}\n) {where}")
         except (*ROW_ERRORS, apsw.BindingsError) as error:
-            declared = flag("--fill", f"{table.name}.{name}={expression}")
+            declared = format_flag("--fill", f"{table.name}.{name}={expression}")
             raise SyncError(f"{declared} cannot be evaluated: {error}. Write a text in single quotes") from error
     elif fill is not None:
         what = "the row had no value for this NOT NULL column, and got the most common one"
-        for key in () if fill.is_certain else selected(database, table.key, f"FROM {rows} {where}"):
-            yield Conflict(table.name, key, what, name, fill.value)
+        for key in () if fill.is_certain else select_rows(database, table.key, f"FROM {rows} {where}"):
+            yield MergeConflict(table.name, key, what, name, fill.value)
         database.execute(f"{update} ? {where}", (fill.value,))
     elif (default := table.columns[name].default) is not None:
         database.execute(f"{update} {default} {where}")
 
 
-def enforce(database: apsw.Connection, schema: Schema, agreed: str | None) -> list[Conflict]:
+def enforce(database: apsw.Connection, schema: SqliteSchema, agreed: str | None) -> list[MergeConflict]:
     """Rebuild the relaxed tables with their constraints and indexes, and return the rows that were left out.
 
     `agreed` is the alias of a file with the group's rows. These go in first, and replace unfit local versions.
     """
-    enforcer = _Enforcer(database, schema, agreed)
+    enforcer = _ConstraintEnforcer(database, schema, agreed)
     enforce_constraints(database, schema, enforcer.copy_rows)
     if not enforcer.conflicts:
         return []
-    detacher = Detacher(database, layout_of(schema), find_references(database, schema), enforcer.group_row)
+    detacher = ReferenceDetacher(database, layout_of(schema), find_references(database, schema), enforcer.group_row)
     return enforcer.conflicts + detacher.detach_children(enforcer.conflicts)
 
 
-def complete_new_file(database: apsw.Connection, schema: Schema) -> list[Conflict]:
+def complete_new_file(database: apsw.Connection, schema: SqliteSchema) -> list[MergeConflict]:
     """Add the derived objects to a file with the group's rows, and return the rows that an index does not accept.
 
     The node does not check a changeset against the other rows, so a faulty client can break a unique index.
     """
-    conflicts: list[Conflict] = []
+    conflicts: list[MergeConflict] = []
     database.execute("BEGIN")
     try:
         make_derived(database, schema)
     except NotShareable:
         database.execute("ROLLBACK; BEGIN")
-        relax_tables(database, schema, by_name(layout_of(schema), layout_of(schema)))
+        relax_tables(database, schema, lineage_by_name(layout_of(schema), layout_of(schema)))
         conflicts = enforce(database, schema, None)
         make_derived(database, schema)
     database.execute("COMMIT")
     return conflicts
 
 
-class _Enforcer:
-    def __init__(self, database: apsw.Connection, schema: Schema, agreed: str | None) -> None:
+class _ConstraintEnforcer:
+    def __init__(self, database: apsw.Connection, schema: SqliteSchema, agreed: str | None) -> None:
         self._database, self._schema, self._agreed = database, schema, agreed
         self._layout = layout_of(schema)
-        self.conflicts: list[Conflict] = []
+        self.conflicts: list[MergeConflict] = []
 
     def copy_rows(self, name: str, former: str) -> None:
         database, table = self._database, self._layout[name]
         make_schema(database, replace(self._schema, statements=table.indexes), ("index",))
-        columns = ", ".join(map(name_of, table.columns))
-        insert = f"INSERT OR ABORT INTO main.{name_of(name)} ({columns}) SELECT {columns} FROM main.{former}"
+        columns = ", ".join(map(quote_identifier, table.columns))
+        insert = f"INSERT OR ABORT INTO main.{quote_identifier(name)} ({columns}) SELECT {columns} FROM main.{former}"
         try:
             database.execute(insert)
         except ROW_ERRORS:
             self._copy_each(table, former, insert)
 
     def _copy_each(self, table: TableLayout, former: str, insert: str) -> None:
-        database, order, rejected = self._database, ", ".join(map(name_of, table.key)), []
+        database, order, rejected = self._database, ", ".join(map(quote_identifier, table.key)), []
         if self._agreed is not None:
-            is_absent = f"NOT EXISTS (SELECT 1 FROM {self._agreed}.{name_of(table.name)} a WHERE"
+            is_absent = f"NOT EXISTS (SELECT 1 FROM {self._agreed}.{quote_identifier(table.name)} a WHERE"
             order = f"{is_absent} {same_row(table, 'a', 'r')}), {is_absent} {same_key(table, 'a', 'r')}), {order}"
-        for key in selected(database, table.key, f"FROM main.{former} r ORDER BY {order}"):
+        for key in select_rows(database, table.key, f"FROM main.{former} r ORDER BY {order}"):
             try:
-                database.execute(f"{insert} WHERE {keyed(table.table, key)}", bound(key))
+                database.execute(f"{insert} WHERE {key_condition(table.table, key)}", bind_values(key))
             except ROW_ERRORS as error:
                 rejected.append((find_row(database, "main", former, table.table, key) or (), str(error)))
         for row, reason in rejected:

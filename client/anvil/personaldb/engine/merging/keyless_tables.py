@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from anvil.personaldb.engine.conflicts import Conflict, dropped_row
+from anvil.personaldb.engine.conflicts import MergeConflict, dropped_row
 from anvil.personaldb.engine.merging.merge_context import MergeContext
 from anvil.personaldb.format.changesets import delete_row, put_row
 from anvil.personaldb.format.layout import same_row
 from anvil.personaldb.format.schema import ROW_NUMBER
-from anvil.personaldb.format.values import Row, name_of, selected
+from anvil.personaldb.format.values import Row, quote_identifier, select_rows
 
 
 class KeylessTable:
@@ -37,12 +37,12 @@ class KeylessTable:
         for row in old:
             put_row(self._context.database, self._name, self._table, row)
 
-    def reapply(self) -> Iterator[Conflict]:
+    def reapply(self) -> Iterator[MergeConflict]:
         """Repeat the local changes. An edit counts as the deletion of one row and the insertion of another."""
         database, name, table = self._context.database, self._name, self._table
         removed_by_both = self._removed & (self._their_old - self._their_new)
         removing, last = self._removed - removed_by_both, 0
-        for row in selected(database, table.columns, f"FROM main.{name_of(name)}"):
+        for row in select_rows(database, table.columns, f"FROM main.{quote_identifier(name)}"):
             last = max(last, row[0])
             if removing[row[1:]]:
                 removing[row[1:]] -= 1
@@ -52,16 +52,16 @@ class KeylessTable:
                 yield dropped_row(name, table, (number, *values), "it breaks a constraint after the merge: left out")
         for values in removed_by_both if self._added or self._their_new - self._their_old else ():
             what = "both sides changed or deleted this row, which has no primary key: every new version of it stays"
-            yield Conflict(name, (), what, dropped=dict(zip(table.columns[1:], values, strict=True)))
+            yield MergeConflict(name, (), what, dropped=dict(zip(table.columns[1:], values, strict=True)))
 
     def _local_changes(self) -> tuple[list[Row], list[Row]]:
         """Return the rows that only the base copy has, and those that only the live file has."""
-        rows, same = name_of(self._name), same_row(self._context.layout[self._name], "o", "r")
+        rows, same = quote_identifier(self._name), same_row(self._context.layout[self._name], "o", "r")
         sources = (
             f"FROM {file}.{rows} r WHERE NOT EXISTS (SELECT 1 FROM {other}.{rows} o WHERE {same})"
             for file, other in (("agreed", "main"), ("main", "agreed"))
         )
-        old, new = (selected(self._context.database, self._table.columns, source) for source in sources)
+        old, new = (select_rows(self._context.database, self._table.columns, source) for source in sources)
         return old, new
 
 

@@ -1,7 +1,7 @@
 """Merges the changes of others into a live file that has unsent changes of its own.
 
-Changes to different columns of a row both stay. For the same column, the `Policy` decides. A row that one side has
-deleted and the other has changed stays. Every value that the merge drops is returned in a `Conflict`.
+Changes to different columns of a row both stay. For the same column, the `ConflictPolicy` decides. A row that one side
+has deleted and the other has changed stays. Every value that the merge drops is returned in a `MergeConflict`.
 """
 
 from __future__ import annotations
@@ -12,28 +12,28 @@ from typing import Any
 
 import apsw
 
-from anvil.personaldb.engine.conflicts import Conflict, Policy, dropped_row
+from anvil.personaldb.engine.conflicts import ConflictPolicy, MergeConflict, dropped_row
 from anvil.personaldb.engine.merging.keyless_tables import renumbered_tables
 from anvil.personaldb.engine.merging.merge_context import MergeContext
 from anvil.personaldb.engine.merging.orphans import deleted_by_both, repair_references
 from anvil.personaldb.engine.merging.renumbering import redirect_references, renumber
-from anvil.personaldb.engine.merging.resurrected_rows import Place, most_alike
+from anvil.personaldb.engine.merging.resurrected_rows import RowRef, most_similar
 from anvil.personaldb.engine.merging.row_references import referring_columns
 from anvil.personaldb.format.changesets import (
-    Change,
+    RowChange,
     apply,
-    apply_agreed,
+    apply_accepted,
+    apply_update,
+    compute_changeset,
     delete_row,
-    difference,
-    fits,
-    merged,
     put_row,
+    try_apply,
 )
 from anvil.personaldb.format.sequences import MAX_NUMBER
 from anvil.personaldb.format.values import Row, is_identical
 
 
-def merge(context: MergeContext) -> list[Conflict]:
+def merge(context: MergeContext) -> list[MergeConflict]:
     """Apply the incoming changes in the caller's transaction. Raise `DeclarationNeededError`."""
     database, tables = context.database, context.tables
     gone = deleted_by_both(context)
@@ -41,29 +41,29 @@ def merge(context: MergeContext) -> list[Conflict]:
     conflicts = renumber(context, skipped=keyless)
     for table in keyless.values():
         table.revert()
-    if not fits(database, tables, context.changeset):
-        mine = difference(database, tables)
+    if not try_apply(database, tables, context.changeset):
+        mine = compute_changeset(database, tables)
         if mine:
-            apply_agreed(database, tables, apsw.Changeset.invert(mine))
-        for name, row in apply_agreed(database, tables, context.changeset):
+            apply_accepted(database, tables, apsw.Changeset.invert(mine))
+        for name, row in apply_accepted(database, tables, context.changeset):
             conflicts.append(
                 dropped_row(name, tables[name], row, "others sent it, but it breaks a constraint: left out")
             )
         rejected = apply(database, tables, mine) if mine else []
         counted = _independently_changed(context, mine, rejected).union(keyless)
         for change in rejected:
-            conflicts += _settle(context, change, counted)
+            conflicts += _resolve_change(context, change, counted)
     for table in keyless.values():
         conflicts += table.reapply()
     conflicts += repair_references(context, conflicts, gone)
     if context.history.returned:
-        back = {(name, key): key for name, key in context.history.brought_back}
-        back |= {(one.table, one.new_key or one.key): one.key for one in conflicts if one.brought_back}
-        conflicts += _unite(context, back)
+        resurrected = {(name, key): key for name, key in context.history.brought_back}
+        resurrected |= {(one.table, one.new_key or one.key): one.key for one in conflicts if one.brought_back}
+        conflicts += _merge_resurrected(context, resurrected)
     return conflicts
 
 
-def _independently_changed(context: MergeContext, mine: bytes, rejected: Sequence[Change]) -> frozenset[str]:
+def _independently_changed(context: MergeContext, mine: bytes, rejected: Sequence[RowChange]) -> frozenset[str]:
     """Return the tables that both sides have changed, unless all local changes only repeat those of others."""
     if not context.trigger_columns:
         return frozenset()
@@ -74,7 +74,7 @@ def _independently_changed(context: MergeContext, mine: bytes, rejected: Sequenc
     return frozenset(name for name in counts if context.incoming[name])
 
 
-def _unite(context: MergeContext, brought_back: Mapping[Place, Row]) -> Iterator[Conflict]:
+def _merge_resurrected(context: MergeContext, brought_back: Mapping[RowRef, Row]) -> Iterator[MergeConflict]:
     """Merge the rows that this device has brought back into those that others have brought back under another number.
 
     `brought_back` has the key that each row had before this merge.
@@ -82,27 +82,31 @@ def _unite(context: MergeContext, brought_back: Mapping[Place, Row]) -> Iterator
     for name, table in context.tables.items():
         if not table.integer_key:
             continue
-        references = {column for of, column in referring_columns(context.references) if of == name}
-        coming = (key for of, key in context.history.returned if of == name and key in context.incoming[name])
+        references = {column for table_name, column in referring_columns(context.references) if table_name == name}
+        coming = (
+            key for table_name, key in context.history.returned if table_name == name and key in context.incoming[name]
+        )
         others = {key: row for key in coming if context.group_row(name, key) and (row := context.live_row(name, key))}
-        for key in sorted(key for of, key in brought_back if of == name):
+        for key in sorted(key for table_name, key in brought_back if table_name == name):
             row, former = context.live_row(name, key), context.base_row(name, brought_back[name, key])
             if row is None or context.group_row(name, key) is not None:
                 continue
             is_displaced = key != brought_back[name, key] or (name, key) in context.history.displaced
             was_reused = is_displaced or (name, key) in context.history.inserted
             candidates = {one: others[one] for one in others if was_reused or _may_be_renumbered(context, name, one)}
-            if (twin := most_alike(table, (row, former or row), candidates, ignored=references)) is None:
+            if (duplicate := most_similar(table, (row, former or row), candidates, ignored=references)) is None:
                 continue
-            other = others.pop(twin)
+            other = others.pop(duplicate)
             delete_row(context.database, name, table, key)
-            yield Conflict(name, key, "others have brought it back too: it has their number now", new_key=twin)
-            yield from redirect_references(context, name, {key[0]: twin[0]})
-            mine = tuple(
-                other[place] if place in table.key or (former and value == former[place]) else value
-                for place, value in enumerate(row)
+            yield MergeConflict(
+                name, key, "others have brought it back too: it has their number now", new_key=duplicate
             )
-            yield from _settle(context, Change(name, "INSERT", None, mine), frozenset())
+            yield from redirect_references(context, name, {key[0]: duplicate[0]})
+            mine = tuple(
+                other[index] if index in table.key or (former and value == former[index]) else value
+                for index, value in enumerate(row)
+            )
+            yield from _resolve_change(context, RowChange(name, "INSERT", None, mine), frozenset())
 
 
 def _may_be_renumbered(context: MergeContext, name: str, key: Row) -> bool:
@@ -112,7 +116,7 @@ def _may_be_renumbered(context: MergeContext, name: str, key: Row) -> bool:
     return (name, key) not in context.history.inserted and (name, key) not in context.history.received()
 
 
-def _settle(context: MergeContext, change: Change, counted: frozenset[str]) -> Iterator[Conflict]:
+def _resolve_change(context: MergeContext, change: RowChange, counted: frozenset[str]) -> Iterator[MergeConflict]:
     """Resolve a local change that does not apply after those of others.
 
     `counted` are the tables whose triggers have fired for different changes on the two sides.
@@ -122,23 +126,23 @@ def _settle(context: MergeContext, change: Change, counted: frozenset[str]) -> I
     row = context.live_row(name, key)
     if change.new is None:
         if row is not None:
-            yield Conflict(name, key, "deleted here and changed by others: it stays")
+            yield MergeConflict(name, key, "deleted here and changed by others: it stays")
         return
     if row is None and change.operation == "UPDATE":
         former = context.base_row(name, key)
         assert former is not None, "an updated row is in the base copy"
-        row = merged(former, change.new)
-        yield Conflict(name, key, "deleted by others and changed here: it stays", brought_back=True)
+        row = apply_update(former, change.new)
+        yield MergeConflict(name, key, "deleted by others and changed here: it stays", brought_back=True)
     elif row is None:
         row = change.new
     else:
-        values = list(merged(row, change.new))
-        for place, mine in enumerate(change.new):
-            if mine is apsw.no_change or (change.old and is_identical(change.old[place], row[place])):
+        values = list(apply_update(row, change.new))
+        for index, mine in enumerate(change.new):
+            if mine is apsw.no_change or (change.old and is_identical(change.old[index], row[index])):
                 continue
-            versions = (change.old[place] if change.old else None, mine, row[place])
-            if conflict := _settle_value(context, (name, key), table.columns[place], versions, counted):
-                values[place] = conflict.kept
+            versions = (change.old[index] if change.old else None, mine, row[index])
+            if conflict := _resolve_value(context, (name, key), table.columns[index], versions, counted):
+                values[index] = conflict.kept
                 yield conflict
         row = tuple(values)
     if not put_row(context.database, name, table, row):
@@ -148,24 +152,24 @@ def _settle(context: MergeContext, change: Change, counted: frozenset[str]) -> I
         )
 
 
-def _settle_value(
-    context: MergeContext, place: Place, column: str, versions: tuple[Any, Any, Any], counted: frozenset[str]
-) -> Conflict | None:
+def _resolve_value(
+    context: MergeContext, row_ref: RowRef, column: str, versions: tuple[Any, Any, Any], counted: frozenset[str]
+) -> MergeConflict | None:
     """Choose between two new values, given after the base value. Return None if they are the same change."""
     base, mine, theirs = versions
-    is_key = column in context.layout[place[0]].key  # Keys that a collation makes equal keep the first spelling.
-    kept, dropped = (theirs, mine) if is_key or context.policy is Policy.THEIRS else (mine, theirs)
-    trigger = context.trigger_columns.get((place[0], column))
+    is_key = column in context.layout[row_ref[0]].key  # Keys that a collation makes equal keep the first spelling.
+    kept, dropped = (theirs, mine) if is_key or context.policy is ConflictPolicy.THEIRS else (mine, theirs)
+    trigger = context.trigger_columns.get((row_ref[0], column))
     if trigger is None or not trigger.sources & counted:
         return (
             None
             if is_identical(mine, theirs)
-            else Conflict(*place, "changed here and by others", column, kept, dropped)
+            else MergeConflict(*row_ref, "changed here and by others", column, kept, dropped)
         )
     is_numeric = all(isinstance(value, int | float) for value in (base or 0, mine, theirs))
     if trigger.is_counter and is_numeric and abs(total := theirs + mine - (base or 0)) <= MAX_NUMBER:
         what = f"triggers counted from {base or 0} to {mine} here and to {theirs} for others, so the sum replaces both"
-        return Conflict(*place, what, column, total, mine)
-    return Conflict(
-        *place, "triggers computed it here and for others from different rows: check it", column, kept, dropped
+        return MergeConflict(*row_ref, what, column, total, mine)
+    return MergeConflict(
+        *row_ref, "triggers computed it here and for others from different rows: check it", column, kept, dropped
     )

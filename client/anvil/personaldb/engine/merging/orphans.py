@@ -6,30 +6,30 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 import apsw
 
-from anvil.personaldb.engine.conflicts import Conflict, dropped_row
+from anvil.personaldb.engine.conflicts import MergeConflict, dropped_row
 from anvil.personaldb.engine.merging.merge_context import MergeContext
-from anvil.personaldb.engine.merging.resurrected_rows import Place
-from anvil.personaldb.format.changesets import Reference, delete_row, find_row, put_row
-from anvil.personaldb.format.layout import Layout
-from anvil.personaldb.format.schema import Table
-from anvil.personaldb.format.values import Row, equal, name_of, selected
+from anvil.personaldb.engine.merging.resurrected_rows import RowRef
+from anvil.personaldb.format.changesets import RowReference, delete_row, find_row, put_row
+from anvil.personaldb.format.layout import SchemaLayout
+from anvil.personaldb.format.schema import SqliteTable
+from anvil.personaldb.format.values import Row, equality_sql, quote_identifier, select_rows
 
 
-class Detacher:
+class ReferenceDetacher:
     """Removes the references to rows that were left out. `group_row` returns a row as the group has it."""
 
     def __init__(
         self,
         database: apsw.Connection,
-        layout: Layout,
-        references: Collection[Reference],
+        layout: SchemaLayout,
+        references: Collection[RowReference],
         group_row: Callable[[str, Row], Row | None],
     ) -> None:
         self._database, self._layout, self._references, self._group_row = database, layout, references, group_row
 
-    def detach_children(self, conflicts: Iterable[Conflict]) -> list[Conflict]:
+    def detach_children(self, conflicts: Iterable[MergeConflict]) -> list[MergeConflict]:
         """Detach the rows that refer to the rows that these conflicts have dropped, and then their own children."""
-        result: list[Conflict] = []
+        result: list[MergeConflict] = []
         waiting = list(conflicts)
         while waiting:
             parent = waiting.pop()
@@ -40,7 +40,7 @@ class Detacher:
                     waiting += found
         return result
 
-    def _children(self, reference: Reference, dropped: Conflict) -> Iterator[Row]:
+    def _children(self, reference: RowReference, dropped: MergeConflict) -> Iterator[Row]:
         sources, targets = zip(*reference.columns, strict=True)
         child, parent = self._layout[reference.child].table, self._layout[reference.parent].table
         wanted = tuple(dropped.dropped[target] for target in targets)
@@ -53,10 +53,10 @@ class Detacher:
                 yield row
 
     def _rows(self, name: str, columns: Sequence[str], values: Row) -> list[Row]:
-        source = f"FROM main.{name_of(name)} WHERE {equal(columns, values)}"
-        return selected(self._database, self._layout[name].columns, source, values)
+        source = f"FROM main.{quote_identifier(name)} WHERE {equality_sql(columns, values)}"
+        return select_rows(self._database, self._layout[name].columns, source, values)
 
-    def _detach(self, reference: Reference, row: Row) -> list[Conflict]:
+    def _detach(self, reference: RowReference, row: Row) -> list[MergeConflict]:
         """Give the reference the group's value, or else NULL. If neither is possible, leave the row out."""
         layout, sources = self._layout[reference.child], [source for source, _ in reference.columns]
         name, table, key = layout.name, layout.table, layout.table.key_of(row)
@@ -66,12 +66,14 @@ class Detacher:
         for replacement in (dict(zip(sources, agreed, strict=True)) if agreed else {}, nulls):
             new = old | replacement
             if new != old and put_row(self._database, name, table, tuple(new.values())):
-                return [Conflict(name, key, what, one, new[one], old[one]) for one in sources if new[one] != old[one]]
+                return [
+                    MergeConflict(name, key, what, one, new[one], old[one]) for one in sources if new[one] != old[one]
+                ]
         delete_row(self._database, name, table, key)
         return [dropped_row(name, table, row, f"{what}: left out too")]
 
 
-def deleted_by_both(context: MergeContext) -> set[Place]:
+def deleted_by_both(context: MergeContext) -> set[RowRef]:
     """Return the parent rows that both sides have deleted. Call it before the incoming changes are applied."""
     return {
         (name, key)
@@ -81,13 +83,15 @@ def deleted_by_both(context: MergeContext) -> set[Place]:
     }
 
 
-def repair_references(context: MergeContext, conflicts: Sequence[Conflict], gone: Collection[Place]) -> list[Conflict]:
+def repair_references(
+    context: MergeContext, conflicts: Sequence[MergeConflict], gone: Collection[RowRef]
+) -> list[MergeConflict]:
     """Detach the children of rows that were left out, and bring back deleted rows that the other side refers to.
 
     `gone` is the result of `deleted_by_both`.
     """
-    detacher = Detacher(context.database, context.layout, context.references, context.group_row)
-    result, tried = detacher.detach_children(conflicts), set[Place]()
+    detacher = ReferenceDetacher(context.database, context.layout, context.references, context.group_row)
+    result, tried = detacher.detach_children(conflicts), set[RowRef]()
     while True:
         affected = {(one.table, one.new_key or one.key) for one in (*conflicts, *result)}
         found = []
@@ -102,7 +106,7 @@ def repair_references(context: MergeContext, conflicts: Sequence[Conflict], gone
                     what = f"changed, but a row of {reference.child} refers to this former version"
                     found.append(dropped_row(name, table, row, what))
                 elif put_row(context.database, name, table, row):
-                    found.append(Conflict(name, key, f"{what}: it stays", brought_back=True))
+                    found.append(MergeConflict(name, key, f"{what}: it stays", brought_back=True))
                 else:
                     found.append(dropped_row(name, table, row, f"{what}, and it breaks a constraint now: left out"))
         if not found:
@@ -111,22 +115,24 @@ def repair_references(context: MergeContext, conflicts: Sequence[Conflict], gone
 
 
 def _needed_parents(
-    context: MergeContext, reference: Reference, affected: Collection[Place], gone: Collection[Place]
+    context: MergeContext, reference: RowReference, affected: Collection[RowRef], gone: Collection[RowRef]
 ) -> Iterator[Row]:
     """Yield the base rows that are missing for a child. An orphan that a program itself left behind needs none."""
-    name, parents = reference.child, name_of(reference.parent)
+    name, parents = reference.child, quote_identifier(reference.parent)
     child, parent = context.tables[name], context.tables[reference.parent]
     sources, targets = zip(*reference.columns, strict=True)
-    matches = " AND ".join(f"p.{name_of(target)} = c.{name_of(source)}" for source, target in reference.columns)
+    matches = " AND ".join(
+        f"p.{quote_identifier(target)} = c.{quote_identifier(source)}" for source, target in reference.columns
+    )
     orphans = (
-        f"FROM main.{name_of(name)} c WHERE NOT EXISTS (SELECT 1 FROM main.{parents} p WHERE {matches}) "
-        f"AND {' AND '.join(f'c.{name_of(source)} IS NOT NULL' for source in sources)} "
+        f"FROM main.{quote_identifier(name)} c WHERE NOT EXISTS (SELECT 1 FROM main.{parents} p WHERE {matches}) "
+        f"AND {' AND '.join(f'c.{quote_identifier(source)} IS NOT NULL' for source in sources)} "
         f"AND EXISTS (SELECT 1 FROM agreed.{parents} p WHERE {matches})"
     )
-    for orphan in selected(context.database, child.columns, orphans):
+    for orphan in select_rows(context.database, child.columns, orphans):
         key, values = child.key_of(orphan), _values(child, orphan, sources)
-        for row in selected(
-            context.database, parent.columns, f"FROM agreed.{parents} WHERE {equal(targets, values)}", values
+        for row in select_rows(
+            context.database, parent.columns, f"FROM agreed.{parents} WHERE {equality_sql(targets, values)}", values
         ):
             agreed = context.group_row(reference.parent, parent.key_of(row))
             is_local = _values(child, context.group_row(name, key), sources) != values
@@ -138,6 +144,6 @@ def _needed_parents(
                 yield row
 
 
-def _values(table: Table, row: Row | None, columns: Sequence[str]) -> Row:
+def _values(table: SqliteTable, row: Row | None, columns: Sequence[str]) -> Row:
     """Return some columns of a row, or an empty tuple if there is no row."""
     return () if row is None else tuple(row[table.columns.index(column)] for column in columns)

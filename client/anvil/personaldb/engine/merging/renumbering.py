@@ -6,23 +6,23 @@ from collections.abc import Collection, Iterator, Mapping
 from itertools import count
 from typing import Final
 
-from anvil.personaldb.engine.conflicts import Conflict, dropped_row
-from anvil.personaldb.engine.declarations import flag
+from anvil.personaldb.engine.conflicts import MergeConflict, dropped_row
+from anvil.personaldb.engine.declarations import format_flag
 from anvil.personaldb.engine.merging.implicit_references import unexplained_columns
 from anvil.personaldb.engine.merging.merge_context import MergeContext, Referrer
 from anvil.personaldb.engine.merging.reused_numbers import possible_reuses, reused_numbers
 from anvil.personaldb.engine.merging.row_identity import identify_new_rows
-from anvil.personaldb.engine.merging.row_references import Basis, parents_first, referring_columns
-from anvil.personaldb.format.sequences import MAX_NUMBER, raise_sequences, read_sequences
-from anvil.personaldb.format.values import name_of, selected
+from anvil.personaldb.engine.merging.row_references import ReferenceBasis, parents_first, referring_columns
+from anvil.personaldb.format.sequences import MAX_NUMBER, advance_sequences, read_sequences
+from anvil.personaldb.format.values import quote_identifier, select_rows
 
 _DERIVED_TABLES: Final = ("django_content_type", "auth_permission")
 """The tables that Django fills from its models on every device. Equal rows in them are not reported as conflicts."""
 _MOVES: Final = "temp._anvil_moves"
-_NAMED_ROWS: Final = 10
+_MAX_LISTED_ROWS: Final = 10
 
 
-def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[Conflict]:
+def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[MergeConflict]:
     """Change the live file so that a number means the same row there as in the incoming changes."""
     names = [
         name
@@ -31,8 +31,8 @@ def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[Conflic
     ]
     reused = {name: dict(reused_numbers(context, name)) for name in names}
     conflicts = [one for name in names for one in possible_reuses(context, name, reused[name])]
-    for place, name in enumerate(names):
-        found = identify_new_rows(context, name, names[place:])
+    for index, name in enumerate(names):
+        found = identify_new_rows(context, name, names[index:])
         displaced = reused[name] | found.displaced
         # Rows may swap numbers, so those that get a number of the group pass through a free one.
         leaving = [*displaced, *(old for old, new in found.same.items() if old != new)]
@@ -40,28 +40,32 @@ def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[Conflic
         _move(context, name, {moves[old]: new for old, new in found.same.items() if old in moves}, conflicts)
         for old in filter(moves.__contains__, displaced):
             what = f"another device used this number too, so this device's row is now {moves[old]}"
-            conflicts.append(Conflict(name, (old,), what, brought_back=displaced[old], new_key=(moves[old],)))
+            conflicts.append(MergeConflict(name, (old,), what, brought_back=displaced[old], new_key=(moves[old],)))
         if moves and context.layout[name].autoincrement:
-            raise_sequences(context.database, {name: max(moves.values())})
+            advance_sequences(context.database, {name: max(moves.values())})
         for old, new in () if name in _DERIVED_TABLES else found.same.items():
             what = f"others have added the same row: it is kept once, as {new}, with the references to both"
-            conflicts.append(Conflict(name, (old,), what, new_key=(new,)))
+            conflicts.append(MergeConflict(name, (old,), what, new_key=(new,)))
     return [*conflicts, *_possible_references(context, conflicts)]
 
 
 def redirect_references(
     context: MergeContext, name: str, moves: Mapping[int, int], followed: Collection[Referrer] = ()
-) -> Iterator[Conflict]:
+) -> Iterator[MergeConflict]:
     """Replace old numbers of a table by new ones wherever rows refer to them. No number may be both old and new."""
     for referrer in context.referrers(name):
         if referrer in followed:
             continue
-        child, table, column = name_of(referrer.table), context.tables[referrer.table], name_of(referrer.column)
+        child, table, column = (
+            quote_identifier(referrer.table),
+            context.tables[referrer.table],
+            quote_identifier(referrer.column),
+        )
         condition = f"r.{column} IN (SELECT old FROM {_MOVES})"
-        if referrer.basis is not Basis.FOREIGN_KEY:
+        if referrer.basis is not ReferenceBasis.FOREIGN_KEY:
             condition += f" AND {context.unsent_condition(referrer.table, referrer.column)}"
         _update(context, referrer.table, referrer.column, moves, condition)
-        if rejected := selected(context.database, table.columns, f"FROM main.{child} r WHERE {condition}"):
+        if rejected := select_rows(context.database, table.columns, f"FROM main.{child} r WHERE {condition}"):
             context.database.execute(f"DELETE FROM main.{child} AS r WHERE {condition}")
             what = f"it breaks a constraint with the new number of its row of {name}: left out"
             yield from (dropped_row(referrer.table, table, row, what) for row in rejected)
@@ -69,14 +73,14 @@ def redirect_references(
             yield from redirect_references(context, referrer.table, moves, {*followed, referrer})
 
 
-def _move(context: MergeContext, name: str, moves: dict[int, int], conflicts: list[Conflict]) -> dict[int, int]:
+def _move(context: MergeContext, name: str, moves: dict[int, int], conflicts: list[MergeConflict]) -> dict[int, int]:
     """Renumber rows and the references to them, and return the moves that succeeded.
 
     A constraint such as `CHECK (id = 1)` prevents a move, and makes the number the row's identity.
     """
     if moves:
         column = context.tables[name].number_column
-        _update(context, name, column, moves, f"r.{name_of(column)} IN (SELECT old FROM {_MOVES})")
+        _update(context, name, column, moves, f"r.{quote_identifier(column)} IN (SELECT old FROM {_MOVES})")
         moves = {old: new for old, new in moves.items() if context.live_row(name, (old,)) is None}
         conflicts += redirect_references(context, name, moves)
     return moves
@@ -85,8 +89,9 @@ def _move(context: MergeContext, name: str, moves: dict[int, int], conflicts: li
 def _update(context: MergeContext, name: str, column: str, moves: Mapping[int, int], condition: str) -> None:
     _load(context, moves)
     context.database.execute(
-        f"UPDATE OR IGNORE main.{name_of(name)} AS r "
-        f"SET {name_of(column)} = (SELECT m.new FROM {_MOVES} m WHERE m.old = r.{name_of(column)}) WHERE {condition}"
+        f"UPDATE OR IGNORE main.{quote_identifier(name)} AS r "
+        f"SET {quote_identifier(column)} = (SELECT m.new FROM {_MOVES} m WHERE m.old = "
+        f"r.{quote_identifier(column)}) WHERE {condition}"
     )
 
 
@@ -99,10 +104,12 @@ def _load(context: MergeContext, moves: Mapping[int, int]) -> None:
 
 def _free_numbers(context: MergeContext, name: str) -> Iterator[int]:
     """Yield numbers that neither side uses. Reusing a locally deleted number would turn a new row into an edit."""
-    database, column = context.database, name_of(context.tables[name].number_column)
-    used = [key for (key,) in context.incoming[name]] + [key for of, (key,) in context.history.inserted if of == name]
+    database, column = context.database, quote_identifier(context.tables[name].number_column)
+    used = [key for (key,) in context.incoming[name]] + [
+        key for table_name, (key,) in context.history.inserted if table_name == name
+    ]
     for file in ("main", "agreed"):
-        used.append(database.execute(f"SELECT max({column}) FROM {file}.{name_of(name)}").get)
+        used.append(database.execute(f"SELECT max({column}) FROM {file}.{quote_identifier(name)}").get)
         used.append(read_sequences(database, file).get(name, 0))
     yield from range(max(number for number in used if isinstance(number, int)) + 1, MAX_NUMBER + 1)
     for number in count(1):
@@ -110,21 +117,22 @@ def _free_numbers(context: MergeContext, name: str) -> Iterator[int]:
             yield number
 
 
-def _possible_references(context: MergeContext, conflicts: Collection[Conflict]) -> Iterator[Conflict]:
+def _possible_references(context: MergeContext, conflicts: Collection[MergeConflict]) -> Iterator[MergeConflict]:
     """Report the columns that look like references to an unknown table, and hold a number that has just changed."""
     if not (moves := {one.key[0]: one.new_key[0] for one in conflicts if one.new_key and one.new_key != one.key}):
         return
     _load(context, moves)
     for name, column in unexplained_columns(context.tables, context.schema, referring_columns(context.references)):
         source = (
-            f"FROM main.{name_of(name)} r WHERE r.{name_of(column)} IN (SELECT old FROM {_MOVES}) "
+            f"FROM main.{quote_identifier(name)} r WHERE r.{quote_identifier(column)} IN (SELECT old FROM {_MOVES}) "
             f"AND {context.unsent_condition(name, column)}"
         )
-        if keys := selected(context.database, context.layout[name].key, source):
-            rows = ", ".join("/".join(map(str, key)) for key in keys[:_NAMED_ROWS])
-            rows += f" and {len(keys) - _NAMED_ROWS:,} more" if len(keys) > _NAMED_ROWS else ""
+        if keys := select_rows(context.database, context.layout[name].key, source):
+            rows = ", ".join("/".join(map(str, key)) for key in keys[:_MAX_LISTED_ROWS])
+            rows += f" and {len(keys) - _MAX_LISTED_ROWS:,} more" if len(keys) > _MAX_LISTED_ROWS else ""
             what = (
                 f"{column} may refer to renumbered rows, and was not changed: check it in the rows {rows}. For later "
-                f"syncs, declare {flag('--reference', f'{name}.{column}=TABLE')}, without TABLE if it is no reference"
+                f"syncs, declare {format_flag('--reference', f'{name}.{column}=TABLE')}, "
+                "without TABLE if it is no reference"
             )
-            yield Conflict(name, (), what)
+            yield MergeConflict(name, (), what)

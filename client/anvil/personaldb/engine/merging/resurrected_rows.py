@@ -12,51 +12,51 @@ from typing import Any
 
 import apsw
 
-from anvil.personaldb.format.changesets import joined
+from anvil.personaldb.format.changesets import concat_changesets
 from anvil.personaldb.format.lineage import Lineage
-from anvil.personaldb.format.schema import Table
-from anvil.personaldb.format.values import Row, alone, row_with_key
+from anvil.personaldb.format.schema import SqliteTable
+from anvil.personaldb.format.values import Row, row_with_key, single_changeset
 
-Place = tuple[str, Row]
+RowRef = tuple[str, Row]
 """The identity of a row: its table name and primary key."""
 
 
-def flagged(changeset: bytes, brought_back: Collection[Place]) -> bytes:
+def flag_resurrected(changeset: bytes, brought_back: Collection[RowRef]) -> bytes:
     """Return the changeset with the indirect flag set on the insertions of these rows."""
     if not brought_back:
         return changeset
     found = []
     for change in apsw.Changeset.iter(changeset):
-        single, flag = alone(change)
-        if change.op == "INSERT" and _place(change) in brought_back:
+        single, flag = single_changeset(change)
+        if change.op == "INSERT" and _row_ref(change) in brought_back:
             single = single[:flag] + b"\1" + single[flag + 1 :]
         found.append(single)
-    return joined(found)
+    return concat_changesets(found)
 
 
-def returned_in(changesets: Iterable[bytes]) -> set[Place]:
-    return {place for change in _changes(changesets) if change.indirect and (place := _place(change))}
+def resurrected_in(changesets: Iterable[bytes]) -> set[RowRef]:
+    return {ref for change in _changes(changesets) if change.indirect and (ref := _row_ref(change))}
 
 
-def inserted_in(changesets: Iterable[bytes]) -> set[Place]:
+def inserted_in(changesets: Iterable[bytes]) -> set[RowRef]:
     """Return the numbered rows that are inserted as new rows, rather than brought back."""
     new = (change for change in _changes(changesets) if change.op == "INSERT" and not change.indirect)
-    return {place for change in new if (place := _place(change))}
+    return {ref for change in new if (ref := _row_ref(change))}
 
 
-def changed_in(changesets: Iterable[bytes]) -> set[Place]:
+def changed_in(changesets: Iterable[bytes]) -> set[RowRef]:
     """Return the rows with an integer key that the changesets affect."""
-    return {place for change in _changes(changesets) if (place := _place(change))}
+    return {ref for change in _changes(changesets) if (ref := _row_ref(change))}
 
 
-def renamed_places(places: Iterable[Place], *lineages: Lineage) -> set[Place]:
+def renamed_row_refs(refs: Iterable[RowRef], *lineages: Lineage) -> set[RowRef]:
     """Return the places under the later names of their tables. The last lineage that knows a name decides."""
     names = {source.table: name for lineage in lineages for name, source in lineage.items()}
-    return {(names.get(table, table), key) for table, key in places}
+    return {(names.get(table, table), key) for table, key in refs}
 
 
-def most_alike(
-    table: Table, versions: Sequence[Row], others: Mapping[Row, Row], ignored: Collection[str] = ()
+def most_similar(
+    table: SqliteTable, versions: Sequence[Row], others: Mapping[Row, Row], ignored: Collection[str] = ()
 ) -> Row | None:
     """Return the key of the row that shares most values, and at least one, with these versions of a row."""
     skipped = {*table.key, *map(table.columns.index, ignored)}
@@ -74,8 +74,8 @@ def _changes(changesets: Iterable[bytes]) -> Iterator[Any]:
         yield from apsw.Changeset.iter(changeset)
 
 
-def _place(change: Any) -> Place | None:
+def _row_ref(change: Any) -> RowRef | None:
     """Return the table and key of a changed row, or None if the key is not a single integer."""
     row = row_with_key(change)
-    key = tuple(row[place] for place in change.pk_columns)
+    key = tuple(row[index] for index in change.pk_columns)
     return (change.name, key) if len(key) == 1 and isinstance(key[0], int) else None

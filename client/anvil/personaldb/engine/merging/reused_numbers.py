@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from anvil.personaldb.engine.conflicts import Conflict, dropped_row
+from anvil.personaldb.engine.conflicts import MergeConflict, dropped_row
 from anvil.personaldb.engine.merging.merge_context import MergeContext
 from anvil.personaldb.engine.merging.row_identity import extended_tables
 from anvil.personaldb.engine.schema_changes.column_names import is_timestamp
-from anvil.personaldb.format.values import Row, name_of
+from anvil.personaldb.format.values import Row, quote_identifier
 
 
 def reused_numbers(context: MergeContext, name: str) -> Iterator[tuple[int, bool]]:
@@ -23,7 +23,7 @@ def reused_numbers(context: MergeContext, name: str) -> Iterator[tuple[int, bool
     return _replaced_rows(context, name, reuses=not context.layout[name].autoincrement)
 
 
-def possible_reuses(context: MergeContext, name: str, known: Collection[int]) -> Iterator[Conflict]:
+def possible_reuses(context: MergeContext, name: str, known: Collection[int]) -> Iterator[MergeConflict]:
     """List the rows that look replaced despite AUTOINCREMENT, whose counter a rebuild of the table resets.
 
     An edit is more likely in such a table, so the rows are merged as edited.
@@ -49,28 +49,28 @@ def _replaced_rows(context: MergeContext, name: str, *, reuses: bool) -> Iterato
         keys = {key for key in keys if (name, key) in context.history.inserted}
     referred_to: set[Row] | None = None
     for key in sorted(keys):
-        base, here, there = context.base_row(name, key), context.live_row(name, key), context.group_row(name, key)
-        if base is None or here is None or there is None or here == there:
+        base, local, remote = context.base_row(name, key), context.live_row(name, key), context.group_row(name, key)
+        if base is None or local is None or remote is None or local == remote:
             continue
-        if reuses and _is_another(context, name, base, here) and _was_last_here(context, name, key):
+        if reuses and _is_different_row(context, name, base, local) and _was_last_here(context, name, key):
             yield key[0], False
-        elif (is_proven := (name, key) in context.history.inserted) or _is_another(context, name, base, there):
+        elif (is_proven := (name, key) in context.history.inserted) or _is_different_row(context, name, base, remote):
             if referred_to is None:
                 referred_to = set(_referred_to_here(context, name))
-            is_needed = here != base or key in referred_to
-            if is_needed and (is_proven or all(one in incoming for one in _higher(context, name, key))):
+            is_needed = local != base or key in referred_to
+            if is_needed and (is_proven or all(one in incoming for one in _higher_keys(context, name, key))):
                 yield key[0], True
 
 
-def _is_another(context: MergeContext, name: str, base: Row, row: Row) -> bool:
+def _is_different_row(context: MergeContext, name: str, base: Row, row: Row) -> bool:
     """Return whether none of two or more values is left. Few edits do that, and an extra row is better than a loss."""
     table = context.tables[name]
-    places = [place for place, value in enumerate(base) if value is not None and place not in table.key]
+    indexes = [index for index, value in enumerate(base) if value is not None and index not in table.key]
     if (source := context.history.inherited.get(name)) is not None:
-        places = [place for place in places if table.columns[place] in source.columns]
-    if any(base[place] == row[place] for place in places):
+        indexes = [index for index in indexes if table.columns[index] in source.columns]
+    if any(base[index] == row[index] for index in indexes):
         return False
-    return sum(not is_timestamp(table.columns[place]) for place in places) > 1
+    return sum(not is_timestamp(table.columns[index]) for index in indexes) > 1
 
 
 def _was_last_here(context: MergeContext, name: str, key: Row) -> bool:
@@ -81,27 +81,27 @@ def _was_last_here(context: MergeContext, name: str, key: Row) -> bool:
     received, brought_back = context.history.received(), context.history.brought_back
     return not any(
         context.live_row(name, one) == context.base_row(name, one)
-        for one in _higher(context, name, key)
+        for one in _higher_keys(context, name, key)
         if (name, one) not in received and (name, one) not in brought_back
     )
 
 
-def _higher(context: MergeContext, name: str, key: Row) -> Iterator[Row]:
-    number = name_of(context.tables[name].number_column)
-    return context.database.execute(f"SELECT {number} FROM agreed.{name_of(name)} WHERE {number} > ?", key)
+def _higher_keys(context: MergeContext, name: str, key: Row) -> Iterator[Row]:
+    number = quote_identifier(context.tables[name].number_column)
+    return context.database.execute(f"SELECT {number} FROM agreed.{quote_identifier(name)} WHERE {number} > ?", key)
 
 
 def _referred_to_by_others(context: MergeContext, name: str) -> Iterator[Row]:
     for child, column, _ in context.referrers(name):
-        place = context.tables[child].columns.index(column)
+        index = context.tables[child].columns.index(column)
         for change in context.incoming[child].values():
-            if change.new is not None and isinstance(change.new[place], int):
-                yield (change.new[place],)
+            if change.new is not None and isinstance(change.new[index], int):
+                yield (change.new[index],)
 
 
 def _referred_to_here(context: MergeContext, name: str) -> Iterator[Row]:
     for child, source, _ in context.referrers(name):
-        column, is_unsent = name_of(source), context.unsent_condition(child, source)
+        column, is_unsent = quote_identifier(source), context.unsent_condition(child, source)
         yield from context.database.execute(
-            f"SELECT {column} FROM main.{name_of(child)} r WHERE typeof({column}) = 'integer' AND {is_unsent}"
+            f"SELECT {column} FROM main.{quote_identifier(child)} r WHERE typeof({column}) = 'integer' AND {is_unsent}"
         )

@@ -12,13 +12,13 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Final
 
-from anvil.personaldb.engine.declarations import flag
+from anvil.personaldb.engine.declarations import format_flag
 from anvil.personaldb.engine.errors import DeclarationNeededError
 from anvil.personaldb.engine.merging.merge_context import MergeContext
-from anvil.personaldb.engine.merging.resurrected_rows import most_alike
+from anvil.personaldb.engine.merging.resurrected_rows import most_similar
 from anvil.personaldb.engine.merging.unique_conflicts import UniqueProbe
 from anvil.personaldb.engine.schema_changes.column_names import is_identifier, is_timestamp
-from anvil.personaldb.format.values import Row, name_of, selected
+from anvil.personaldb.format.values import Row, quote_identifier, select_rows
 
 _MANY_ROWS: Final = 100
 """The number of equal rows, with no different one among them, that suggests a copied file or a repeated import."""
@@ -27,55 +27,55 @@ _MAX_GAP: Final = 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Identities:
+class RowMatches:
     same: dict[int, int] = field(default_factory=dict)
     """The group's number for each new local row that the group has too."""
     displaced: dict[int, bool] = field(default_factory=dict)
     """The local rows whose number belongs to another row in the group. True marks a row that others have deleted."""
 
 
-def identify_new_rows(context: MergeContext, name: str, pending: Collection[str]) -> Identities:
+def identify_new_rows(context: MergeContext, name: str, pending: Collection[str]) -> RowMatches:
     """Compare the new rows of both sides. `pending` are the tables that have not been renumbered yet.
 
     Raise `DeclarationNeededError` if equal rows may well be one row.
     """
-    history, table, result = context.history, context.tables[name], Identities()
+    history, table, result = context.history, context.tables[name], RowMatches()
     theirs = {key: one.new for (key,), one in context.incoming[name].items() if one.new and one.operation == "INSERT"}
-    used = {key for of, (key,) in history.inserted if of == name and context.layout[name].autoincrement}
+    used = {key for table_name, (key,) in history.inserted if table_name == name and context.layout[name].autoincrement}
     if not (theirs or used) or not (mine := _new_rows(context, name)):
         return result
-    matcher = _Matcher(context, name, pending, result.same)
+    matcher = _RowMatcher(context, name, pending, result.same)
     is_declared = name in context.declarations.same_rows
     unmatched, equal = dict(theirs), []
     with closing(UniqueProbe(context.layout[name], theirs)) as probe:
         for number, row in mine.items():
-            is_back, other = (name, (number,)) in history.brought_back, unmatched.get(number)
-            if is_back and other is not None:
-                is_returned = (name, (number,)) in history.returned and most_alike(table, (row,), {(number,): other})
+            is_resurrected, other = (name, (number,)) in history.brought_back, unmatched.get(number)
+            if is_resurrected and other is not None:
+                is_returned = (name, (number,)) in history.returned and most_similar(table, (row,), {(number,): other})
                 if row == other or is_returned:
                     del unmatched[number]
                     continue
             comparable = matcher.comparable(row)
-            twin = probe.conflicting_number(comparable)
+            duplicate = probe.conflicting_number(comparable)
             is_equal = other is not None and matcher.is_equal(comparable, other)
-            if twin is None and is_declared and is_equal:
-                twin = number
+            if duplicate is None and is_declared and is_equal:
+                duplicate = number
             if (
-                twin is not None
-                and twin in unmatched
-                and (is_declared or matcher.is_equal(comparable, unmatched[twin]))
+                duplicate is not None
+                and duplicate in unmatched
+                and (is_declared or matcher.is_equal(comparable, unmatched[duplicate]))
             ):
-                result.same[number] = twin
-                del unmatched[twin]
-            elif number in theirs or (number in used and not is_back):
-                result.displaced[number] = is_back
+                result.same[number] = duplicate
+                del unmatched[duplicate]
+            elif number in theirs or (number in used and not is_resurrected):
+                result.displaced[number] = is_resurrected
                 equal += [number] * is_equal
     if equal and name not in context.declarations.distinct_rows:
         _require_distinct(context, name, equal, len(result.displaced))
     return result
 
 
-class _Matcher:
+class _RowMatcher:
     """Compares a local row with a row of others, whose references may use other numbers."""
 
     def __init__(self, context: MergeContext, name: str, pending: Collection[str], same: Mapping[int, int]) -> None:
@@ -88,25 +88,25 @@ class _Matcher:
             if referrer.table == name
         }
         self._compared = [
-            place
-            for place, column in enumerate(table.columns)
-            if place not in table.key and not is_timestamp(column) and (name, column) not in context.trigger_columns
+            index
+            for index, column in enumerate(table.columns)
+            if index not in table.key and not is_timestamp(column) and (name, column) not in context.trigger_columns
         ]
 
     def comparable(self, row: Row) -> Row:
         """Return the row with the group's numbers in its references. A number that only this device has is negated."""
         values = list(row)
-        for place, parent in self._open_references.items():
-            number = row[place]
+        for index, parent in self._open_references.items():
+            number = row[index]
             if parent == self._name and number in self._same:
-                values[place] = self._same[number]
+                values[index] = self._same[number]
             elif isinstance(number, int) and self._is_new(parent, (number,)):
-                values[place] = ~number
+                values[index] = ~number
         return tuple(values)
 
     def is_equal(self, row: Row, other: Row) -> bool:
         """Return whether two rows are equal, ignoring their numbers, timestamps and counters."""
-        return all(row[place] == other[place] for place in self._compared)
+        return all(row[index] == other[index] for index in self._compared)
 
     def _is_new(self, name: str, key: Row) -> bool:
         return self._context.base_row(name, key) is None and self._context.live_row(name, key) is not None
@@ -114,13 +114,13 @@ class _Matcher:
 
 def _new_rows(context: MergeContext, name: str) -> dict[int, Row]:
     table = context.tables[name]
-    number, rows = name_of(table.number_column), name_of(name)
+    number, rows = quote_identifier(table.number_column), quote_identifier(name)
     conditions = [f"NOT EXISTS (SELECT 1 FROM agreed.{rows} o WHERE o.{number} = r.{number})"]
     for parent in extended_tables(context, name):
-        key = name_of(context.tables[parent].number_column)
-        conditions.append(f"NOT EXISTS (SELECT 1 FROM main.{name_of(parent)} p WHERE p.{key} = r.{number})")
+        key = quote_identifier(context.tables[parent].number_column)
+        conditions.append(f"NOT EXISTS (SELECT 1 FROM main.{quote_identifier(parent)} p WHERE p.{key} = r.{number})")
     source = f"FROM main.{rows} r WHERE {' AND '.join(conditions)} ORDER BY {number}"
-    return {row[table.key[0]]: row for row in selected(context.database, table.columns, source)}
+    return {row[table.key[0]]: row for row in select_rows(context.database, table.columns, source)}
 
 
 def extended_tables(context: MergeContext, name: str) -> Iterator[str]:
@@ -136,11 +136,11 @@ def _require_distinct(context: MergeContext, name: str, equal: list[int], collis
         reason = "a migration may have inserted them on both devices"
     elif collisions == len(equal) >= _MANY_ROWS:
         reason = "they may come from a copy of the file or from the same import"
-    elif _is_chosen(context, name, equal[0]):
+    elif _is_natural_key(context, name, equal[0]):
         reason = f"the program seems to choose the values of {context.tables[name].number_column} itself"
     else:
         return
-    same, distinct = flag("--same-rows", name), flag("--distinct-rows", name)
+    same, distinct = format_flag("--same-rows", name), format_flag("--distinct-rows", name)
     raise DeclarationNeededError(
         f"this device and others have added equal rows to {name} under the same numbers ({len(equal):,}, the first is "
         f"{equal[0]}), and {reason}. Nothing was sent. Sync with {same} to keep each row once, or with {distinct} to "
@@ -149,10 +149,13 @@ def _require_distinct(context: MergeContext, name: str, equal: list[int], collis
     )
 
 
-def _is_chosen(context: MergeContext, name: str, number: int) -> bool:
+def _is_natural_key(context: MergeContext, name: str, number: int) -> bool:
     """Return whether a key looks like data, such as a version or an ID from another system."""
     column = context.tables[name].number_column
     if context.layout[name].autoincrement:
         return False
-    query = f"SELECT coalesce(max({name_of(column)}), 0) FROM main.{name_of(name)} WHERE {name_of(column)} < ?"
+    query = (
+        f"SELECT coalesce(max({quote_identifier(column)}), "
+        f"0) FROM main.{quote_identifier(name)} WHERE {quote_identifier(column)} < ?"
+    )
     return not is_identifier(column) or number - context.database.execute(query, (number,)).get > _MAX_GAP

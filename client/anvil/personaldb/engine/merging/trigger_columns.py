@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from anvil.personaldb.format.layout import layout_of
-from anvil.personaldb.format.lineage import Name
-from anvil.personaldb.format.schema import Schema
+from anvil.personaldb.format.lineage import QualifiedName
+from anvil.personaldb.format.schema import SqliteSchema
 from anvil.personaldb.format.sql_text import split_list, tokenize, unquoted
 
 _AGGREGATES: Final = frozenset(("count", "sum", "total", "avg", "group_concat", "json_group_array"))
@@ -20,11 +20,11 @@ class TriggerColumn(NamedTuple):
     """Whether all triggers add to the column or subtract from it. Otherwise at least one computes an aggregate."""
 
 
-def trigger_columns(schema: Schema) -> Mapping[Name, TriggerColumn]:
+def trigger_columns(schema: SqliteSchema) -> Mapping[QualifiedName, TriggerColumn]:
     layout = layout_of(schema)
     tables = {name.lower(): name for name in layout}
     columns = {(name.lower(), one.lower()): (name, one) for name in layout for one in layout[name].value_columns}
-    found: dict[Name, TriggerColumn] = {}
+    found: dict[QualifiedName, TriggerColumn] = {}
     for sql in (sql for kind, _, sql in schema.statements if kind == "trigger"):
         for source, table, column, expression in assignments(sql):
             name, is_counter = columns.get((table, column)), _adds_to(column, expression)
@@ -40,14 +40,14 @@ def assignments(trigger_sql: str) -> Iterator[tuple[str, str, str, list[str]]]:
     """Yield the trigger's table, and the table, column and expression of each assignment, all in lower case."""
     words = _unqualified([token.lower() for token in tokenize(trigger_sql)])
     source = inserted = ""
-    for place, word in enumerate(words[:-1]):
+    for index, word in enumerate(words[:-1]):
         if word == "on" and not source:
-            source = unquoted(words[place + 1])
+            source = unquoted(words[index + 1])
         elif word == "into":
-            inserted = words[place + 1]
+            inserted = words[index + 1]
         elif word == "set":
-            table = inserted if words[place - 1] == "update" else words[place - 1]
-            for item in split_list(words, place + 1)[0]:
+            table = inserted if words[index - 1] == "update" else words[index - 1]
+            for item in split_list(words, index + 1)[0]:
                 if item[1:2] == ["="]:
                     yield source, unquoted(table), unquoted(item[0]), item[2:]
 

@@ -9,8 +9,8 @@ import apsw
 
 from anvil.personaldb.format.changesets import ROW_ERRORS, delete_row, put_row
 from anvil.personaldb.format.layout import TableLayout
-from anvil.personaldb.format.schema import Schema, make_schema
-from anvil.personaldb.format.values import Row, bound, mark, name_of
+from anvil.personaldb.format.schema import SqliteSchema, make_schema
+from anvil.personaldb.format.values import Row, bind_values, placeholder, quote_identifier
 
 
 class UniqueProbe:
@@ -21,7 +21,7 @@ class UniqueProbe:
         self._has_constraints = bool(layout.unique_constraints or layout.unique_indexes)
         self._unused = next(number for number in count(1) if number not in rows)
         if self._has_constraints:
-            make_schema(self._database, Schema((("table", layout.name, layout.sql), *layout.indexes), 0, 0))
+            make_schema(self._database, SqliteSchema((("table", layout.name, layout.sql), *layout.indexes), 0, 0))
             self._database.execute("BEGIN")
             for row in rows.values():
                 put_row(self._database, layout.name, layout.table, row)
@@ -31,14 +31,15 @@ class UniqueProbe:
         if not self._has_constraints:
             return None
         name, table = self._layout.name, self._layout.table
-        values = [self._unused if place in table.key else value for place, value in enumerate(row)]
-        number = name_of(table.number_column)
+        values = [self._unused if index in table.key else value for index, value in enumerate(row)]
+        number = quote_identifier(table.number_column)
         upsert = (
-            f"INSERT OR ABORT INTO {name_of(name)} ({', '.join(map(name_of, table.columns))}) "
-            f"VALUES ({', '.join(map(mark, values))}) ON CONFLICT DO UPDATE SET {number} = {number} RETURNING {number}"
+            f"INSERT OR ABORT INTO {quote_identifier(name)} ({', '.join(map(quote_identifier, table.columns))}) "
+            f"VALUES ({', '.join(map(placeholder, values))}) ON CONFLICT DO UPDATE SET {number} = "
+            f"{number} RETURNING {number}"
         )
         try:
-            found = int(self._database.execute(upsert, bound(values)).get)
+            found = int(self._database.execute(upsert, bind_values(values)).get)
         except ROW_ERRORS:
             return None
         delete_row(self._database, name, table, (self._unused,))

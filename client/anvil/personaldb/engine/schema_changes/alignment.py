@@ -10,17 +10,17 @@ from dataclasses import dataclass
 
 import apsw
 
-from anvil.personaldb.engine.conflicts import Conflict
+from anvil.personaldb.engine.conflicts import MergeConflict
 from anvil.personaldb.engine.schema_changes.frameworks import ALEMBIC, has_records
-from anvil.personaldb.engine.schema_changes.migration_plan import THEIRS, Plan
+from anvil.personaldb.engine.schema_changes.migration_plan import THEIRS, MigrationPlan
 from anvil.personaldb.format.layout import TableLayout, layout_of, same_key, same_row
-from anvil.personaldb.format.lineage import Name
-from anvil.personaldb.format.migration import Fill
-from anvil.personaldb.format.values import name_of, selected
+from anvil.personaldb.format.lineage import QualifiedName
+from anvil.personaldb.format.migration import FillValue
+from anvil.personaldb.format.values import quote_identifier, select_rows
 
 
 @dataclass(frozen=True, slots=True)
-class _Tables:
+class _TableVersions:
     """The three versions of a table, as SQL, all with the column names of the target schema."""
 
     layout: TableLayout
@@ -29,16 +29,18 @@ class _Tables:
     theirs: str
 
 
-def align(database: apsw.Connection, plan: Plan, fills: Mapping[Name, Fill]) -> list[Conflict]:
+def align(
+    database: apsw.Connection, plan: MigrationPlan, fills: Mapping[QualifiedName, FillValue]
+) -> list[MergeConflict]:
     """Give the base the values that new columns and tables started with. Return the values that this drops."""
-    conflicts: list[Conflict] = []
+    conflicts: list[MergeConflict] = []
     inherited = plan.origin_to_target
     for name, layout in layout_of(plan.target).items():
         if (own := plan.mine.to_target.get(name)) is None:
             continue
-        columns = ", ".join(f"{name_of(old)} AS {name_of(new)}" for new, old in own.columns.items())
+        columns = ", ".join(f"{quote_identifier(old)} AS {quote_identifier(new)}" for new, old in own.columns.items())
         mine = f"(SELECT {columns} FROM {plan.mine.file.table(own.table)})"
-        tables = _Tables(layout, f"main.{name_of(name)}", mine, f"{THEIRS}.{name_of(name)}")
+        tables = _TableVersions(layout, f"main.{quote_identifier(name)}", mine, f"{THEIRS}.{quote_identifier(name)}")
         if name not in inherited:
             if name in layout_of(plan.origin) and own.columns.keys() == layout.columns.keys():
                 _share_rekeyed_rows(database, tables)
@@ -54,7 +56,7 @@ def align(database: apsw.Connection, plan: Plan, fills: Mapping[Name, Fill]) -> 
     return conflicts
 
 
-def keep_newer_revision(database: apsw.Connection, plan: Plan) -> None:
+def keep_newer_revision(database: apsw.Connection, plan: MigrationPlan) -> None:
     """Ignore the group's Alembic revision if the file is ahead. Two revisions would look like two branches."""
     if plan.is_ahead and has_records(layout_of(plan.target), ALEMBIC):
         database.execute(
@@ -64,14 +66,14 @@ def keep_newer_revision(database: apsw.Connection, plan: Plan) -> None:
 
 
 def _align_column(
-    database: apsw.Connection, tables: _Tables, name: str, sides: tuple[bool, bool], fill: Fill | None
-) -> Iterator[Conflict]:
+    database: apsw.Connection, tables: _TableVersions, name: str, sides: tuple[bool, bool], fill: FillValue | None
+) -> Iterator[MergeConflict]:
     """Set the base values of a new column, and yield conflicts for its values in deleted rows.
 
     If the group has the column, the base starts with the values that the group's migration assigned.
     """
     is_mine, is_theirs = sides
-    layout, column = tables.layout, name_of(name)
+    layout, column = tables.layout, quote_identifier(name)
     definition = layout.columns[name]
     default = "NULL" if definition.default is None or definition.has_volatile_default else definition.default
     unedited = f"coalesce(?, {default})", (None if fill is None else fill.value,)
@@ -100,9 +102,9 @@ def _align_column(
         )
 
 
-def _align_placeholders(database: apsw.Connection, tables: _Tables, name: str, fill: Fill | None) -> None:
+def _align_placeholders(database: apsw.Connection, tables: _TableVersions, name: str, fill: FillValue | None) -> None:
     """Let an edit or a deletion win over the value with which the other side's migration has replaced NULL."""
-    layout, column = tables.layout, name_of(name)
+    layout, column = tables.layout, quote_identifier(name)
     for filled, other in ((tables.mine, tables.theirs), (tables.theirs, tables.mine)):
         database.execute(
             f"UPDATE {tables.base} AS b SET {column} = f.{column} FROM {filled} f "
@@ -112,7 +114,7 @@ def _align_placeholders(database: apsw.Connection, tables: _Tables, name: str, f
         )
 
 
-def _update_base(database: apsw.Connection, tables: _Tables, column: str, value: str, condition: str) -> None:
+def _update_base(database: apsw.Connection, tables: _TableVersions, column: str, value: str, condition: str) -> None:
     database.execute(
         f"UPDATE {tables.base} AS b SET {column} = {value} FROM {tables.mine} m "
         f"WHERE {same_key(tables.layout, 'm', 'b')} AND {condition}"
@@ -121,28 +123,30 @@ def _update_base(database: apsw.Connection, tables: _Tables, column: str, value:
 
 def _values_of_deleted_rows(
     database: apsw.Connection,
-    tables: _Tables,
+    tables: _TableVersions,
     name: str,
     sides: tuple[str, str],
     unedited: tuple[str, tuple[object, ...]],
-) -> Iterator[Conflict]:
+) -> Iterator[MergeConflict]:
     """List the values that one side has in a new column for rows that the other side has deleted.
 
     The migration may have computed them, so they do not bring the rows back.
     """
-    layout, column, (having, deleting) = tables.layout, name_of(name), sides
+    layout, column, (having, deleting) = tables.layout, quote_identifier(name), sides
     source = (
         f"FROM {having} r WHERE {column} IS NOT NULL AND {column} IS NOT {unedited[0]} "
         f"AND EXISTS (SELECT 1 FROM {tables.base} b WHERE {same_key(layout, 'b', 'r')}) "
         f"AND NOT EXISTS (SELECT 1 FROM {deleting} d WHERE {same_key(layout, 'd', 'r')})"
     )
-    for *key, value in selected(database, (*layout.key, name), source, unedited[1]):
-        yield Conflict(layout.name, tuple(key), "the row was deleted while this column was added", name, None, value)
+    for *key, value in select_rows(database, (*layout.key, name), source, unedited[1]):
+        yield MergeConflict(
+            layout.name, tuple(key), "the row was deleted while this column was added", name, None, value
+        )
 
 
-def _share_rekeyed_rows(database: apsw.Connection, tables: _Tables) -> None:
+def _share_rekeyed_rows(database: apsw.Connection, tables: _TableVersions) -> None:
     """Add equal rows to the base if both sides changed the table's primary key, so that they are not duplicated."""
-    columns = ", ".join(map(name_of, tables.layout.columns))
+    columns = ", ".join(map(quote_identifier, tables.layout.columns))
     database.execute(
         f"INSERT OR IGNORE INTO {tables.base} ({columns}) SELECT {columns} FROM {tables.theirs} t "
         f"WHERE EXISTS (SELECT 1 FROM {tables.mine} m WHERE {same_row(tables.layout, 'm', 't')})"

@@ -11,13 +11,13 @@ import apsw
 from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.errors import DeclarationNeededError
 from anvil.personaldb.engine.schema_changes.frameworks import applied_migrations
-from anvil.personaldb.engine.schema_changes.renames import Hints, hints_from, infer_lineage
+from anvil.personaldb.engine.schema_changes.renames import RenameHints, hints_from, infer_lineage
 from anvil.personaldb.engine.schema_changes.schema_comparison import USER_VERSION, compare, is_equivalent
 from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile
 from anvil.personaldb.format.layout import layout_of
-from anvil.personaldb.format.lineage import Lineage, Name, by_name, compose, invert, new_names
-from anvil.personaldb.format.migration import Fill
-from anvil.personaldb.format.schema import Schema
+from anvil.personaldb.format.lineage import Lineage, QualifiedName, compose, invert, lineage_by_name, new_names
+from anvil.personaldb.format.migration import FillValue
+from anvil.personaldb.format.schema import SqliteSchema
 
 ORIGIN: Final = "origin"
 MINE: Final = "mine"
@@ -25,19 +25,19 @@ THEIRS: Final = "theirs"
 """The aliases of the base copy, of the live file, and of the base copy with the group's new entries applied."""
 
 
-class Step(NamedTuple):
+class MigrationStep(NamedTuple):
     """A migration among the group's new entries."""
 
-    schema: Schema
+    schema: SqliteSchema
     lineage: Lineage
-    fills: Mapping[Name, Fill]
+    fills: Mapping[QualifiedName, FillValue]
 
 
-class Side(NamedTuple):
+class MergeSide(NamedTuple):
     """One side of a merge across schemas: the live file or the group."""
 
     alias: str
-    schema: Schema
+    schema: SqliteSchema
     from_origin: Lineage
     to_target: Lineage
 
@@ -47,14 +47,14 @@ class Side(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
-    origin: Schema
-    mine: Side
-    theirs: Side
+class MigrationPlan:
+    origin: SqliteSchema
+    mine: MergeSide
+    theirs: MergeSide
     is_ahead: bool
 
     @property
-    def target(self) -> Schema:
+    def target(self) -> SqliteSchema:
         """The schema that the live file has after the merge."""
         return (self.mine if self.is_ahead else self.theirs).schema
 
@@ -64,41 +64,45 @@ class Plan:
 
 
 def make_plan(
-    database: apsw.Connection, origin: Schema, here: Schema, steps: Sequence[Step], declarations: Declarations
-) -> Plan:
+    database: apsw.Connection,
+    origin: SqliteSchema,
+    local: SqliteSchema,
+    steps: Sequence[MigrationStep],
+    declarations: Declarations,
+) -> MigrationPlan:
     """Choose the target schema of a merge, and work out how each side converts to it.
 
     `database` has the three files attached. Raises `DeclarationNeededError` if they are ambiguous.
     """
     schemas = [origin, *(step.schema for step in steps)]
     lineages = [_same_names(origin, origin), *(step.lineage for step in steps)]
-    there, to_theirs = schemas[-1], compose(*lineages)
+    remote, to_theirs = schemas[-1], compose(*lineages)
     base, mine, theirs = (
-        AttachedFile(alias, layout_of(schema)) for alias, schema in ((ORIGIN, origin), (MINE, here), (THEIRS, there))
+        AttachedFile(alias, layout_of(schema)) for alias, schema in ((ORIGIN, origin), (MINE, local), (THEIRS, remote))
     )
-    records = _Records(*(applied_migrations(database, file) for file in (base, mine, theirs)))
-    position = _position(here, schemas) if steps else None
-    is_declared_newer = records.is_ahead or (declarations.schema == "mine" and here != origin)
+    records = _AppliedMigrations(*(applied_migrations(database, file) for file in (base, mine, theirs)))
+    position = _position(local, schemas) if steps else None
+    is_declared_newer = records.is_ahead or (declarations.schema == "mine" and local != origin)
     if position is not None and (position == len(steps) or not is_declared_newer):
-        to_mine = compose(*lineages[: position + 1], _same_names(schemas[position], here))
-        to_target = compose(_same_names(here, schemas[position]), *lineages[position + 1 :])
+        to_mine = compose(*lineages[: position + 1], _same_names(schemas[position], local))
+        to_target = compose(_same_names(local, schemas[position]), *lineages[position + 1 :])
         is_ahead = False
     else:
         to_mine = infer_lineage(database, base, mine, declarations, hints_from(to_theirs, base.layout))
-        is_ahead = not steps or _is_ahead((origin, here, there), (to_mine, to_theirs), records, declarations)
+        is_ahead = not steps or _is_ahead((origin, local, remote), (to_mine, to_theirs), records, declarations)
         if is_ahead:
             to_target = infer_lineage(database, theirs, mine, declarations, _through_origin(to_theirs, to_mine))
         else:
             to_target = infer_lineage(database, mine, theirs, declarations, _through_origin(to_mine, to_theirs))
-    return Plan(
+    return MigrationPlan(
         origin,
-        Side(MINE, here, to_mine, _same_names(here, here) if is_ahead else to_target),
-        Side(THEIRS, there, to_theirs, to_target if is_ahead else _same_names(there, there)),
+        MergeSide(MINE, local, to_mine, _same_names(local, local) if is_ahead else to_target),
+        MergeSide(THEIRS, remote, to_theirs, to_target if is_ahead else _same_names(remote, remote)),
         is_ahead,
     )
 
 
-class _Records(NamedTuple):
+class _AppliedMigrations(NamedTuple):
     """The migrations that a framework has recorded in each file."""
 
     origin: frozenset[object]
@@ -118,22 +122,22 @@ class _Records(NamedTuple):
         return self.origin < self.mine == self.theirs
 
 
-def _same_names(old: Schema, new: Schema) -> Lineage:
-    return by_name(layout_of(old), layout_of(new), ignore_case=True)
+def _same_names(old: SqliteSchema, new: SqliteSchema) -> Lineage:
+    return lineage_by_name(layout_of(old), layout_of(new), ignore_case=True)
 
 
-def _position(here: Schema, schemas: Sequence[Schema]) -> int | None:
+def _position(local: SqliteSchema, schemas: Sequence[SqliteSchema]) -> int | None:
     """Return how many of the group's migrations lead to the file's schema, if any number does."""
-    if here == schemas[0]:
+    if local == schemas[0]:
         return 0
-    return next((place for place in reversed(range(len(schemas))) if is_equivalent(here, schemas[place])), None)
+    return next((index for index in reversed(range(len(schemas))) if is_equivalent(local, schemas[index])), None)
 
 
-def _through_origin(to_old: Lineage, to_new: Lineage) -> Hints:
+def _through_origin(to_old: Lineage, to_new: Lineage) -> RenameHints:
     """Return binding rename hints for the tables and columns that two schemas inherit from their common origin."""
-    names: dict[Name, str | None] = dict.fromkeys(new_names(to_old).values())
+    names: dict[QualifiedName, str | None] = dict.fromkeys(new_names(to_old).values())
     kept = new_names(compose(invert(to_old), to_new))
-    return Hints(
+    return RenameHints(
         {name: None for name in names if (name[0], "") in kept or not name[1]}
         | {name: column or table for name, (table, column) in kept.items()},
         are_binding=True,
@@ -141,9 +145,9 @@ def _through_origin(to_old: Lineage, to_new: Lineage) -> Hints:
 
 
 def _is_ahead(
-    schemas: tuple[Schema, Schema, Schema],
+    schemas: tuple[SqliteSchema, SqliteSchema, SqliteSchema],
     lineages: tuple[Lineage, Lineage],
-    records: _Records,
+    records: _AppliedMigrations,
     declarations: Declarations,
 ) -> bool:
     """Return whether the file has all of the group's schema changes, or the group all of the file's."""
@@ -152,8 +156,8 @@ def _is_ahead(
     if records.is_ahead or records.is_behind:
         return records.is_ahead
     found = compare(*schemas, *lineages)
-    _, here, there = schemas
-    version_lead = here.user_version - there.user_version if USER_VERSION in found.both else 0
+    _, local, remote = schemas
+    version_lead = local.user_version - remote.user_version if USER_VERSION in found.both else 0
     if not found.mine and (not found.both or version_lead < 0 or (records.is_level and not version_lead)):
         return False
     if not found.theirs and (not found.both or version_lead > 0):

@@ -8,40 +8,44 @@ from itertools import takewhile
 
 import apsw
 
-from anvil.personaldb.engine.declarations import Declarations, flag
+from anvil.personaldb.engine.declarations import Declarations, format_flag
 from anvil.personaldb.engine.errors import DeclarationNeededError
-from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile, TablePair, Verdict
-from anvil.personaldb.format.layout import Layout, TableLayout
-from anvil.personaldb.format.lineage import Lineage, Name, Source, keeps_key, new_names
+from anvil.personaldb.engine.schema_changes.table_comparison import AttachedFile, RenameVerdict, TablePair
+from anvil.personaldb.format.layout import SchemaLayout, TableLayout
+from anvil.personaldb.format.lineage import Lineage, QualifiedName, TableSource, keeps_key, new_names
 
 
 @dataclass(frozen=True, slots=True)
-class Hints:
+class RenameHints:
     """What the group's own migrations did to the old tables and columns."""
 
-    names: Mapping[Name, str | None] = field(default_factory=dict)
+    names: Mapping[QualifiedName, str | None] = field(default_factory=dict)
     """The new name of each table and column, or None if it was dropped."""
     are_binding: bool = False
     """Whether the hints always apply. If false, a hint applies only when the new file lacks the old name."""
 
 
-def hints_from(lineage: Lineage, old: Layout, *, are_binding: bool = False) -> Hints:
+def hints_from(lineage: Lineage, old: SchemaLayout, *, are_binding: bool = False) -> RenameHints:
     """Return hints for all tables and columns of the old layout."""
-    names: dict[Name, str | None] = {(name, column): None for name in old for column in ("", *old[name].columns)}
-    return Hints(names | {name: column or table for name, (table, column) in new_names(lineage).items()}, are_binding)
+    names: dict[QualifiedName, str | None] = {
+        (name, column): None for name in old for column in ("", *old[name].columns)
+    }
+    return RenameHints(
+        names | {name: column or table for name, (table, column) in new_names(lineage).items()}, are_binding
+    )
 
 
 def infer_lineage(
-    database: apsw.Connection, old: AttachedFile, new: AttachedFile, declarations: Declarations, hints: Hints
+    database: apsw.Connection, old: AttachedFile, new: AttachedFile, declarations: Declarations, hints: RenameHints
 ) -> Lineage:
     """Return how the new file's schema continues the old one's. Raise `DeclarationNeededError` if that is ambiguous.
 
     A table whose primary key has changed counts as dropped and created again.
     """
-    return _Inference(database, old, new, declarations, hints).run()
+    return _LineageInference(database, old, new, declarations, hints).run()
 
 
-class _Matching:
+class _NameMatcher:
     """Pairs the old and new names of a schema's tables, or of a table's columns."""
 
     def __init__(self, old: Iterable[str], new: Iterable[str], prefixes: Collection[str]) -> None:
@@ -85,26 +89,31 @@ class _Matching:
             else:
                 self.pair(old, new)
 
-    def pair_proven(self, verdict_of: Callable[[str, str], Verdict]) -> dict[str, list[str]]:
+    def pair_proven(self, verdict_of: Callable[[str, str], RenameVerdict]) -> dict[str, list[str]]:
         """Pair the names that prove to be each other's only match. Return the candidates of those that stay open."""
         verdicts = {(old, new): verdict_of(old, new) for old in self.gone for new in self.added}
-        proven = [pair for pair, verdict in verdicts.items() if verdict is Verdict.RENAMED]
+        proven = [pair for pair, verdict in verdicts.items() if verdict is RenameVerdict.RENAMED]
         for old, new in proven:
             if sum(one == old or other == new for one, other in proven) == 1:
                 self.pair(old, new)
         candidates = {
-            old: [new for new in self.added if verdicts[old, new] is not Verdict.UNRELATED] for old in self.gone
+            old: [new for new in self.added if verdicts[old, new] is not RenameVerdict.UNRELATED] for old in self.gone
         }
         return {old: names for old, names in candidates.items() if names}
 
 
-class _Inference:
+class _LineageInference:
     def __init__(
-        self, database: apsw.Connection, old: AttachedFile, new: AttachedFile, declarations: Declarations, hints: Hints
+        self,
+        database: apsw.Connection,
+        old: AttachedFile,
+        new: AttachedFile,
+        declarations: Declarations,
+        hints: RenameHints,
     ) -> None:
         self._database, self._old, self._new = database, old, new
         self._declarations, self._hints = declarations, hints
-        self._tables = _Matching(old.layout, new.layout, ("",))
+        self._tables = _NameMatcher(old.layout, new.layout, ("",))
         self._questions: list[tuple[str, list[str]]] = []
 
     def run(self) -> Lineage:
@@ -112,14 +121,14 @@ class _Inference:
         self._tables.pair_known(self._declarations, hints, are_binding=self._hints.are_binding)
         self._tables.pair_proven(self._table_verdict)
         self._pair_derived_names(self._tables, self._table_verdict)
-        self._ask("table", "", self._tables.pair_proven(self._table_verdict))
+        self._add_questions("table", "", self._tables.pair_proven(self._table_verdict))
         if not self._hints.are_binding:
-            self._ask_about_reused_table_names()
+            self._check_reused_table_names()
         result = {}
         for name, source in self._tables.pairs.items():
             old, new = self._old.layout[source], self._new.layout[name]
             if keeps_key(old, new, columns := self._columns(old, new)):
-                result[name] = Source(source, columns)
+                result[name] = TableSource(source, columns)
         if self._questions:
             lines = "".join(f"\n  {question}: {' or '.join(flags)}" for question, flags in self._questions)
             raise DeclarationNeededError(
@@ -128,15 +137,15 @@ class _Inference:
             )
         return result
 
-    def _table_verdict(self, old_name: str, new_name: str) -> Verdict:
+    def _table_verdict(self, old_name: str, new_name: str) -> RenameVerdict:
         old, new = self._old.layout[old_name], self._new.layout[new_name]
         if len(old.key) != len(new.key):
-            return Verdict.UNKNOWN if old.columns.keys() == new.columns.keys() else Verdict.UNRELATED
+            return RenameVerdict.UNKNOWN if old.columns.keys() == new.columns.keys() else RenameVerdict.UNRELATED
         key = dict(zip(new.key, new.key if set(old.key) == set(new.key) else old.key, strict=True))
         return TablePair(self._database, self._old, self._new, old, new, key).table_verdict()
 
     def _columns(self, old: TableLayout, new: TableLayout) -> dict[str, str]:
-        columns = _Matching(old.columns, new.columns, (f"{old.name}.", f"{new.name}."))
+        columns = _NameMatcher(old.columns, new.columns, (f"{old.name}.", f"{new.name}."))
         hints = {column: name for (table, column), name in self._hints.names.items() if table == old.name and column}
         columns.pair_known(self._declarations, hints, are_binding=self._hints.are_binding)
         self._pair_key(columns, old, new)
@@ -144,12 +153,12 @@ class _Inference:
             key = {name: columns.pairs[name] for name in new.key}
             tables = TablePair(self._database, self._old, self._new, old, new, key)
             self._pair_derived_names(columns, tables.column_verdict)
-            self._ask("column", f"{old.name}.", columns.pair_proven(tables.column_verdict))
+            self._add_questions("column", f"{old.name}.", columns.pair_proven(tables.column_verdict))
             if not self._hints.are_binding:
-                self._ask_about_reused_names(columns, tables)
+                self._check_reused_column_names(columns, tables)
         return columns.pairs
 
-    def _pair_key(self, columns: _Matching, old: TableLayout, new: TableLayout) -> None:
+    def _pair_key(self, columns: _NameMatcher, old: TableLayout, new: TableLayout) -> None:
         """Pair the renamed columns of a primary key by their order, unless the tables then share no row."""
         gone, added = [one for one in old.key if one in columns.gone], [one for one in new.key if one in columns.added]
         if not gone or len(gone) != len(added):
@@ -162,7 +171,7 @@ class _Inference:
             for name in added:
                 columns.pair(key[name], name)
 
-    def _pair_derived_names(self, matching: _Matching, verdict_of: Callable[[str, str], Verdict]) -> None:
+    def _pair_derived_names(self, matching: _NameMatcher, verdict_of: Callable[[str, str], RenameVerdict]) -> None:
         """Pair names that frameworks rename along with a table, such as `blog_post_tags` and `post_id`."""
         for new_table, old_table in list(self._tables.pairs.items()):
             if new_table.lower() == old_table.lower():
@@ -174,15 +183,15 @@ class _Inference:
             before, after = (f"_{'_'.join(each[shared:])}_" for each in words)
             for old in list(matching.gone):
                 new = f"_{old}_".replace(before, after)[1:-1]
-                if new in matching.added and verdict_of(old, new) is not Verdict.UNRELATED:
+                if new in matching.added and verdict_of(old, new) is not RenameVerdict.UNRELATED:
                     matching.pair(old, new)
 
-    def _ask_about_reused_table_names(self) -> None:
+    def _check_reused_table_names(self) -> None:
         """Ask about a table whose rows or children have moved to a new table while its name stayed in use."""
         for same, old in self._tables.pairs.items():
             if old == same and same not in self._tables.declared:
                 for new in (new for new in self._tables.added if self._has_moved(old, new)):
-                    flags = [flag("--rename", f"{old}={name}") for name in (new, same)]
+                    flags = [format_flag("--rename", f"{old}={name}") for name in (new, same)]
                     self._questions.append(
                         (f"the table {old!r} was renamed to {new!r} and created again, or not", flags)
                     )
@@ -192,9 +201,12 @@ class _Inference:
             return False
         if _children(self._old.layout, old) & _children(self._new.layout, new):
             return True
-        return self._table_verdict(old, new) is Verdict.RENAMED and self._table_verdict(old, old) is not Verdict.RENAMED
+        return (
+            self._table_verdict(old, new) is RenameVerdict.RENAMED
+            and self._table_verdict(old, old) is not RenameVerdict.RENAMED
+        )
 
-    def _ask_about_reused_names(self, columns: _Matching, tables: TablePair) -> None:
+    def _check_reused_column_names(self, columns: _NameMatcher, tables: TablePair) -> None:
         """Ask about a column whose values have moved to another one while its name stayed in use."""
         changed = [
             (old, new)
@@ -204,20 +216,23 @@ class _Inference:
         ]
         for old, same in changed:
             others = [*columns.added, *(new for _, new in changed if new != same)]
-            if moved := [new for new in others if tables.column_verdict(old, new) is Verdict.RENAMED]:
+            if moved := [new for new in others if tables.column_verdict(old, new) is RenameVerdict.RENAMED]:
                 name = f"{tables.old.name}.{old}"
-                flags = [flag("--rename", f"{name}={new}") for new in (*moved, same)]
+                flags = [format_flag("--rename", f"{name}={new}") for new in (*moved, same)]
                 self._questions.append(
                     (f"the values of {name!r} are in {moved[0]!r} now. It was renamed, or not", flags)
                 )
 
-    def _ask(self, kind: str, prefix: str, candidates: Mapping[str, list[str]]) -> None:
+    def _add_questions(self, kind: str, prefix: str, candidates: Mapping[str, list[str]]) -> None:
         for old, names in candidates.items():
-            flags = [*(flag("--rename", f"{prefix}{old}={new}") for new in names), flag("--drop", prefix + old)]
+            flags = [
+                *(format_flag("--rename", f"{prefix}{old}={new}") for new in names),
+                format_flag("--drop", prefix + old),
+            ]
             self._questions.append((f"the {kind} {prefix + old!r} was renamed or dropped", flags))
 
 
-def _children(layout: Layout, parent: str) -> set[tuple[str, tuple[str, ...]]]:
+def _children(layout: SchemaLayout, parent: str) -> set[tuple[str, tuple[str, ...]]]:
     """Return the table and the columns of each foreign key that refers to a table."""
     keys = ((name, key) for name, table in layout.items() for key in table.foreign_keys)
     return {(name, key.columns) for name, key in keys if key.parent.lower() == parent.lower()}

@@ -8,10 +8,10 @@ from typing import Final
 
 from anvil.personaldb.format.layout import TableLayout, definitions, layout_of
 from anvil.personaldb.format.lineage import Lineage, new_names
-from anvil.personaldb.format.schema import Schema
+from anvil.personaldb.format.schema import SqliteSchema
 from anvil.personaldb.format.sql_text import split_list, tokenize, unquoted
 
-Facts = dict[tuple[Hashable, ...], Hashable]
+SchemaFacts = dict[tuple[Hashable, ...], Hashable]
 """The properties of a schema. Each key begins with the name of the object that it describes."""
 
 USER_VERSION: Final = ("user_version",)
@@ -20,7 +20,7 @@ _CONSTRAINT_WORDS: Final = frozenset(("constraint", "primary", "unique", "check"
 
 
 @dataclass(frozen=True, slots=True)
-class Differences:
+class SchemaDiff:
     """The facts in which two descendants of one schema differ, by who has changed them."""
 
     mine: frozenset[tuple[Hashable, ...]]
@@ -32,11 +32,13 @@ class Differences:
         return sorted({str(key[0]) for key in self.mine | self.theirs | self.both})
 
 
-def is_equivalent(one: Schema, other: Schema) -> bool:
+def is_equivalent(one: SqliteSchema, other: SqliteSchema) -> bool:
     return one == other or _Describer({}, {}).facts(one) == _Describer({}, {}).facts(other)
 
 
-def compare(base: Schema, mine: Schema, theirs: Schema, to_mine: Lineage, to_theirs: Lineage) -> Differences:
+def compare(
+    base: SqliteSchema, mine: SqliteSchema, theirs: SqliteSchema, to_mine: Lineage, to_theirs: Lineage
+) -> SchemaDiff:
     """Compare two schemas with the one that both descend from. An index that only has two names is no difference."""
     synonyms = {
         (column or table).lower(): (old[1] or old[0]).lower()
@@ -44,15 +46,15 @@ def compare(base: Schema, mine: Schema, theirs: Schema, to_mine: Lineage, to_the
         for old, (table, column) in new_names(lineage).items()
         if (column or table) != (old[1] or old[0])
     }
-    before, here, there = (
+    before, local, remote = (
         _Describer(lineage, synonyms).facts(schema)
         for schema, lineage in ((base, {}), (mine, to_mine), (theirs, to_theirs))
     )
-    differing = {key for key in here.keys() | there.keys() if here.get(key) != there.get(key)}
-    only_mine = frozenset(key for key in differing if there.get(key) == before.get(key))
-    only_theirs = frozenset(key for key in differing if here.get(key) == before.get(key))
-    renamed_indexes = {key for key in here.keys() & there.keys() if key[1:2] == (_INDEX,)}
-    return Differences(only_mine, only_theirs, frozenset(differing - only_mine - only_theirs - renamed_indexes))
+    differing = {key for key in local.keys() | remote.keys() if local.get(key) != remote.get(key)}
+    only_mine = frozenset(key for key in differing if remote.get(key) == before.get(key))
+    only_theirs = frozenset(key for key in differing if local.get(key) == before.get(key))
+    renamed_indexes = {key for key in local.keys() & remote.keys() if key[1:2] == (_INDEX,)}
+    return SchemaDiff(only_mine, only_theirs, frozenset(differing - only_mine - only_theirs - renamed_indexes))
 
 
 class _Describer:
@@ -61,8 +63,8 @@ class _Describer:
     def __init__(self, lineage: Lineage, synonyms: Mapping[str, str]) -> None:
         self._lineage, self._synonyms = lineage, synonyms
 
-    def facts(self, schema: Schema) -> Facts:
-        result: Facts = {USER_VERSION: schema.user_version, ("application_id",): schema.application_id}
+    def facts(self, schema: SqliteSchema) -> SchemaFacts:
+        result: SchemaFacts = {USER_VERSION: schema.user_version, ("application_id",): schema.application_id}
         layout = layout_of(schema)
         keys = {name.lower(): table.key for name, table in layout.items()}
         for table in layout.values():
@@ -83,8 +85,8 @@ class _Describer:
         declared = {name.lower(): (sources.get(name, name), column) for name, column in table.columns.items()}
         for item in filter(None, items):
             words = [token.lower() for token in item]
-            for place in (place for place, word in enumerate(words) if word in ("check", "conflict")):
-                yield (words[place], self._clause(item, place)), True
+            for index in (index for index, word in enumerate(words) if word in ("check", "conflict")):
+                yield (words[index], self._clause(item, index)), True
             if words[0] in _CONSTRAINT_WORDS:
                 continue
             name = unquoted(words[0])
@@ -107,12 +109,12 @@ class _Describer:
             tokens = tokenize(sql)
             yield (_INDEX, tokens[1].lower(), self._words(tokens[tokens.index("(") :])), name.lower()
 
-    def _clause(self, tokens: Sequence[str], place: int) -> tuple[str, ...]:
+    def _clause(self, tokens: Sequence[str], index: int) -> tuple[str, ...]:
         """Return the word or the parenthesized expression that follows a keyword."""
-        if list(tokens[place + 1 : place + 2]) != ["("]:
-            return self._words(tokens[place + 1 : place + 2])
-        _, end = split_list(tokens, place + 2, ends=(")",))
-        return self._words(tokens[place + 2 : end])
+        if list(tokens[index + 1 : index + 2]) != ["("]:
+            return self._words(tokens[index + 1 : index + 2])
+        _, end = split_list(tokens, index + 2, ends=(")",))
+        return self._words(tokens[index + 2 : end])
 
     def _words(self, tokens: Sequence[str]) -> tuple[str, ...]:
         words = (token if token.startswith("'") else unquoted(token).lower() for token in tokens)

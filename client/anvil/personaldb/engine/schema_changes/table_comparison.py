@@ -9,15 +9,15 @@ from typing import Final, NamedTuple
 
 import apsw
 
-from anvil.personaldb.format.layout import Layout, TableLayout
-from anvil.personaldb.format.lineage import Lineage, Name
-from anvil.personaldb.format.migration import Fill
-from anvil.personaldb.format.values import RawText, name_of, selected
+from anvil.personaldb.format.layout import SchemaLayout, TableLayout
+from anvil.personaldb.format.lineage import Lineage, QualifiedName
+from anvil.personaldb.format.migration import FillValue
+from anvil.personaldb.format.values import RawText, quote_identifier, select_rows
 
 _SAMPLE_ROWS: Final = 2_000
 
 
-class Verdict(enum.Enum):
+class RenameVerdict(enum.Enum):
     """Whether a new table or column is an old one under another name."""
 
     RENAMED = enum.auto()
@@ -27,13 +27,13 @@ class Verdict(enum.Enum):
 
 class AttachedFile(NamedTuple):
     alias: str
-    layout: Layout
+    layout: SchemaLayout
 
     def table(self, name: str) -> str:
-        return f"{self.alias}.{name_of(name)}"
+        return f"{self.alias}.{quote_identifier(name)}"
 
 
-class Overlap(NamedTuple):
+class ColumnOverlap(NamedTuple):
     """Counts over the rows that are in both tables and have a value in the old column."""
 
     rows: int
@@ -68,7 +68,7 @@ class TablePair:
 
     @property
     def joined(self) -> str:
-        same = " AND ".join(f"n.{name_of(new)} = o.{name_of(old)}" for new, old in self.key.items())
+        same = " AND ".join(f"n.{quote_identifier(new)} = o.{quote_identifier(old)}" for new, old in self.key.items())
         return f"{self.old_file.table(self.old.name)} o CROSS JOIN {self.new_file.table(self.new.name)} n ON {same}"
 
     def row_counts(self) -> tuple[int, int, int]:
@@ -80,40 +80,40 @@ class TablePair:
         )
         return old, new, shared
 
-    def overlap(self, old: str, new: str) -> Overlap:
-        a, b = f"o.{name_of(old)}", f"n.{name_of(new)}"
+    def overlap(self, old: str, new: str) -> ColumnOverlap:
+        a, b = f"o.{quote_identifier(old)}", f"n.{quote_identifier(new)}"
         ((*counts,),) = self.database.execute(
             "SELECT count(*), count(*) FILTER (WHERE same), count(DISTINCT a) FILTER (WHERE same), count(DISTINCT a), "
             "count(DISTINCT b), count(*) FILTER (WHERE typeof(a) IN ('text', 'blob') AND length(a)) FROM ("
             f"SELECT {a} AS a, {b} AS b, {a} = {b} AS same FROM {self.joined} "
             f"WHERE {a} IS NOT NULL LIMIT {_SAMPLE_ROWS})"
         )
-        return Overlap(*counts)
+        return ColumnOverlap(*counts)
 
-    def column_verdict(self, old: str, new: str) -> Verdict:
+    def column_verdict(self, old: str, new: str) -> RenameVerdict:
         found = self.overlap(old, new)
         if found.shares_distinct_texts:
-            return Verdict.RENAMED
+            return RenameVerdict.RENAMED
         if found.is_mostly_equal and (found.equal_values > 1 or self._is_renamed_in_place(old, new, found)):
-            return Verdict.RENAMED
+            return RenameVerdict.RENAMED
         is_blank = found.rows > 1 and (not found.new_values or found.new_values == 1 < found.old_values)
         has_other_type = not found.equal and self.old.columns[old].affinity != self.new.columns[new].affinity
-        return Verdict.UNRELATED if is_blank or has_other_type else Verdict.UNKNOWN
+        return RenameVerdict.UNRELATED if is_blank or has_other_type else RenameVerdict.UNKNOWN
 
-    def _is_renamed_in_place(self, old: str, new: str, found: Overlap) -> bool:
+    def _is_renamed_in_place(self, old: str, new: str, found: ColumnOverlap) -> bool:
         """Return whether a column with only one distinct value was renamed.
 
         A single value proves little, because it may be the default of both columns. It suffices if the column also kept
         its definition and its position, unless an added column would be there too.
         """
         old_names, new_names = list(self.old.columns), list(self.new.columns)
-        place = old_names.index(old)
-        if found.equal < found.rows or (place, self.old.columns[old]) != (new_names.index(new), self.new.columns[new]):
+        index = old_names.index(old)
+        if found.equal < found.rows or (index, self.old.columns[old]) != (new_names.index(new), self.new.columns[new]):
             return False
-        is_followed = any(name in self.old.columns for name in new_names[place + 1 :])
+        is_followed = any(name in self.old.columns for name in new_names[index + 1 :])
         return is_followed or (found.rows == found.texts == 1 and self.new.columns[new].default is None)
 
-    def table_verdict(self) -> Verdict:
+    def table_verdict(self) -> RenameVerdict:
         old_rows, _, shared = self.row_counts()
         old_names, new_names = self.old.value_columns, self.new.value_columns
         pairs = [(name, name) for name in old_names if name in new_names]
@@ -122,30 +122,36 @@ class TablePair:
         if not shared:
             old_types, new_types = ([one.affinity for one in t.columns.values()] for t in (self.old, self.new))
             is_similar = has_similar_names or (not old_rows and old_types == new_types)
-            return Verdict.UNKNOWN if is_similar else Verdict.UNRELATED
+            return RenameVerdict.UNKNOWN if is_similar else RenameVerdict.UNRELATED
         overlaps = [found for pair in (*pairs, *zip(*others, strict=False)) if (found := self.overlap(*pair)).rows]
         equal, compared = sum(found.equal for found in overlaps), sum(found.rows for found in overlaps)
         if shared * 2 >= old_rows and (equal * 2 > compared or (not overlaps and has_similar_names)):
-            return Verdict.RENAMED
+            return RenameVerdict.RENAMED
         return (
-            Verdict.UNKNOWN if has_similar_names or any(one.is_mostly_equal for one in overlaps) else Verdict.UNRELATED
+            RenameVerdict.UNKNOWN
+            if has_similar_names or any(one.is_mostly_equal for one in overlaps)
+            else RenameVerdict.UNRELATED
         )
 
-    def common_value(self, new: str, old: str | None) -> Fill | None:
+    def common_value(self, new: str, old: str | None) -> FillValue | None:
         """Return the value that most rows have in a new column, among those that had none in the old one.
 
         The value of a single row may be computed or entered by a user, so it counts only if it is zero or empty.
         """
-        rows = self.joined + ("" if old is None else f" WHERE o.{name_of(old)} IS NULL")
-        counted = f"SELECT n.{name_of(new)} AS value, count(*) AS size FROM {rows} GROUP BY value COLLATE BINARY"
+        rows = self.joined + ("" if old is None else f" WHERE o.{quote_identifier(old)} IS NULL")
+        counted = (
+            f"SELECT n.{quote_identifier(new)} AS value, count(*) AS size FROM {rows} GROUP BY value COLLATE BINARY"
+        )
         source = f"FROM (SELECT value, size, sum(size) OVER () AS total FROM ({counted})) ORDER BY size DESC LIMIT 1"
-        for value, size, total in selected(self.database, ("value", "size", "total"), source):
+        for value, size, total in select_rows(self.database, ("value", "size", "total"), source):
             if size * 2 > total and (size > 1 or not value) and value is not None and not isinstance(value, RawText):
-                return Fill(value, is_certain=size == total > 1)
+                return FillValue(value, is_certain=size == total > 1)
         return None
 
 
-def infer_fills(database: apsw.Connection, old: AttachedFile, new: AttachedFile, lineage: Lineage) -> dict[Name, Fill]:
+def infer_fills(
+    database: apsw.Connection, old: AttachedFile, new: AttachedFile, lineage: Lineage
+) -> dict[QualifiedName, FillValue]:
     """Return the values that a migration gave to existing rows in columns that have become NOT NULL."""
     result = {}
     for name, (source, columns) in lineage.items():

@@ -9,17 +9,17 @@ from email.message import EmailMessage
 import pytest
 
 from dataplane.search.extraction.extractor import MAX_NESTING
-from dataplane.search.extraction.file_kinds import Label
+from dataplane.search.extraction.file_kinds import FileLabel
 from dataplane.search.extraction.readers import read_file
-from dataplane.search.extraction.results import Extracted, collect
-from dataplane.search.model.texts import Reason
+from dataplane.search.extraction.results import ExtractionResult, collect
+from dataplane.search.model.texts import MissingTextReason
 from tests.support import documents as files
 
 JAPANESE = "請求書の支払いは来週です"
 
 
-def extract(data: bytes, name: str = "", content_type: str = "binary/octet-stream") -> Extracted:
-    return collect(read_file(data, Label(name, content_type)))
+def extract(data: bytes, name: str = "", content_type: str = "binary/octet-stream") -> ExtractionResult:
+    return collect(read_file(data, FileLabel(name, content_type)))
 
 
 def words(data: bytes, name: str = "", content_type: str = "binary/octet-stream") -> str:
@@ -71,7 +71,7 @@ def test_wrong_labels_are_overruled(label: str) -> None:
 
 def test_a_stray_byte_does_not_spoil_the_rest() -> None:
     found = extract(JAPANESE.encode() + b" \xff end")
-    assert (found.text, found.reason) == (f"{JAPANESE} \ufffd end", Reason.INCOMPLETE)
+    assert (found.text, found.reason) == (f"{JAPANESE} \ufffd end", MissingTextReason.INCOMPLETE)
 
 
 @pytest.mark.parametrize(
@@ -130,14 +130,14 @@ def test_a_comment_does_not_interrupt_its_sentence() -> None:
 
 
 def test_a_damaged_part_is_reported_and_the_rest_is_kept() -> None:
-    assert extract(files.docx("body", {"word/header1.xml": "<w:p"}))[:2] == ("body", Reason.INCOMPLETE)
+    assert extract(files.docx("body", {"word/header1.xml": "<w:p"}))[:2] == ("body", MissingTextReason.INCOMPLETE)
 
 
 def test_mail_with_attachments() -> None:
     attachments = ("Größe.pdf", files.pdf("wombat")), ("a.docx", files.docx("koala")), ("logo.bin", bytes(100))
     assert set(words(files.email("天気", *attachments)).split()) >= {"天気", "Größe.pdf", "wombat", "koala", "logo.bin"}
     found = extract(files.email("hello", ("locked.pdf", files.locked_pdf("x")), ("b.txt", b"koala")))
-    assert found.reason is Reason.INCOMPLETE and "koala" in found.text
+    assert found.reason is MissingTextReason.INCOMPLETE and "koala" in found.text
     assert found.detail.startswith("attachment 'locked.pdf': it is encrypted")
 
 
@@ -168,5 +168,5 @@ def test_pdf_comments_and_form_values() -> None:
 
 
 def test_text_before_the_time_limit_is_kept() -> None:
-    found = collect(read_file(b"<p>word" * 5_000, Label("a.html")), is_out_of_time=lambda: True)
-    assert found.text.startswith("word") and found.reason is Reason.INCOMPLETE and "CPU time" in found.detail
+    found = collect(read_file(b"<p>word" * 5_000, FileLabel("a.html")), is_out_of_time=lambda: True)
+    assert found.text.startswith("word") and found.reason is MissingTextReason.INCOMPLETE and "CPU time" in found.detail

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from dataplane.errors import InvalidArgument
-from dataplane.search.model.filters import AllOf, AnyOf, Condition, Operator, fields_of, parse_filter
+from dataplane.search.model.filters import AllOf, AnyOf, FieldCondition, FilterOperator, fields_of, parse_filter
 
 
 def test_a_value_alone_means_equal() -> None:
-    assert parse_filter({"genre": "documentary"}) == Condition("genre", Operator.EQ, ("documentary",))
+    assert parse_filter({"genre": "documentary"}) == FieldCondition("genre", FilterOperator.EQ, ("documentary",))
     assert parse_filter({"genre": {"$eq": "documentary"}}) == parse_filter({"genre": "documentary"})
 
 
@@ -22,9 +22,11 @@ def test_groups() -> None:
             "title": {"$exists": True},
         }
     )
-    years = AllOf((Condition("year", Operator.GTE, (2020,)), Condition("year", Operator.LT, (2023,))))
-    genres = AllOf((Condition("genre", Operator.IN, ("drama", 7, True)),))
-    assert found == AllOf((AnyOf((years, genres)), Condition("title", Operator.EXISTS, (True,))))
+    years = AllOf(
+        (FieldCondition("year", FilterOperator.GTE, (2020,)), FieldCondition("year", FilterOperator.LT, (2023,)))
+    )
+    genres = AllOf((FieldCondition("genre", FilterOperator.IN, ("drama", 7, True)),))
+    assert found == AllOf((AnyOf((years, genres)), FieldCondition("title", FilterOperator.EXISTS, (True,))))
     assert fields_of(found) == {"year", "genre", "title"}
 
 

@@ -10,7 +10,7 @@ from dataplane.search.model.analysis import tokens
 from dataplane.search.model.compiled_query import compile_query
 from dataplane.search.model.passages import MAX_OCCURRENCES, MAX_WORDS, passages
 from dataplane.search.model.query_tree import parse_tree
-from dataplane.search.model.snippets import SNIPPET, SnippetCutter
+from dataplane.search.model.snippets import SNIPPET_CHARACTERS, SnippetBuilder
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_passages_have_every_word_within_their_limits(text: str) -> None:
 
 
 def snippet(query: str, body: str) -> str:
-    cutter = SnippetCutter(compile_query(parse_tree(query)).terms)
+    cutter = SnippetBuilder(compile_query(parse_tree(query)).terms)
     return cutter.cut(cutter.scan(body), {}).text
 
 
@@ -38,7 +38,7 @@ def test_snippets_are_one_line_of_plain_text() -> None:
     found = snippet("invoice", "Dear Sir,\n" * 30 + "the <b>INVOICE</b>\x1b[31m is\tlate. " + "Regards. " * 50)
     assert "the <b>INVOICE</b> [31m is late." in found
     assert found.startswith("…") and found.endswith("…")
-    assert len(found) <= SNIPPET + 2
+    assert len(found) <= SNIPPET_CHARACTERS + 2
     assert snippet("予報", "今日の天気予報です") == "今日の天気予報です"
     assert snippet("absent", "short text") == "short text"
 

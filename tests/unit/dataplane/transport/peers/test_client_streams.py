@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import cast
 
-from dataplane.transport.peers.client_streams import PeerStream, PeerStreams
+from dataplane.transport.peers.client_streams import PeerStream, PeerStreamPool
 from tests.support.waiting import until
 
 
@@ -16,15 +16,15 @@ class Connection:
         self.open = False
 
 
-def kept(streams: PeerStreams, count: int) -> list[Connection]:
+def kept(streams: PeerStreamPool, count: int) -> list[Connection]:
     connections = [Connection() for _ in range(count)]
     for connection in connections:
-        streams.give_back(cast(PeerStream, connection))
+        streams.release(cast(PeerStream, connection))
     return connections
 
 
 async def test_the_one_used_last_serves_next_unless_it_ended() -> None:
-    streams = PeerStreams(keep_seconds=60.0, most=10)
+    streams = PeerStreamPool(keep_seconds=60.0, most=10)
     first, second, third = kept(streams, 3)
     third.abort()
     assert [cast(Connection | None, streams.take()) for _ in range(3)] == [second, first, None]
@@ -32,7 +32,7 @@ async def test_the_one_used_last_serves_next_unless_it_ended() -> None:
 
 
 async def test_connections_that_nobody_uses_are_closed() -> None:
-    streams = PeerStreams(keep_seconds=0.05, most=10)
+    streams = PeerStreamPool(keep_seconds=0.05, most=10)
     connections = kept(streams, 3)
     await until(lambda: not any(connection.open for connection in connections), "they expire")
     assert streams.take() is None
@@ -40,7 +40,7 @@ async def test_connections_that_nobody_uses_are_closed() -> None:
 
 
 async def test_nothing_is_kept_for_a_node_that_is_no_member_any_more() -> None:
-    streams = PeerStreams(keep_seconds=60.0, most=10)
+    streams = PeerStreamPool(keep_seconds=60.0, most=10)
     before = kept(streams, 2)
     streams.close()
     assert not any(connection.open for connection in before + kept(streams, 1))

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from dataplane.transport.peers.replay_cache import KEPT_SECONDS, SeenNonces, create_nonce_table
+from dataplane.transport.peers.replay_cache import RETENTION_SECONDS, ReplayCache, create_nonce_table
 
 NOW = 1_700_000_000.5
 
@@ -21,16 +21,16 @@ def table() -> Iterator[int]:
 
 
 def test_a_nonce_is_new_once_for_all(table: int) -> None:
-    one, other = SeenNonces(table), SeenNonces(table)
+    one, other = ReplayCache(table), ReplayCache(table)
     nonce = secrets.token_hex(16)
     assert one.is_new(nonce, NOW)
     assert not one.is_new(nonce, NOW + 1)
-    assert not other.is_new(nonce, NOW + KEPT_SECONDS - 2)
-    assert other.is_new(nonce, NOW + KEPT_SECONDS + 2)
+    assert not other.is_new(nonce, NOW + RETENTION_SECONDS - 2)
+    assert other.is_new(nonce, NOW + RETENTION_SECONDS + 2)
 
 
 def test_many_have_room(table: int) -> None:
-    seen = SeenNonces(table)
+    seen = ReplayCache(table)
     nonces = [secrets.token_hex(16) for _ in range(20_000)]
     assert all(seen.is_new(nonce, NOW) for nonce in nonces)
     assert not any(seen.is_new(nonce, NOW + 60) for nonce in nonces)
