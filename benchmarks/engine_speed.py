@@ -38,7 +38,7 @@ def tune_malloc() -> None:
 
 
 async def measure(root: Path, number: int) -> list[tuple[str, float, float]]:
-    from dataplane.contracts.values import ObjectAttributes
+    from dataplane.contracts.objects import ObjectAttributes
     from dataplane.objects.settings import ObjectSettings
     from dataplane.transport.local import LocalLimits
     from tests.support.doubles.memory_metadata import MemoryMetadata

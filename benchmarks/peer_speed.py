@@ -22,7 +22,7 @@ from uuid import UUID, uuid4
 import uvloop
 
 from benchmarks.engine_speed import tune_malloc
-from dataplane.contracts.values import Peer
+from dataplane.contracts.storage import Peer
 from dataplane.transport.base import ShardFailure
 from dataplane.transport.local import LocalLimits
 from dataplane.transport.peers.auth import PeerKeys

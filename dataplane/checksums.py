@@ -14,7 +14,7 @@ import xxhash
 from awscrt.checksums import crc32c as _awscrt_crc32c
 from awscrt.checksums import crc64nvme as _awscrt_crc64nvme
 
-from dataplane.contracts.values import ChecksumAlgorithm
+from dataplane.contracts.checksums import ChecksumAlgorithm
 
 
 class HashDigest:

@@ -11,17 +11,11 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, Versioning
+from dataplane.contracts.checksums import Checksum
 from dataplane.contracts.pages import ObjectPage
+from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
-from dataplane.contracts.values import (
-    EMPTY_DOCUMENTS,
-    BucketRecord,
-    Checksum,
-    Credential,
-    DocumentKind,
-    Principal,
-    Versioning,
-)
 
 Slice = tuple[int, int | None]
 """A byte range of an object of unknown size, with Python's slice semantics: (-5, None) is the last five bytes."""

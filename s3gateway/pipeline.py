@@ -12,7 +12,7 @@ from importlib import import_module
 from typing import Final
 
 from dataplane.access.actions import OBJECT_ACL, OBJECT_DELETE, OBJECT_WRITE
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
 from s3gateway.admission.inflight import InflightRequest
 from s3gateway.admission.memory import body_memory

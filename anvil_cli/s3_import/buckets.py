@@ -24,7 +24,7 @@ from anvil_cli.s3_import.settings import PLAIN_SETTINGS, SettingsSync
 from anvil_cli.s3_import.version_copy import VersionCopier
 from anvil_cli.transfers.workers import TransferPool
 from dataplane.contracts.guards import ImportedVersion
-from dataplane.contracts.values import NULL_VERSION
+from dataplane.contracts.objects import NULL_VERSION
 from dataplane.metadata.versions.import_header import format_import_header
 from dataplane.replication.rules import IMPORT_OF
 

@@ -27,7 +27,7 @@ from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
 from anvil_cli.s3_import.version_copy import VersionCopier
 from anvil_cli.s3_import.version_reader import VersionReader
 from dataplane.contracts.guards import ImportedVersion
-from dataplane.contracts.values import NULL_VERSION
+from dataplane.contracts.objects import NULL_VERSION
 from dataplane.metadata.versions.version_ids import id_timestamp
 
 

@@ -7,7 +7,7 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
 from anvil_cli.s3_import.documents import element, xml_text
-from dataplane.contracts.values import STORAGE_CLASSES
+from dataplane.contracts.objects import STORAGE_CLASSES
 
 _TRANSITIONS: Final = ("Transition", "NoncurrentVersionTransition")
 _ACTIONS: Final = ("Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload", *_TRANSITIONS)

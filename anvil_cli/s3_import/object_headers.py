@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from anvil.s3.connection import BufferedResponse
-from dataplane.contracts.values import STORAGE_CLASSES, ChecksumAlgorithm
+from dataplane.contracts.checksums import ChecksumAlgorithm
+from dataplane.contracts.objects import STORAGE_CLASSES
 
 LINK: Final = "x-amz-meta-anvil-link"
 _METADATA: Final = "x-amz-meta-"

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from anvil_site.backup.manifest import blob_file
 from anvil_site.backup.targets.base import BackupTarget, DamagedFile
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.coded_content import read_content
 from dataplane.transport.base import ShardTransport

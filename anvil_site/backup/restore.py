@@ -46,7 +46,7 @@ from control.models import AuditEntry, BackupSchedule, Bucket
 from control.services import audit
 from control.services.buckets import bucket_phases
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import BlobRecord, Encryption, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile

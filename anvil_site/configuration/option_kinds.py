@@ -14,7 +14,8 @@ from anvil_site.configuration.env_file import has_comment
 from anvil_site.databases.database_urls import django_database
 from anvil_site.databases.postgres import TUNABLE_SETTINGS
 from control.sizes import parse_size
-from dataplane.contracts.values import STORAGE_CLASSES, ErasureProfile
+from dataplane.contracts.objects import STORAGE_CLASSES
+from dataplane.contracts.storage import ErasureProfile
 from gossip.addresses import parse_cluster_address
 
 OptionParser = Callable[[str], Any]

@@ -17,7 +17,7 @@ from anvil_site.configuration.option_checks import ADVICE_FOR_SECRETS
 from anvil_site.configuration.option_definition import InvalidOptions, Option
 from anvil_site.configuration.option_definition import option as _option
 from anvil_site.configuration.option_kinds import ListenAddress, Network
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from gossip.addresses import ClusterAddress
 
 

@@ -35,7 +35,8 @@ from dataplane.access.decide import (
 from dataplane.access.grants import matches
 from dataplane.access.policy.document import ARN_PREFIX, DENY_ALL, Policy, PolicyRequest
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, parse_identity_policy, read_stored_policy
-from dataplane.contracts.values import BucketRecord, DocumentKind, Principal
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.principals import Principal
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import VectorBucketRow
 from dataplane.relations.bucket_schema import subject_of

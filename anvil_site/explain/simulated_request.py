@@ -16,7 +16,9 @@ from dataplane.access import actions
 from dataplane.access.decide import Decision, DecisionReason
 from dataplane.access.policy.catalog import ACTIONS, ResourceType
 from dataplane.access.rules import NO_RULES, BucketRules
-from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion, Principal
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.principals import Principal
 from dataplane.errors import InvalidArgument, NoSuchKey
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.ports import Directory

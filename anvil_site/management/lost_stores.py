@@ -12,7 +12,7 @@ from anvil_site.node.state.primary_store import find_layout
 from control.models import Store
 from control.services.topology.lost_stores import LostStore, down_nodes, loss_of, lost_store, recorded_loss
 from control.services.topology.store_faults import escape_text
-from dataplane.contracts.values import StoreRecord, StoreState
+from dataplane.contracts.storage import StoreRecord, StoreState
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreProber, probe_store
 
 

@@ -19,7 +19,7 @@ from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.management.store_rows import lost_store_row
 from control.services.buckets.bucket_pages import page_after
 from control.services.topology.lost_stores import LostStore
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.jobs.verify.blob_check import BlobVerifier
 from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyFinding, VerifyTotals
 from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket

@@ -18,7 +18,7 @@ from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
 from control.directory.lookups import bucket_ids_of
-from dataplane.contracts.values import BlobRecord, Peer, RepairReason, StoreRecord
+from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.redundancy.repair_queue import RepairQueue

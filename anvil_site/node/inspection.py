@@ -24,7 +24,7 @@ from anvil_site.node.state.primary_store import find_layout
 from anvil_site.storage_layout import StorageLayout
 from control.services.topology import nodes
 from control.services.topology import stores as stores_service
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.pool import MetadataPool

@@ -45,6 +45,6 @@ SPECTACULAR_SETTINGS = {
     "POSTPROCESSING_HOOKS": ["drf_spectacular.hooks.postprocess_schema_enums", "control.api.openapi.complete"],
     "ENUM_NAME_OVERRIDES": {
         "BucketStateEnum": "control.models.bucket.BucketPhase",
-        "StoreStateEnum": "dataplane.contracts.values.StoreState",
+        "StoreStateEnum": "dataplane.contracts.storage.StoreState",
     },
 }

@@ -22,7 +22,7 @@ from anvil_site.node.database_access import urls_by_alias
 from anvil_site.snapshots.contents import snapshot_tables
 from anvil_site.snapshots.descriptor import ListedStore
 from anvil_site.snapshots.layout import SnapshotLayout
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 
 Dump = tuple[Manifest, tuple[ListedStore, ...]]
 

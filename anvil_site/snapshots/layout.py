@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from anvil_site.backup.manifest import new_id
-from dataplane.contracts.values import BlobRecord, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.shards.snapshot_ids import piece_id, snapshot_seconds
 
 SEGMENT_BYTES: Final = 1 << 20

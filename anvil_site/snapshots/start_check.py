@@ -25,7 +25,7 @@ from anvil_site.snapshots.local_files import StorePath, find_stores, shards_in
 from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery.staging import is_in_progress
 from anvil_site.storage_layout import StorageError
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
 
 logger = logging.getLogger(__name__)

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.snapshots.layout import DESCRIPTOR_PIECE, PIECE_BYTES, SnapshotLayout
-from dataplane.contracts.values import BlobRecord, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.erasure.codec import codec_for
 from dataplane.placement.domains import domain_count, spread
 from dataplane.placement.rendezvous import rank_stores

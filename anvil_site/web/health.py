@@ -24,7 +24,7 @@ from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, missi
 from anvil_site.observability.logs import redact_secrets
 from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRenderer
 from anvil_site.observability.process_statistics import age_seconds
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.store_health import StoreProber
 
 CACHE_SECONDS = 1.0

@@ -18,7 +18,7 @@ from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, ChartSeries, 
 from control.statistics.forecast import format_forecast
 from control.statistics.history import SPANS, HistoryPoint, HistorySpan, StatisticsHistory, history_of, merge_points
 from control.statistics.number_format import count_text, seconds_text, size_text
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 from dataplane.telemetry.traffic import REGION, bucket_subject, node_subject, tenant_subject
 

@@ -24,7 +24,7 @@ from control.services.cluster_status import ClusterStatus, NodeStatus, store_con
 from control.services.origin import AuditOrigin
 from control.services.repair import repair_pause
 from control.services.topology import node_lifecycle
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.errors import DomainError
 
 NAME = "control_cluster"

@@ -18,7 +18,7 @@ from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
 from control.services.topology.capacity import total_capacity
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 
 LAST_CHANGES = 10

@@ -20,7 +20,7 @@ from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
 from control.services.topology.lost_stores import down_nodes, loss_of
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 
 
 class RegionAddForm(ServiceForm):

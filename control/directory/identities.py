@@ -8,7 +8,7 @@ from control.services.iam import managed_policies
 from control.services.iam.policy_sources import policies_of
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
 from dataplane.contracts.identity import PrincipalKind
-from dataplane.contracts.values import Grant, Principal
+from dataplane.contracts.principals import Grant, Principal
 
 
 def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Principal:

@@ -27,8 +27,9 @@ from control.services.accounts.limits import quotas_of, rates_of
 from control.services.buckets import bucket_documents, buckets
 from control.services.invalidations import InvalidationKind
 from control.services.origin import AuditOrigin
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
+from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
-from dataplane.contracts.values import EMPTY_DOCUMENTS, BucketRecord, Credential, DocumentKind, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
 from dataplane.errors import NoSuchBucket

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 
 from dataplane.access.sessions import SessionClaims, open_claims, session_credential
 from dataplane.contracts.identity import PrincipalKind
-from dataplane.contracts.values import Credential, Principal
+from dataplane.contracts.principals import Credential, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken
 

@@ -13,7 +13,7 @@ from control.directory.lookups import bucket_records_with
 from control.models import BucketDocument, Remote, Webhook
 from control.services.accounts import remotes, webhooks
 from control.services.accounts.destination_pause import postpone_if_paused
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.notifications import delivery
 from dataplane.notifications.job import SubscribedBucket

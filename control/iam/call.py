@@ -22,7 +22,7 @@ from control.services.iam import entities, managed_policies
 from control.services.origin import AuditOrigin
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.contracts.identity import PrincipalKind
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.ports import AccountCall

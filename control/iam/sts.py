@@ -24,7 +24,7 @@ from dataplane.access.policy.identity import parse_identity_policy, read_stored_
 from dataplane.access.policy.principals import ROOT_APP, caller_arn, unique_id, user_id
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, seal_claims
 from dataplane.contracts.identity import PrincipalKind, Session
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, InvalidArgument
 
 _MIN_SECONDS = 900

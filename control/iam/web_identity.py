@@ -19,7 +19,7 @@ from control.models import IamRole, OpenIdProvider
 from dataplane.access.decide import decide_assume_role
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.contracts.identity import PrincipalKind
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidToken
 
 ALGORITHMS = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512")

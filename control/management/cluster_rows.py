@@ -8,7 +8,7 @@ from control.management.store_rows import database_row, lost_store_row
 from control.services.cluster_status import ClusterStatus, HealingProgress, NodeStatus
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
-from dataplane.contracts.values import RepairReason
+from dataplane.contracts.storage import RepairReason
 
 NODE_COLUMNS = ("name", "node_id", "region", "cell", "state", "member", "stores", "held_bytes", "free_bytes", "version")
 

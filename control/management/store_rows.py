@@ -9,7 +9,7 @@ from control.deployment import get_deployment_or_none
 from control.embedded_database import EmbeddedDatabase
 from control.models import Store
 from control.services.topology.lost_stores import HEALTHY, LostStore, down_nodes, loss_of
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.shards.store_health import FaultReason
 
 

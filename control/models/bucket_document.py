@@ -11,7 +11,7 @@ from control.models.bucket import Bucket
 class BucketDocument(models.Model):
     bucket = models.ForeignKey(Bucket, on_delete=models.CASCADE, related_name="documents")
     kind = models.CharField(max_length=64)
-    """A `dataplane.contracts.values.DocumentKind` value.
+    """A `dataplane.contracts.buckets.DocumentKind` value.
 
     A newer release may have written a kind unknown to this one.
     """

@@ -1,4 +1,4 @@
-"""A grant, which allows an app an action on a resource. See `dataplane.contracts.values.Grant`."""
+"""A grant, which allows an app an action on a resource. See `dataplane.contracts.principals.Grant`."""
 
 from __future__ import annotations
 

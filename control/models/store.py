@@ -7,7 +7,7 @@ from django.db.models.functions import Now
 
 from control.models.node import Node
 from control.models.region import Region
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 
 
 class Store(models.Model):

@@ -11,7 +11,7 @@ from control.models import Bucket, BucketDocument
 from control.relations import schemas
 from control.services.buckets import bucket_documents
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.relations.bucket_schema import (
     BUCKET,
     DEFAULT_SCHEMA,

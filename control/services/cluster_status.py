@@ -20,7 +20,7 @@ from control.services.repair.repair_totals import RepairTotals
 from control.services.topology import shard_counts
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.shard_counts import ShardCount
-from dataplane.contracts.values import RepairReason, StoreState
+from dataplane.contracts.storage import RepairReason, StoreState
 from dataplane.metadata.redundancy import shard_counts as counting
 from dataplane.metadata.redundancy.shard_counts import ShardTotal
 

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from control.models import Bucket, BucketPhase, Store
 from control.services.topology.capacity import Capacity, total_capacity
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.telemetry.traffic import REGION, node_subject
 
 

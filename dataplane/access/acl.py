@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 
 
 class Ownership(enum.StrEnum):

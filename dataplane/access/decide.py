@@ -28,8 +28,9 @@ from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import Policy, PolicyRequest
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.access.rules import BucketRules
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import IdentityPolicyResult, PrincipalKind
-from dataplane.contracts.values import BucketRecord, Principal
+from dataplane.contracts.principals import Principal
 
 
 class DecisionReason(enum.Enum):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataplane.access.actions import ACTIONS, FAMILIES, WILDCARD
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 
 
 def covers_action(pattern: str, action: str) -> bool:

@@ -11,7 +11,8 @@ from dataplane.access.grants import covers_action, overlaps_prefix
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.scope import KeyScope, keys_below, scope_of_policy
 from dataplane.access.rules import BucketRules
-from dataplane.contracts.values import BucketRecord, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Principal
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, KeyRange, KeyRanges, difference, union
 
 

@@ -14,8 +14,9 @@ from typing import Any, Final
 from dataplane.access.actions import WILDCARD
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.access.sessions import within_session
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import PrincipalKind, Session
-from dataplane.contracts.values import BucketRecord, Grant, Principal
+from dataplane.contracts.principals import Grant, Principal
 
 FORMAT: Final = 1
 

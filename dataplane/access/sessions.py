@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
 from dataplane.contracts.identity import PrincipalKind, Session
-from dataplane.contracts.values import Credential, Principal
+from dataplane.contracts.principals import Credential, Principal
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing, InvalidToken, QuotaExceeded
 

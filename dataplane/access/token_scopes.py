@@ -15,7 +15,7 @@ from dataplane.access.grants import covers_action, matches, overlaps_prefix
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts.identity import Entitlements, IdentityPolicyResult
-from dataplane.contracts.values import Grant, Principal
+from dataplane.contracts.principals import Grant, Principal
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, NO_KEYS, KeyRanges, difference
 
 _LIST_BUCKET: Final = "s3:ListBucket"

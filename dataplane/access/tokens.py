@@ -15,7 +15,7 @@ import jwt
 
 from dataplane.access.actions import CHOICES, WILDCARD
 from dataplane.access.grants import action_is_known, intersect
-from dataplane.contracts.values import Grant, Principal
+from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import AccessDenied, InvalidArgument, InvalidToken
 
 LIFETIME_SECONDS = 3600

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from dataplane.contracts.values import WriteConditions
+from dataplane.contracts.objects import WriteConditions
 from dataplane.errors import Conflict
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from dataplane.contracts.values import Checksum, PartRecord, UploadRecord
+from dataplane.contracts.checksums import Checksum
+from dataplane.contracts.objects import PartRecord, UploadRecord
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,8 @@ import os
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from dataplane.contracts.values import Encryption, InlineBody
+from dataplane.contracts.objects import InlineBody
+from dataplane.contracts.storage import Encryption
 from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, TAG_BYTES, DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
 

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from dataplane.contracts.values import Encryption
+from dataplane.contracts.storage import Encryption
 from dataplane.errors import EncryptionKeyMissing
 
 KEY_BYTES = 32

@@ -29,8 +29,9 @@ from cryptography.hazmat.primitives.ciphers.modes import CTR
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
+from dataplane.contracts.checksums import SEALED_VALUE, Checksum
 from dataplane.contracts.seals import ObjectSeal, SealKind
-from dataplane.contracts.values import SEALED_VALUE, Checksum, Encryption
+from dataplane.contracts.storage import Encryption
 from dataplane.crypto.keys import KEY_BYTES, DecryptionError, KeyRing
 
 _BODY_PURPOSE = b"anvil/v1/object-body"

@@ -17,7 +17,7 @@ from functools import lru_cache
 
 from pyeclib.ec_iface import ECDriver
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.profile import MAX_SHARDS
 
 PYECLIB_HEADER_BYTES = 80

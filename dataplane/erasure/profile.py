@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 
 LADDER: tuple[tuple[int, ErasureProfile], ...] = (
     (12, ErasureProfile(8, 4)),

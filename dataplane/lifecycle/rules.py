@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from operator import itemgetter
 
-from dataplane.contracts.values import ARCHIVE_CLASSES, STORAGE_CLASSES
+from dataplane.contracts.objects import ARCHIVE_CLASSES, STORAGE_CLASSES
 
 DAY_SECONDS = 86400.0
 NEVER = datetime.max.replace(tzinfo=UTC)

@@ -17,17 +17,12 @@ from uuid import UUID
 
 from prometheus_client import Histogram
 
+from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetention, Retention, Versioning
+from dataplane.contracts.checksums import ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import PutToken, RecordedPut
-from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.contracts.values import (
+from dataplane.contracts.objects import (
     NO_CONDITIONS,
-    BlobRecord,
-    BucketRecord,
-    BucketState,
-    ChecksumAlgorithm,
-    ChecksumType,
     CommitResult,
-    DefaultRetention,
     DeleteItem,
     DeleteResult,
     NewVersion,
@@ -35,11 +30,11 @@ from dataplane.contracts.values import (
     ObjectVersion,
     PartRecord,
     RenameRequest,
-    Retention,
     UploadRecord,
-    Versioning,
     WriteConditions,
 )
+from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import DomainError, InvalidKey, OperationAborted, Overloaded
 from dataplane.metadata.buckets import bucket_rows
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS, Batcher, BatchLimits

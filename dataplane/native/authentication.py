@@ -18,7 +18,7 @@ from dataplane.access.decide import decide_relation
 from dataplane.access.policy.patterns import ConditionLookup, UnresolvedCondition
 from dataplane.access.token_scopes import restrict_to_scopes
 from dataplane.access.tokens import intersect_grants, verify_token
-from dataplane.contracts.values import Credential, Principal
+from dataplane.contracts.principals import Credential, Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
 from dataplane.native import client_metadata as client
 from dataplane.native.authorizer import NativeCaller

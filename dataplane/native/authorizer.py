@@ -13,17 +13,11 @@ from types import MappingProxyType
 from typing import NamedTuple, Protocol
 
 from dataplane.access.policy.patterns import ConditionLookup
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.contracts.pages import ObjectPage
+from dataplane.contracts.principals import Principal
 from dataplane.contracts.seals import ObjectSeal
-from dataplane.contracts.values import (
-    BucketRecord,
-    DeleteItem,
-    DeleteResult,
-    ObjectAttributes,
-    ObjectVersion,
-    Principal,
-    UploadRecord,
-)
 from dataplane.errors import DomainError
 from dataplane.personaldb.shared_group import SharedGroup
 from dataplane.ports import ObjectLister, Slice

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import Any, Final, Protocol
 
 from dataplane.checksums import Md5Digest, RunningDigest, new_digest
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.errors import BadDigest, EntityTooLarge, IncompleteBody, InvalidArgument
 from dataplane.native.object_messages import MAX_PIECE_BYTES
 from dataplane.native.zero_copy import data_buffers

@@ -16,7 +16,7 @@ from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from dataplane.contracts.guards import Fence, PutToken, RecordedPut, WriteGuards
-from dataplane.contracts.values import NO_CONDITIONS, NULL_VERSION, ObjectVersion, WriteConditions
+from dataplane.contracts.objects import NO_CONDITIONS, NULL_VERSION, ObjectVersion, WriteConditions
 from dataplane.errors import DomainError, InvalidArgument, InvalidContinuationToken, InvalidKey, InvalidRange
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.objects.results import PutResult

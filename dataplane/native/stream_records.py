@@ -11,8 +11,8 @@ from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidKey, QuotaExceeded
 from dataplane.ports import ObjectLister
 

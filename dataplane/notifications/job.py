@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.notifications.document import read_subscriptions

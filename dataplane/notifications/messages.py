@@ -16,7 +16,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import quote_plus
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
 
 SIGNATURE_HEADER: Final = "X-Anvil-Signature"

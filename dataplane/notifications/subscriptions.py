@@ -14,7 +14,7 @@ from itertools import combinations, product
 from typing import Final
 from urllib.parse import unquote_plus
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 
 SUPPORTED_EVENTS: Final = frozenset(
     f"s3:{name}"

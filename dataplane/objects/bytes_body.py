@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
 from dataplane.checksums import Md5Digest
-from dataplane.contracts.values import Checksum
+from dataplane.contracts.checksums import Checksum
 from dataplane.ports import Digest
 
 _PIECE_BYTES: Final = 1 << 20

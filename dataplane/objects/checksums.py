@@ -14,7 +14,8 @@ from collections.abc import Callable, Sequence
 from awscrt import checksums as awscrt_checksums
 
 from dataplane.checksums import RunningDigest, new_digest
-from dataplane.contracts.values import SEALED_VALUE, Checksum, ChecksumAlgorithm, ChecksumType, PartRecord
+from dataplane.contracts.checksums import SEALED_VALUE, Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import PartRecord
 
 _CRC_BYTES = {ChecksumAlgorithm.CRC32: 4, ChecksumAlgorithm.CRC32C: 4, ChecksumAlgorithm.CRC64NVME: 8}
 _CRC_COMBINERS: dict[ChecksumAlgorithm, Callable[[int, int, int], int]] = {

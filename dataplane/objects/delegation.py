@@ -11,7 +11,8 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Protocol
 
 from dataplane.access.mandates import Mandate
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 
 IsReplicated = Callable[[str, str | None], Awaitable[bool]]
 """A callback that returns whether a source object, by key and version id, is replicated to the same destination."""

@@ -7,7 +7,9 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import dataclass
 
-from dataplane.contracts.values import BlobRecord, BucketRecord, ObjectVersion, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, ObjectDamaged

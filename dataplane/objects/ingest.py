@@ -11,7 +11,9 @@ from collections.abc import Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
 
-from dataplane.contracts.values import BlobRecord, Checksum, ErasureProfile, InlineBody
+from dataplane.contracts.checksums import Checksum
+from dataplane.contracts.objects import InlineBody
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.objects.digests import ContentHash, DigestFeed

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Collection
 from uuid import UUID
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 
 CHECKS_PER_GRACE_PERIOD = 4
 """The number of checks per grace period. A read is protected from its second check, within half the period."""

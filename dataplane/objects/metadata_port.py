@@ -11,17 +11,12 @@ from datetime import datetime
 from typing import Protocol
 from uuid import UUID
 
+from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetention, Retention, Versioning
+from dataplane.contracts.checksums import ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import PutToken, RecordedPut
-from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.contracts.values import (
+from dataplane.contracts.objects import (
     NO_CONDITIONS,
-    BlobRecord,
-    BucketRecord,
-    BucketState,
-    ChecksumAlgorithm,
-    ChecksumType,
     CommitResult,
-    DefaultRetention,
     DeleteItem,
     DeleteResult,
     NewVersion,
@@ -29,11 +24,11 @@ from dataplane.contracts.values import (
     ObjectVersion,
     PartRecord,
     RenameRequest,
-    Retention,
     UploadRecord,
-    Versioning,
     WriteConditions,
 )
+from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import DomainError
 from dataplane.ports import Portion
 

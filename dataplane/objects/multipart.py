@@ -7,15 +7,11 @@ import itertools
 from collections.abc import Sequence
 from dataclasses import replace
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import import_of, original_version_id
-from dataplane.contracts.seals import ObjectSeal
-from dataplane.contracts.values import (
+from dataplane.contracts.objects import (
     NULL_VERSION,
-    BlobRecord,
-    BucketRecord,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
     CompletedPart,
     NewVersion,
     ObjectAttributes,
@@ -24,6 +20,8 @@ from dataplane.contracts.values import (
     UploadRecord,
     WriteConditions,
 )
+from dataplane.contracts.seals import ObjectSeal
+from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import (
     ChecksumMismatch,
     EntityTooLarge,

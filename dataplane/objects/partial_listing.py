@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Collection
 from dataclasses import dataclass
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject, ObjectPage
-from dataplane.contracts.values import BucketRecord
 from dataplane.ports import ObjectLister
 
 

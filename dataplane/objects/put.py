@@ -4,17 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from dataplane.contracts.values import (
-    BucketRecord,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
-    NewVersion,
-    ObjectAttributes,
-    ObjectVersion,
-    WriteConditions,
-    WriteKind,
-)
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import NewVersion, ObjectAttributes, ObjectVersion, WriteConditions, WriteKind
 from dataplane.objects.commit import Committer
 from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import MetadataPort

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator
 
+from dataplane.contracts.buckets import BucketRecord, BucketState
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.pages import ObjectPage, VersionPage
-from dataplane.contracts.values import BucketRecord, BucketState, ObjectVersion
 from dataplane.errors import NoSuchBucket
 from dataplane.objects.get import GetService
 from dataplane.objects.metadata_port import MetadataPort

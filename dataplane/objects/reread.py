@@ -7,7 +7,8 @@ from concurrent.futures import Executor
 from contextlib import aclosing
 
 from dataplane.checksums import Md5Digest, new_digest
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ObjectVersion
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.objects.checksums import finish_checksum
 from dataplane.objects.digests import DigestFeed
 from dataplane.objects.get import GetService

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from dataplane.contracts.values import Checksum
+from dataplane.contracts.checksums import Checksum
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from dataplane.contracts.values import BucketRecord, ErasureProfile
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.storage import ErasureProfile
 
 MAX_PARTS: Final = 10_000
 MAX_PART_BYTES: Final = 5 << 30

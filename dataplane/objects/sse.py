@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.checksums import SEALED_VALUE
+from dataplane.contracts.objects import NewVersion, ObjectVersion, PartRecord
 from dataplane.contracts.seals import CustomerKey, NamedKey, ObjectSeal, SealKind
-from dataplane.contracts.values import SEALED_VALUE, BucketRecord, NewVersion, ObjectVersion, PartRecord
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectCipher, ObjectKeyRing, WrongWrappingKey, customer_ring
 from dataplane.errors import CustomerKeyNeeded, NamedKeyMissing, ObjectDamaged, WrongCustomerKey

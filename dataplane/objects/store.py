@@ -10,29 +10,24 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
+from dataplane.contracts.buckets import BucketRecord, DefaultRetention, Retention, Versioning
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import PutToken, RecordedPut
-from dataplane.contracts.pages import PartPage, UploadPage
-from dataplane.contracts.seals import ObjectSeal
-from dataplane.contracts.values import (
+from dataplane.contracts.objects import (
     NO_CONDITIONS,
-    BucketRecord,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
     CompletedPart,
-    DefaultRetention,
     DeleteItem,
     DeleteResult,
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
     RenameRequest,
-    Retention,
     UploadRecord,
-    Versioning,
     WriteConditions,
     WriteKind,
 )
+from dataplane.contracts.pages import PartPage, UploadPage
+from dataplane.contracts.seals import ObjectSeal
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import DomainError
 from dataplane.objects.commit import Committer

@@ -13,7 +13,7 @@ from typing import Final
 
 from anvil.personaldb.format.entries import read_statement
 from dataplane.access.mandates import owner_mandate, read_mandate
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import BadInput, DomainError, InvalidArgument, Unavailable
 from dataplane.objects.delegation import Delegate, DelegateFactory
 from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from anvil.personaldb.format.entries import READER, sha256
 from anvil.personaldb.format.row_names import MAX_ROWS
-from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.errors import OverLimit
 from dataplane.relations.bucket_schema import FOLDER, OBJECT, ancestor_refs, folders_and_keys, object_id
 from dataplane.relations.port import PermissionSource

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.values import BlobRecord, StoreRecord
+from dataplane.contracts.storage import BlobRecord, StoreRecord
 from dataplane.placement.domains import spread
 from dataplane.placement.rendezvous import rank_stores
 

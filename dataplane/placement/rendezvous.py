@@ -11,7 +11,7 @@ import hashlib
 import math
 from collections.abc import Iterable
 
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 
 _DRAW_BITS = 53
 """The number of hash bits used for a score, which is as many as a float represents exactly."""

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from dataplane.contracts.identity import PrincipalKind
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.relations.relationship import MAX_ID_CHARACTERS, ObjectRef, Subject
 
 BUCKET: Final = "bucket"

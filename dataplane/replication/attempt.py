@@ -6,7 +6,8 @@ import re
 from dataclasses import dataclass, replace
 from typing import Final, Protocol
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.versions.version_ids import replica_id
 from dataplane.objects.delegation import Delegate, IsReplicated
 from dataplane.replication.replica_state import Replica, ReplicaState, read_state, write_state

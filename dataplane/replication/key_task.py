@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from dataplane.access.mandates import owner_mandate, read_mandate
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import DomainError, MarkerNotAllowed, NoSuchKey, NoSuchVersion, NotFound, Unavailable
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.objects.delegation import DelegateFactory

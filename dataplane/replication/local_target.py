@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import MarkerNotAllowed, NotFound
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.objects.reader import ObjectReader

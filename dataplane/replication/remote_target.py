@@ -13,7 +13,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple, Protocol
 
 from dataplane.access.acl import AclGrant, AclGroup, AclPermission, read_acl
-from dataplane.contracts.values import ObjectVersion, Retention
+from dataplane.contracts.buckets import Retention
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import DomainError
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.metadata.versions.version_ids import id_timestamp

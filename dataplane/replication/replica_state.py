@@ -13,7 +13,8 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from dataplane.contracts.values import LockMode, ObjectVersion, Retention
+from dataplane.contracts.buckets import LockMode, Retention
+from dataplane.contracts.objects import ObjectVersion
 
 FORMAT: Final = 1
 _PRECISION: Final = timedelta(seconds=1)

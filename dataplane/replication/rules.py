@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, Final
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.lifecycle.rules import RuleFilter
 
 REPLICA_OF: Final = "x-anvil-replica-of"

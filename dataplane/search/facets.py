@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.search.model.object_fields import field_value
 
 MAX_COUNTED: Final = 10_000

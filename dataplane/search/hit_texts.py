@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.search.model.compiled_query import CompiledQuery, CompiledTerm, compile_query, words_to_stem
 from dataplane.search.model.languages import NO_LANGUAGE

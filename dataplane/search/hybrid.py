@@ -11,7 +11,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.versions.lookup import KeyLookup, current_batch
 from dataplane.search.document_vectors import object_write_time
 from dataplane.search.fusion import fuse_rankings

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, difference, intersection

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeAlias
 
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRanges, intersection
 from dataplane.metadata.listings.keyspace import key_successor
 from dataplane.search.postgres.document_search import DocumentMatch, rank_sort_key

@@ -6,7 +6,7 @@ import json
 import logging
 from typing import Final
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.document_vectors import DocumentVectors

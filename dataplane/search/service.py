@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument, NoTextIndex
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, AsyncIterable
 from dataclasses import replace
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SEAL_BYTES, StripeLayout
 from dataplane.placement.domains import spread

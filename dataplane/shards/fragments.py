@@ -12,7 +12,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from dataplane.contracts.values import BlobRecord, RepairReason
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.shards.plan import ReadPlan

@@ -17,7 +17,7 @@ from uuid import UUID
 
 import xxhash
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 
 MAGIC = b"ANVILSHD"

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TypeVar
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for

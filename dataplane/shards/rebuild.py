@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.fragments import FragmentReader, FragmentTimeouts, OnDamage, TooFewFragmentsError

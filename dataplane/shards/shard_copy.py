@@ -5,7 +5,7 @@ The caller must verify the copy before relying on it.
 
 from __future__ import annotations
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.inspect import PIECE_BYTES, ThrottleCallback
 from dataplane.transport.base import ShardFailure, ShardTransport, StoreFailed

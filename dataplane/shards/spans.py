@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.runtime.failpoints import hit

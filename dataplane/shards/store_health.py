@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
 from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from dataplane.contracts.values import ErasureProfile, StoreRecord
+from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.erasure.profile import candidate_profiles
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull

@@ -10,7 +10,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection, Mapping, Sequence
 
-from dataplane.contracts.values import BlobRecord, Encryption, ErasureProfile, StoreRecord
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import StripeLayout

@@ -234,7 +234,7 @@ STORE_LOST = _gauge(
     mode="livemostrecent",
 )
 
-# Repair. `reason`: missing, corrupt, owed, moved, unreachable (dataplane/contracts/values.py, RepairReason).
+# Repair. `reason`: missing, corrupt, owed, moved, unreachable (dataplane/contracts/storage.py, RepairReason).
 REPAIR_REPORTS = _counter(
     "anvil_repair_reports_total", "Damaged shards reported for repair by reads, scrubs and sweeps.", ("reason",)
 )

@@ -10,7 +10,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 
 LATENCY_SECONDS: Final = tuple(0.0005 * 2 ** (step / 2) for step in range(36))
 """The upper bounds of the latency bins, from 0.5 ms to about 90 s, each 1.4 times the previous one.

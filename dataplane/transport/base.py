@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 
 Buffer = bytes | bytearray | memoryview
 

@@ -17,7 +17,7 @@ from functools import partial
 from typing import TypeVar
 from uuid import UUID
 
-from dataplane.contracts.values import StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.telemetry import tracing

@@ -15,7 +15,7 @@ from functools import partial
 from typing import NamedTuple
 from uuid import UUID
 
-from dataplane.contracts.values import Peer, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import Peer, StoreCondition, StoreRecord, StoreState
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.transport.base import (
     Buffer,

@@ -13,8 +13,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from types import TracebackType
 from typing import Final, Protocol
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.tenant_limits import UNLIMITED, Quota, QuotaUsage
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock

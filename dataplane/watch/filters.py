@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.notifications.messages import EVENT_NAMES, bucket_event_record, event_record

@@ -11,7 +11,7 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.journal.change_order import ChangePosition, ChangesDropped
 from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.runtime.clock import Clock

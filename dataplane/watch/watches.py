@@ -8,8 +8,8 @@ from contextlib import AbstractContextManager, aclosing, asynccontextmanager, co
 from datetime import datetime
 from typing import Final, Protocol
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied
 from dataplane.metadata.journal.change_order import ChangePosition, ChangesDropped
 from dataplane.metadata.tasks.kinds import JournalEvent

@@ -11,8 +11,8 @@ from collections.abc import Awaitable, Callable, Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.log_lines import LogDestination, LogSource
-from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import BadInput
 from dataplane.ports import Directory
 from dataplane.telemetry import metrics

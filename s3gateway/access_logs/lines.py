@@ -16,7 +16,8 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from dataplane.access.policy.principals import caller_arn
-from dataplane.contracts.values import BucketRecord, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Principal
 from s3gateway.authorization.context import CopiedObject
 from s3gateway.http.client_address import Network, origin_of
 from s3gateway.http.request import Header, S3Request

@@ -16,8 +16,8 @@ from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, Protocol
 
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.log_lines import LogBatch, LogDestination, LogSource
-from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import DomainError
 from dataplane.ports import Directory
 from dataplane.telemetry import metrics

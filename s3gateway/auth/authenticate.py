@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from anvil.s3.signature import ALGORITHM, SERVICE, TERMINATOR, signing_key
-from dataplane.contracts.values import Credential, Principal
+from dataplane.contracts.principals import Credential, Principal
 from dataplane.errors import InvalidToken
 from dataplane.ports import Directory
 from s3gateway.auth.chunk_signature import ChunkSigner

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.ports import Directory
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request

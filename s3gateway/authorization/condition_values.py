@@ -18,8 +18,9 @@ from dataplane.access.policy.catalog import (
 )
 from dataplane.access.policy.patterns import UnresolvedCondition
 from dataplane.access.policy.principals import principal_arn, user_id
+from dataplane.contracts.buckets import BucketRecord, Retention
 from dataplane.contracts.identity import PrincipalKind
-from dataplane.contracts.values import BucketRecord, Principal, Retention
+from dataplane.contracts.principals import Principal
 from s3gateway.auth.authenticate import IN_HEADER
 from s3gateway.auth.payload import PayloadKind
 from s3gateway.http.client_address import ClientOrigin, origin_of

@@ -10,7 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from dataplane.contracts.values import BucketRecord, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Principal
 from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication
 from s3gateway.http.request import S3Request
 from s3gateway.routing.spec import Operation

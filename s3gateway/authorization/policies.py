@@ -19,8 +19,8 @@ from dataplane.access.policy.document import DENY_ALL, Policy, PolicyRequest
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.scope import KeyScope, scope_of_policy
 from dataplane.access.rules import NO_BLOCK, NO_RULES, BucketRules, PublicAccessBlock
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.identity import Entitlements
-from dataplane.contracts.values import BucketRecord, DocumentKind
 from dataplane.errors import MalformedPolicy
 from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRanges, union
 from dataplane.ports import Directory

@@ -11,7 +11,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from dataplane.access import actions
-from dataplane.contracts.values import BucketRecord, DocumentKind, Principal
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.principals import Principal
 from dataplane.errors import OverLimit
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, KeyRanges, union
 from dataplane.objects.partial_listing import VisibleKeys

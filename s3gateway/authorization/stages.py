@@ -30,8 +30,10 @@ from dataplane.access.key_scope import key_scope
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
 from dataplane.access.rules import NO_BLOCK, NO_RULES, PublicAccessBlock
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import IdentityPolicyResult
-from dataplane.contracts.values import BucketRecord, Grant, ObjectVersion, Principal
+from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import MarkerNotAllowed, NotFound
 from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRange, KeyRanges, difference
 from s3gateway.authorization.condition_values import NO_EXTRA_VALUES, ExtraValues

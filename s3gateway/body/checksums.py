@@ -9,7 +9,7 @@ import binascii
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
 from s3gateway.http.errors import S3Error
 
 CHECKSUM_HEADER_PREFIX: Final = "x-amz-checksum-"

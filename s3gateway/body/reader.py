@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 
 from dataplane.checksums import Md5Digest, RunningDigest, Sha256Digest, new_digest
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.errors import EntityTooLarge
 from dataplane.ports import Digest
 from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication, PayloadKind

@@ -11,7 +11,8 @@ from typing import Final
 from anvil.s3.request_signing import encoded_path
 from anvil.s3.signature import ALGORITHM
 from dataplane.access.mandates import Mandate
-from dataplane.contracts.values import BucketRecord, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, DomainError, InvalidKey
 from s3gateway.accounting import RequestOutcome
 from s3gateway.admission.inflight import InflightRequests

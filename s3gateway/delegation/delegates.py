@@ -7,7 +7,9 @@ from dataclasses import replace
 from typing import Protocol
 
 from dataplane.access.mandates import Mandate, MandateKind, acting_principal, owner_mandate, owner_principal
-from dataplane.contracts.values import BucketRecord, ObjectVersion, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded
 from dataplane.objects.bytes_body import BytesBody
 from dataplane.objects.delegation import IsReplicated

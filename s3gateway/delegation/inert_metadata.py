@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import BrokenLink
 from dataplane.objects.delegation import IsReplicated
 from s3gateway.http.headers import EXTRACT_METADATA

@@ -10,8 +10,9 @@ from typing import Final
 from dataplane.access import actions
 from dataplane.access.acl import Ownership, private_acl, read_acl, without_public, write_acl
 from dataplane.access.mandates import Mandate, MandateKind
+from dataplane.contracts.buckets import BucketRecord, LockMode, Retention
 from dataplane.contracts.guards import WriteGuards
-from dataplane.contracts.values import BucketRecord, DeleteItem, LockMode, ObjectAttributes, ObjectVersion, Retention
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectVersion
 from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
 from dataplane.replication.replica_state import strongest_retention
 from s3gateway.authorization.condition_values import ExtraValues, RequestedLock

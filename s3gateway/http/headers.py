@@ -12,7 +12,7 @@ from email.utils import formatdate, parsedate_to_datetime
 from functools import lru_cache
 from typing import Final
 
-from dataplane.contracts.values import NO_HEADERS, NULL_VERSION, ObjectHeaders
+from dataplane.contracts.objects import NO_HEADERS, NULL_VERSION, ObjectHeaders
 from dataplane.errors import MetadataTooLarge
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.request import S3Request, header_text

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Final
 
-from dataplane.contracts.values import NO_CONDITIONS, ReadConditions, WriteConditions
+from dataplane.contracts.objects import NO_CONDITIONS, ReadConditions, WriteConditions
 from dataplane.errors import NotModified, PreconditionFailed
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.headers import parse_http_date

@@ -7,16 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.seals import ObjectSeal
-from dataplane.contracts.values import (
-    BucketRecord,
-    DeleteItem,
-    DeleteResult,
-    ObjectAttributes,
-    ObjectVersion,
-    UploadRecord,
-)
 from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, InvalidArgument, NoSuchUpload, WrongRegion
 from dataplane.native.authorizer import PlannedCopy
 from dataplane.personaldb.shared_group import SharedGroup

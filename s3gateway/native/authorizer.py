@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 
 from anvil.s3.request_signing import encoded_path
 from dataplane.access.policy.patterns import ConditionLookup
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
 from dataplane.native.authorizer import AccessRequest, NativeCaller, WatchScope
 from dataplane.telemetry import metrics

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataplane.access.acl import AclGrant, AclGroup, AclPermission, read_acl, write_acl
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.authorization.policies import enforced_owner, fetch_bucket_acl
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.cors import cors_document, parse_cors
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call

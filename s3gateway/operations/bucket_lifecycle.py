@@ -11,7 +11,8 @@ from datetime import datetime
 from typing import Final
 from uuid import uuid4
 
-from dataplane.contracts.values import DocumentKind, UploadRecord
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.objects import UploadRecord
 from dataplane.errors import DomainError
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration, write_configuration
 from dataplane.lifecycle.rules import LifecycleConfig, LifecycleRule, expiry, upload_expiry

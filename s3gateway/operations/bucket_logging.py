@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Final
 
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.log_lines import LogSource
-from dataplane.contracts.values import BucketRecord, DocumentKind
 from s3gateway.access_logs.delivery import LogTargetError
 from s3gateway.access_logs.permission import SERVICE, may_receive_logs
 from s3gateway.access_logs.recorder import AccessLogRecorder, rule_of

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
 from dataplane.notifications.messages import build_test_event
 from dataplane.notifications.subscriptions import NotificationDestination, Subscription, carry_over_start_times

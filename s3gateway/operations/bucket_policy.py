@@ -6,7 +6,7 @@ import json
 
 from dataplane.access.acl import is_public
 from dataplane.access.policy.parse import MAX_TEXT_BYTES
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import MalformedPolicy
 from s3gateway.authorization.policies import fetch_bucket_acl, fetch_public_access, parse_policy_async, read_policy
 from s3gateway.http.errors import S3Error

@@ -12,7 +12,8 @@ from typing import Final
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.access.mandates import write_mandate
-from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion, Versioning
+from dataplane.contracts.buckets import BucketRecord, DocumentKind, Versioning
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRange, difference
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.replication.rules import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, parse_tagging, tagging_document

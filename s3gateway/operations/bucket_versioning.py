@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import Versioning
+from dataplane.contracts.buckets import Versioning
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_replication import require_no_replication
 from s3gateway.operations.call import Call

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.shapes.website import check_website, parse_website, website_document

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.errors import BucketAlreadyOwnedByYou
 from s3gateway.authorization.bucket_lookup import RemoteRegionError
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented

@@ -7,7 +7,8 @@ from contextlib import contextmanager
 
 from dataplane.access.mandates import Mandate, mandate_of
 from dataplane.access.rules import PublicAccessBlock
-from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import MarkerNotAllowed, NoSuchKey
 from dataplane.ports import Portion
 from s3gateway.admission.inflight import InflightRequest

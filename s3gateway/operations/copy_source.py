@@ -10,7 +10,8 @@ from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
-from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import BrokenLink, MarkerNotAllowed, NotFound
 from dataplane.ports import Portion
 from s3gateway.access_logs.lines import SubrequestKind

@@ -8,16 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.contracts.values import (
-    NULL_VERSION,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
-    CompletedPart,
-    DocumentKind,
-    ObjectVersion,
-    UploadRecord,
-)
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import NULL_VERSION, CompletedPart, ObjectVersion, UploadRecord
 from dataplane.errors import EntityTooLarge, InvalidArgument, NoSuchUpload
 from dataplane.objects.settings import MAX_OBJECT_BYTES
 from s3gateway.body.checksums import (

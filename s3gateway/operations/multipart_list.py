@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.pages import PartPage, UploadPage
-from dataplane.contracts.values import DocumentKind
 from s3gateway.authorization.policies import enforced_owner
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.response import Response, xml_response

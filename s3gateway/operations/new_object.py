@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from dataplane.contracts.values import ObjectAttributes, ObjectVersion
+from dataplane.contracts.objects import ObjectAttributes, ObjectVersion
 from dataplane.errors import BrokenLink, NotFound
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call

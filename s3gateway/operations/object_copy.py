@@ -6,7 +6,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import NamedTuple
 
-from dataplane.contracts.values import ChecksumAlgorithm, DocumentKind, ObjectAttributes
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.checksums import ChecksumAlgorithm
+from dataplane.contracts.objects import ObjectAttributes
 from s3gateway.admission.memory import copy_memory
 from s3gateway.body.checksums import parse_algorithm
 from s3gateway.http.errors import S3Error, invalid_argument

@@ -7,7 +7,8 @@ from dataclasses import replace
 from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE
-from dataplane.contracts.values import DeleteItem, DeleteResult, DocumentKind
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.objects import DeleteItem, DeleteResult
 from dataplane.errors import DomainError, NoSuchVersion
 from s3gateway.authorization.condition_values import ExtraValues
 from s3gateway.authorization.stages import ResourceAccess

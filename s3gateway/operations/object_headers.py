@@ -9,8 +9,9 @@ import base64
 from datetime import datetime
 from typing import Final
 
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.objects import NO_HEADERS, ObjectVersion, restore_expiry
 from dataplane.contracts.seals import ObjectSeal, SealKind
-from dataplane.contracts.values import NO_HEADERS, Checksum, ChecksumAlgorithm, ObjectVersion, restore_expiry
 from s3gateway.body.checksums import HEADER_BY_ALGORITHM
 from s3gateway.http.headers import (
     DEFAULT_CONTENT_TYPE_LINES,

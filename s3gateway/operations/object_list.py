@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ObjectPage, VersionPage
-from dataplane.contracts.values import BucketRecord
 from dataplane.objects.partial_listing import list_visible
 from s3gateway.authorization.policies import enforced_owner
 from s3gateway.http.errors import invalid_argument

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from dataplane.access.actions import OBJECT_BYPASS_GOVERNANCE
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from s3gateway.authorization.condition_values import ExtraValues, RequestedLock
 from s3gateway.authorization.policy_actions import required_actions
 from s3gateway.authorization.stages import ResourceAccess

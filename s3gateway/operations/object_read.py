@@ -10,7 +10,9 @@ from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from datetime import UTC, datetime
 from typing import Final
 
-from dataplane.contracts.values import Checksum, DocumentKind, ObjectVersion
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.checksums import Checksum
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import NotModified
 from dataplane.ports import Portion
 from s3gateway.admission.memory import response_memory

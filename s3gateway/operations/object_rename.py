@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE, OBJECT_WRITE
-from dataplane.contracts.values import NO_READ_CONDITIONS, RenameRequest
+from dataplane.contracts.objects import NO_READ_CONDITIONS, RenameRequest
 from s3gateway.authorization.condition_values import NO_EXTRA_VALUES
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import invalid_argument

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from dataplane.contracts.values import ARCHIVE_CLASSES, ObjectVersion, restore_expiry
+from dataplane.contracts.objects import ARCHIVE_CLASSES, ObjectVersion, restore_expiry
 from dataplane.lifecycle.rules import REAL_DAYS
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response

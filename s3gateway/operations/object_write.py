@@ -5,7 +5,7 @@ This is a hot path. A small PUT without special headers needs one attribute look
 
 from __future__ import annotations
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.response import Response
 from s3gateway.operations.bucket_lifecycle import expiration_headers

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataplane.access.acl import Ownership
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.authorization.policies import fetch_bucket_acl
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response

@@ -13,7 +13,8 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from dataplane.access.actions import OBJECT_WRITE
-from dataplane.contracts.values import DocumentKind, WriteKind
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.objects import WriteKind
 from s3gateway.auth.authenticate import Authenticator, form_signature
 from s3gateway.auth.form import AUTHENTICATION_FIELDS, missing_field
 from s3gateway.auth.payload import UNSIGNED

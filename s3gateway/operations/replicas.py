@@ -9,8 +9,10 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from dataplane.access.actions import BUCKET_WRITE, OBJECT_DELETE, OBJECT_IMPORT, OBJECT_WRITE
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.checksums import Checksum, ChecksumType
 from dataplane.contracts.guards import WriteGuards
-from dataplane.contracts.values import Checksum, ChecksumType, Versioning, WriteConditions
+from dataplane.contracts.objects import WriteConditions
 from dataplane.metadata.versions.import_header import parse_import_header
 from dataplane.metadata.versions.version_ids import id_timestamp
 from dataplane.replication.rules import IMPORT_OF, REPLICA_CHECKSUM, REPLICA_OF

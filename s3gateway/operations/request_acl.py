@@ -21,7 +21,8 @@ from dataplane.access.acl import (
 )
 from dataplane.access.actions import BUCKET_WRITE
 from dataplane.access.rules import PublicAccessBlock
-from dataplane.contracts.values import DocumentKind, ObjectAttributes
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.objects import ObjectAttributes
 from dataplane.ports import Directory
 from s3gateway.authorization.policies import enforced_owner, fetch_public_access, ownership_of
 from s3gateway.authorization.stages import ResourceAccess

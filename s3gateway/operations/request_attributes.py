@@ -11,7 +11,8 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Final
 
-from dataplane.contracts.values import NO_HEADERS, STORAGE_CLASSES, BucketRecord, ObjectAttributes, Retention
+from dataplane.contracts.buckets import BucketRecord, Retention
+from dataplane.contracts.objects import NO_HEADERS, STORAGE_CLASSES, ObjectAttributes
 from s3gateway.body.checksums import HEADER_BY_ALGORITHM
 from s3gateway.http.errors import S3Error, no_object_lock, not_implemented
 from s3gateway.http.headers import content_headers, user_metadata

@@ -10,8 +10,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.objects import ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.contracts.seals import NamedKey, ObjectSeal, SealKind
-from dataplane.contracts.values import BucketRecord, DocumentKind, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.errors import NamedKeyDisabled, NamedKeyMissing, WrongCustomerKey
 from s3gateway.http.errors import S3Error, customer_key_required, invalid_argument, not_implemented
 from s3gateway.operations.call import Call

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.values import NULL_VERSION, BucketRecord, DocumentKind, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.objects import NULL_VERSION, ObjectVersion
 from dataplane.errors import DomainError
 from s3gateway.access_logs.lines import Subrequest, SubrequestKind
 from s3gateway.error_map import to_s3_error

@@ -17,7 +17,7 @@ import enum
 import re
 from dataclasses import dataclass
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 
 
 class ResourceScope(enum.Enum):

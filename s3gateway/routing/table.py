@@ -21,7 +21,7 @@ from dataplane.access.actions import (
     OBJECT_READ,
     OBJECT_WRITE,
 )
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.routing.spec import BodyKind, Operation, ResourceScope, SupportLevel
 
 _SERVED, _XML, _STREAM = SupportLevel.SERVED, BodyKind.XML, BodyKind.STREAM

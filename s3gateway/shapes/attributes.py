@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from dataplane.contracts.values import ObjectVersion, PartRecord
+from dataplane.contracts.objects import ObjectVersion, PartRecord
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.shapes.copy_result import write_checksum
 from s3gateway.xml.writer import XmlWriter

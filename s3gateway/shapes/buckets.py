@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.values import BucketRecord, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import last_modified_text
 from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, parse_tag_set

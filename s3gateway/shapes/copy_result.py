@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dataplane.contracts.values import Checksum
+from dataplane.contracts.checksums import Checksum
 from s3gateway.http.headers import last_modified_text
 from s3gateway.xml.writer import XmlWriter
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from dataplane.contracts.values import NO_CONDITIONS, DeleteItem, DeleteResult, WriteConditions
+from dataplane.contracts.objects import NO_CONDITIONS, DeleteItem, DeleteResult, WriteConditions
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import parse_version_id, version_text
 from s3gateway.http.preconditions import parse_condition_date, parse_condition_size, parse_one_etag

@@ -9,8 +9,8 @@ import json
 from collections.abc import Mapping
 from typing import Final
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.seals import CustomerKey, NamedKey
-from dataplane.contracts.values import BucketRecord
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.request import header_text
 

@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
+from dataplane.contracts.checksums import Checksum
+from dataplane.contracts.objects import restore_expiry
 from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, VersionPage
-from dataplane.contracts.values import Checksum, restore_expiry
 from s3gateway.http.headers import iso_date, last_modified_text, version_text
 from s3gateway.http.percent import encode_path
 from s3gateway.xml.writer import XmlWriter, escape

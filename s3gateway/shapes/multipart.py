@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
 
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import CompletedPart, UploadRecord
 from dataplane.contracts.pages import PartPage, UploadPage
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ChecksumType, CompletedPart, UploadRecord
 from s3gateway.body.checksums import is_checksum_value
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.headers import last_modified_text

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Final
 
-from dataplane.contracts.values import DefaultRetention, LockMode, Retention
+from dataplane.contracts.buckets import DefaultRetention, LockMode, Retention
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.headers import iso_date, parse_http_date
 from s3gateway.http.request import header_text

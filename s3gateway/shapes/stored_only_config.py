@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.errors import S3Error
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter

@@ -16,8 +16,9 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Principal
 from dataplane.contracts.tenant_limits import Quota, Quotas
-from dataplane.contracts.values import BucketRecord, Principal
 from dataplane.errors import DomainError, InvalidArgument, InvalidCredential, Unavailable
 from dataplane.objects.store import ObjectStore
 from dataplane.search.vectors.store import VectorStore

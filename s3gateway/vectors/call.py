@@ -16,7 +16,7 @@ from dataplane.access.policy.document import DENY_ALL, Policy
 from dataplane.access.policy.identity import parse_service_policy, warn_unsupported_keys
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.access.policy.principals import caller_arn
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, InvalidArgument, MalformedPolicy, NoSuchResource
 from dataplane.search.vectors.store import VectorStore
 from dataplane.search.vectors.values import VectorBucket, VectorIndex

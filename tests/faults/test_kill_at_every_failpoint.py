@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from pytest_django import DjangoDbBlocker
 
-from dataplane.contracts.values import Versioning
+from dataplane.contracts.buckets import Versioning
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
 from dataplane.metadata.redundancy.sweep_rows import RepairScanRows

@@ -15,7 +15,7 @@ import pytest
 
 from anvil_site.snapshots.catalog import LEASE_NAME
 from anvil_site.snapshots.layout import SnapshotLayout
-from dataplane.contracts.values import BlobRecord, Encryption, ErasureProfile, StoreRecord
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.shards.blob_ids import recoded_id
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.frames import unpack_header

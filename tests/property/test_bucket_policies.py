@@ -14,7 +14,7 @@ from dataplane.access.policy.conditions import Effect, parse_condition
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.patterns import PolicyPattern
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import MalformedPolicy
 
 BUCKET = "b"

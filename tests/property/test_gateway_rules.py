@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dataplane.checksums import new_digest
-from dataplane.contracts.values import ChecksumAlgorithm
+from dataplane.contracts.checksums import ChecksumAlgorithm
 from dataplane.errors import InvalidContinuationToken, InvalidRange
 from s3gateway.body.checksums import encode_checksum, is_checksum_value
 from s3gateway.http.errors import S3Error

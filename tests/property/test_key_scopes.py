@@ -17,7 +17,8 @@ from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.rules import BucketRules, PublicAccessBlock
-from dataplane.contracts.values import BucketRecord, Grant, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Grant, Principal
 from dataplane.metadata.listings.key_ranges import KeyRanges
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "local", datetime(2026, 1, 1, tzinfo=UTC))

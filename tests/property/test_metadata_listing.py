@@ -10,7 +10,8 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_bucket, make_inline
 from tests.support.postgres import Databases

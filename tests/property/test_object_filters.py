@@ -12,7 +12,7 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from dataplane.contracts.values import ObjectAttributes, ObjectHeaders, ObjectVersion
+from dataplane.contracts.objects import ObjectAttributes, ObjectHeaders, ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model.filters import AnyOf, FieldCondition, FilterOperator, SearchFilter, parse_filter

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 import hypothesis.strategies as st
 from hypothesis import given, settings
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject, ObjectPage
-from dataplane.contracts.values import BucketRecord
 from dataplane.objects.partial_listing import VisibleKeys, list_visible
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "us-east-1", datetime(2026, 1, 1, tzinfo=UTC))

@@ -11,7 +11,7 @@ import pytest
 
 from dataplane.access.actions import OBJECT_LIST
 from dataplane.contracts.pages import ObjectPage
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.objects.partial_listing import VisibleKeys, list_visible
 from dataplane.relations.bucket_schema import BUCKET, FOLDER, LIST, OBJECT, object_id, refs_for_key, subject_of
 from s3gateway.authorization.relationships import RelationshipRights

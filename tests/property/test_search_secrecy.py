@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectAttributes, ObjectVersion
 from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, difference, union
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.backend import PostgresSearchBackend, SearchBackend

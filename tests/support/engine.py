@@ -8,7 +8,9 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from dataplane.contracts.values import Checksum, ObjectVersion, StoreRecord
+from dataplane.contracts.checksums import Checksum
+from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.objects.metadata_port import MetadataPort

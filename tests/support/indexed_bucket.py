@@ -7,7 +7,7 @@ from contextlib import aclosing
 from typing import Any
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.backend import SearchBackend

@@ -11,17 +11,9 @@ from typing import Any
 
 import psycopg
 
-from dataplane.contracts.values import (
-    BlobRecord,
-    BucketRecord,
-    Encryption,
-    ErasureProfile,
-    InlineBody,
-    NewVersion,
-    ObjectAttributes,
-    PartRecord,
-    Versioning,
-)
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import InlineBody, NewVersion, ObjectAttributes, PartRecord
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.tasks.lease_state import HeldLease
 
 _bucket_ids = itertools.count(1000)

@@ -11,7 +11,8 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts.values import DocumentKind, Grant
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.principals import Grant
 from dataplane.native.services import NativeService, native_services
 from dataplane.native.v1 import (
     auth_pb2_grpc,

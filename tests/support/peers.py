@@ -16,7 +16,7 @@ import uvicorn
 
 from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import mux_protocol
-from dataplane.contracts.values import Peer, StoreCondition, StoreRecord
+from dataplane.contracts.storage import Peer, StoreCondition, StoreRecord
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import prepare_store

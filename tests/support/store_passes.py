@@ -12,7 +12,9 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, BucketRecord, NewVersion, ObjectAttributes, RepairReason
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import NewVersion, ObjectAttributes
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.jobs.scans.losses import LossSweep
 from dataplane.jobs.scans.orphans import OrphanSweep
 from dataplane.jobs.scans.passes import PassState

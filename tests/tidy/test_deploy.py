@@ -21,7 +21,7 @@ from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.observability.metrics_endpoint import NODE_METRICS
 from dataplane.access.acl import AclPermission
-from dataplane.contracts.values import STORAGE_CLASSES
+from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.telemetry.metrics import DEFINITIONS
 from docs.generator.commands import own_commands
 from tests.tidy import repository

@@ -18,7 +18,7 @@ from anvil_site.backup.snapshot import Connection
 from control.models import Bucket, Tenant
 from dataplane.access.acl import read_acl
 from dataplane.access.policy.parse import parse_policy
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import MalformedPolicy
 
 

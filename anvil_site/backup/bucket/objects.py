@@ -15,7 +15,7 @@ from psycopg.errors import UniqueViolation
 from anvil_site.backup.snapshot import Connection
 from anvil_site.backup.tables import columns_of
 from anvil_site.backup.targets.base import BackupFailed
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.tables import (
     BLOB,
     BUCKET_STATE,

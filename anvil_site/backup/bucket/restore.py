@@ -43,7 +43,8 @@ from anvil_site.node.engine import Engine, tenant_buckets_lookup, write_settings
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import load_bucket
 from control.services import audit
-from dataplane.contracts.values import BlobRecord, BucketRecord
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import StorageQuotaExceeded

@@ -28,7 +28,7 @@ from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import TooManyBuckets
 from dataplane.metadata.database.tables import BUCKET_STATE
 from s3gateway.shapes.rules.logging_rule import read_rule

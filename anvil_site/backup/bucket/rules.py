@@ -20,8 +20,8 @@ from control.models import Bucket, EncryptionKey
 from control.services.buckets import bucket_documents
 from dataplane.access.acl import Ownership, is_public, read_acl, without_public, write_acl
 from dataplane.access.rules import NO_BLOCK, PublicAccessBlock
+from dataplane.contracts.buckets import DocumentKind, Versioning
 from dataplane.contracts.seals import SealKind
-from dataplane.contracts.values import DocumentKind, Versioning
 from dataplane.metadata.models import BucketStateRow
 from s3gateway.http.errors import S3Error
 from s3gateway.routing.addressing import check_key

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from anvil_site.backup.targets.base import BackupFailed, DamagedFile, FileSink, FileSource
-from dataplane.contracts.values import Encryption
+from dataplane.contracts.storage import Encryption
 from dataplane.crypto.envelope import TAG_BYTES, Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import EncryptionKeyMissing

@@ -19,7 +19,7 @@ from anvil_site.node.state.primary_store import find_layout
 from control.management.arguments import add_limit
 from control.management.output import EXIT_FAILURE, ControlCommand
 from control.services.repair import repair, repair_pause, repair_wait
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.jobs.verify.verdicts import VerifyDepth
 
 POLL_SECONDS = 0.5

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 
 from anvil_site.configuration.options import Options
 from anvil_site.node.state.primary_store import find_layout
-from dataplane.contracts.values import Peer
+from dataplane.contracts.storage import Peer
 from gossip.addresses import known_addresses
 from gossip.view import MembershipView, MemberView
 

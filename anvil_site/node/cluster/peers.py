@@ -10,7 +10,7 @@ from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import MuxProtocol, mux_protocol
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
-from dataplane.contracts.values import Peer
+from dataplane.contracts.storage import Peer
 from dataplane.jobs.cleanup.expire_spool import EXPIRE_AFTER_SECONDS
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import PeerKeys

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from anvil_site.node.drives.drive_replacement import adopt_empty_drive, record_mounts
 from anvil_site.storage_layout import StorageLayout
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.durable_directory import sync_directory
 from dataplane.shards.identity import NotAStore, read_identity
 from dataplane.shards.layout import make_directories

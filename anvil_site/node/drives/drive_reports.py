@@ -11,7 +11,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from control.services.origin import AuditOrigin
 from control.services.repair import repair
 from control.services.topology import store_faults, stores
-from dataplane.contracts.values import StoreRecord, StoreState
+from dataplane.contracts.storage import StoreRecord, StoreState
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRows, request_pass
 from dataplane.jobs.scans.store_scans import StoreScanScheduler

@@ -16,7 +16,7 @@ from django.db import Error
 
 from anvil_site.databases.in_thread import in_thread
 from control.services.topology import stores
-from dataplane.contracts.values import StoreCondition
+from dataplane.contracts.storage import StoreCondition
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import wait_for_change

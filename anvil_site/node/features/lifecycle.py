@@ -10,7 +10,7 @@ from django.db import close_old_connections
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from control.directory.lookups import bucket_records_with, first_with_document
-from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.jobs.cleanup.lifecycle import LifecycleDependencies, LifecycleJob
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.lifecycle.rules import Calendar

@@ -14,7 +14,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from control.deployment import get_deployment
 from control.directory.subscriptions import bucket_ids_with, open_webhook, remote_ids, subscribed_buckets, webhook_ids
-from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.notifications.delivery import WebhookEndpoint, WebhookSender

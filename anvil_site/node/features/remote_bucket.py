@@ -8,7 +8,7 @@ from typing import Final
 
 from anvil.s3 import protocol
 from anvil_site.node.features.remote_uploads import put_object
-from dataplane.contracts.values import LockMode, Retention
+from dataplane.contracts.buckets import LockMode, Retention
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.metadata.versions.version_ids import id_timestamp
 from dataplane.replication.attempt import ReplicationAttempt

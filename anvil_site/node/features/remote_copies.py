@@ -11,7 +11,7 @@ from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.features.remote_bucket import RemoteS3Bucket
 from control.deployment import get_deployment
 from control.directory.subscriptions import open_remote
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.replication.attempt import DestinationDownError
 from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client
 from dataplane.replication.remote_requests import RemoteBucketClient

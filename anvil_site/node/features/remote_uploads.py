@@ -13,7 +13,8 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from anvil.s3.protocol import complete_upload_body, read_write_result
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm, ObjectVersion
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.objects.checksums import multipart_checksum, supports_type
 from dataplane.replication.attempt import ReplicationAttempt, ReplicationError
 from dataplane.replication.remote import RemoteResponse

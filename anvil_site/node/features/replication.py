@@ -10,7 +10,7 @@ from anvil_site.node.engine import Engine
 from anvil_site.node.features.remote_copies import RemoteDestinations
 from control.directory.lookups import bucket_records_with, load_bucket
 from control.directory.subscriptions import bucket_ids_with
-from dataplane.contracts.values import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.objects.delegation import DelegateFactory

@@ -9,7 +9,7 @@ from typing import Any
 
 from anvil_site.durable_files import make_private_directory, write_private
 from anvil_site.storage_layout import StorageLayout
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

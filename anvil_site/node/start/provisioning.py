@@ -32,7 +32,7 @@ from control.models import AdminUser, Tenant
 from control.services.origin import AuditOrigin
 from control.services.provisioning import InitialSecrets, new_initial_secrets, provision_defaults
 from control.services.topology import nodes, regions, store_faults
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store

@@ -12,7 +12,7 @@ from uuid import UUID
 from anvil_site.backup.snapshot import Connection
 from anvil_site.snapshots.recovery.placement import ReportedShard, ShardEncoding, recover_placement
 from anvil_site.snapshots.recovery.staging import SUFFIX_CHARACTERS
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.metadata.database.tables import BLOB, OBJECT_VERSION, UPLOAD, UPLOAD_PART, VERSION_PART
 
 _PAGE_SIZE: Final = 2000

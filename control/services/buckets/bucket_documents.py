@@ -12,7 +12,7 @@ from control.services import audit
 from control.services.buckets import bucket_phases
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import TooManyDocuments
 
 MAX_PER_KIND = 1000

@@ -24,7 +24,7 @@ from control.models import Bucket, BucketDocument, BucketPhase, OutboxEntry, Out
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import EMPTY_DOCUMENTS, DocumentKind, Versioning
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind, Versioning
 from dataplane.errors import (
     InvalidArgument,
     NoSuchBucket,

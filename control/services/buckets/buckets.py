@@ -18,7 +18,7 @@ from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.topology import erasure_profiles
-from dataplane.contracts.values import EMPTY_DOCUMENTS, DocumentKind
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,

@@ -12,7 +12,7 @@ from control.models import Bucket, BucketDocument, Remote
 from control.services import audit
 from control.services.origin import AuditOrigin
 from dataplane.access.mandates import read_mandate
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import ObjectVersionRow, TaskRow
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind

@@ -14,7 +14,7 @@ from dataplane.access.policy.document import Policy
 from dataplane.access.policy.identity import parse_identity_policy, parse_service_policy, parse_trust_policy
 from dataplane.access.policy.key_support import unsupported_keys
 from dataplane.access.policy.parse import parse_policy
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import MalformedPolicy
 from dataplane.metadata.models import VectorBucketRow
 

@@ -15,7 +15,7 @@ from control.models import Store
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.services.repair import tasks
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.errors import NoSuchResource
 from dataplane.jobs.scans.pass_names import LOSSES, REMOVE_ORPHANS, orphans_name, scrub_name
 from dataplane.jobs.scans.passes import PassState, request_pass

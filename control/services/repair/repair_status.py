@@ -16,7 +16,7 @@ from control.models import Store
 from control.services.repair import repair, repair_pause, repair_rate
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.topology.lost_stores import LostStore, find_lost
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE, orphans_name, scrub_name
 from dataplane.jobs.scans.passes import PassState

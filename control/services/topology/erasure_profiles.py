@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from control.models import Bucket, Store
 from control.services.topology.stores import record_of
-from dataplane.contracts.values import ErasureProfile, StoreState
+from dataplane.contracts.storage import ErasureProfile, StoreState
 from dataplane.erasure.profile import parse_profile
 from dataplane.errors import InvalidArgument
 from dataplane.placement.domains import domain_count

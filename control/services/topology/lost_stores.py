@@ -9,7 +9,7 @@ from typing import Final
 from control.deployment import get_deployment_or_none
 from control.models import Store
 from control.services.topology.nodes import LOST_AFTER_SECONDS
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.shards.store_health import FaultReason
 
 HEALTHY: Final = "ok"

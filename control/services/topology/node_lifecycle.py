@@ -11,7 +11,7 @@ from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
 from control.services.topology import shard_counts, stores
 from control.sizes import in_units
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NoSuchResource
 
 MIN_ID_PREFIX_LENGTH = 4

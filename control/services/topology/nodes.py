@@ -16,7 +16,7 @@ from control.naming import validate_region_name
 from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import StoreRecord, StoreState
+from dataplane.contracts.storage import StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NodeRemoved, NoSuchResource, QuotaExceeded
 
 STORE_NUMBER_LIMIT = 32_767

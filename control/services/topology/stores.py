@@ -14,7 +14,7 @@ from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
 from control.services.topology.nodes import weight_of
-from dataplane.contracts.values import StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.shards.store_selection import supported_profiles
 from dataplane.transport.base import StoreSpace

@@ -10,7 +10,7 @@ from dataplane.access.policy.catalog import EXISTING_TAG, REQUEST_TAG, REQUEST_T
 from dataplane.access.policy.conditions import Effect, PolicyCondition
 from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern
 from dataplane.access.policy.principals import NOBODY, PrincipalSet
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 
 ARN_PREFIX: Final = "arn:aws:s3:::"
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from dataplane.contracts.identity import PrincipalKind
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import MalformedPolicy
 
 _NAME: Final = r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}"

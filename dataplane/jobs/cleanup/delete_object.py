@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit

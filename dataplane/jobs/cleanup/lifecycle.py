@@ -12,7 +12,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Protocol
 
-from dataplane.contracts.values import STORAGE_CLASSES, BucketRecord
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.errors import NoSuchBucket
 from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.profile import parse_profile
 from dataplane.tasks.lease_state import HeldLease
 

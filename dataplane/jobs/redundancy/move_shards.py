@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, RepairReason, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import has_destination
 from dataplane.jobs.scans.findings import DamageReporter
 from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState

@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, StoreCondition, StoreRecord
+from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.recode import BlobRecoder

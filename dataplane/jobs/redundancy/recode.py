@@ -14,7 +14,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Protocol
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreRecord
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.stripes import StripeLayout

@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, RepairReason, StoreCondition
+from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, plan_repair
 from dataplane.jobs.redundancy.throttle import Throttle

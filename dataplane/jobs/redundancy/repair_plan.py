@@ -11,7 +11,7 @@ import enum
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from dataplane.contracts.values import BlobRecord, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord, StoreState
 from dataplane.placement.domains import spread
 from dataplane.placement.rendezvous import rank_stores
 from dataplane.shards.inspect import ShardState

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import RepairReason
+from dataplane.contracts.storage import RepairReason
 from dataplane.erasure.profile import MAX_SHARDS
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.telemetry import metrics

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, RepairReason
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.shards.inspect import ShardState
 
 REPAIR_REASONS: Mapping[ShardState, RepairReason] = {

@@ -13,7 +13,7 @@ import logging
 from collections.abc import Sequence
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import scrub_name

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.findings import DamageReporter
 from dataplane.jobs.scans.losses import LossRows, LossSweep

@@ -12,7 +12,7 @@ from concurrent.futures import Executor
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for

@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 
 from dataplane.checksums import Md5Digest, RunningDigest, new_digest
-from dataplane.contracts.values import Checksum, ChecksumType
+from dataplane.contracts.checksums import Checksum, ChecksumType
 from dataplane.ports import Digest
 
 _MD5 = re.compile(r"[0-9a-f]{32}")

@@ -13,7 +13,8 @@ from functools import partial
 from typing import NamedTuple, Protocol, TypeVar
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, InlineBody, ObjectVersion, PartRecord
+from dataplane.contracts.objects import InlineBody, ObjectVersion, PartRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import EncryptionKeyMissing

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import BucketState, DefaultRetention, Versioning
+from dataplane.contracts.buckets import BucketState, DefaultRetention, Versioning
 from dataplane.errors import InvalidArgument, NoSuchBucket, VersioningImmutable, VersioningRequired
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, columns, statement

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from django.db import OperationalError, connections, transaction
 
-from dataplane.contracts.values import Versioning
+from dataplane.contracts.buckets import Versioning
 from dataplane.errors import MetadataUnavailable, OperationAborted
 from dataplane.metadata.database.tables import BUCKET_STATE, OBJECT_VERSION, PERSONALDB_GROUP, statement
 from dataplane.metadata.tasks.kinds import TaskKind

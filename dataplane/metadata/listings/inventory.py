@@ -11,7 +11,8 @@ from datetime import datetime
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, ObjectVersion, PartRecord
+from dataplane.contracts.objects import ObjectVersion, PartRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
     BLOB,

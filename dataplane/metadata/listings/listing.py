@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject, ObjectPage
-from dataplane.contracts.values import BucketRecord
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement
 from dataplane.metadata.listings.keyspace import truncate_at_nul

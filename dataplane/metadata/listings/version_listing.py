@@ -11,8 +11,9 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import NULL_VERSION
 from dataplane.contracts.pages import ListedVersion, VersionPage
-from dataplane.contracts.values import NULL_VERSION, BucketRecord
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import models
 
-from dataplane.contracts.values import Versioning
+from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models.fields import ClockTimestamp
 
 

@@ -8,7 +8,7 @@ changed.
 
 from __future__ import annotations
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, statement

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord, RepairReason
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, columns, statement

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from django.db import connections
 
-from dataplane.contracts.values import RepairReason
+from dataplane.contracts.storage import RepairReason
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SEAL_BYTES, SHARD_HEADER_BYTES
 from dataplane.metadata.database.tables import BLOB, TASK, statement
 from dataplane.metadata.tasks.kinds import TaskKind

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final, TypeVar
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.guards import Fence
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import LeaseHeld, LeaseLost, Overloaded, QuotaExceeded
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import USER_LEASE, statement

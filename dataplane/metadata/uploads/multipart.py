@@ -10,13 +10,11 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.checksums import ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import original_version_id
-from dataplane.contracts.pages import PartPage
-from dataplane.contracts.values import (
+from dataplane.contracts.objects import (
     NULL_VERSION,
-    BucketRecord,
-    ChecksumAlgorithm,
-    ChecksumType,
     CommitResult,
     NewVersion,
     ObjectAttributes,
@@ -24,6 +22,7 @@ from dataplane.contracts.values import (
     UploadRecord,
     WriteConditions,
 )
+from dataplane.contracts.pages import PartPage
 from dataplane.errors import ChangedSince, InvalidPart, NoSuchBucket, NoSuchUpload
 from dataplane.metadata.database.arrays import Int8Array, UuidArray
 from dataplane.metadata.database.pool import Connection, MetadataPool

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import UploadRecord
 from dataplane.contracts.pages import UploadPage
-from dataplane.contracts.values import BucketRecord, UploadRecord
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import UPLOAD, columns, statement
 from dataplane.metadata.listings.keyspace import common_prefix, truncate_at_nul

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from uuid import UUID
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import OperationAborted
 from dataplane.metadata.database.arrays import ByteaArray, Int8Array, PgArray, TextArray, UuidArray
 from dataplane.metadata.database.pool import Connection, MetadataPool

@@ -10,18 +10,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.guards import WriteGuards, import_of, original_version_id
-from dataplane.contracts.values import (
-    NULL_VERSION,
-    BlobRecord,
-    BucketRecord,
-    CommitResult,
-    NewVersion,
-    PartRecord,
-    Versioning,
-    WriteConditions,
-    WriteKind,
-)
+from dataplane.contracts.objects import NULL_VERSION, CommitResult, NewVersion, PartRecord, WriteConditions, WriteKind
+from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import PreconditionFailed
 from dataplane.metadata.database.arrays import Int8Array, TextArray, UuidArray
 from dataplane.metadata.database.pool import Connection, WriteRaceError

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dataplane.contracts.values import ReadConditions, WriteConditions
+from dataplane.contracts.objects import ReadConditions, WriteConditions
 from dataplane.errors import NoSuchKey, PreconditionFailed
 
 ANY_ETAG = "*"

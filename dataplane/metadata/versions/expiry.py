@@ -11,7 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from dataplane.contracts.values import BucketRecord, DeleteItem
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem
 from dataplane.errors import ObjectLocked
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool

@@ -11,8 +11,9 @@ import base64
 import re
 from typing import Final
 
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.objects import NewVersion
 from dataplane.contracts.seals import SealKind
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm, NewVersion
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.errors import ObjectLocked
 from dataplane.metadata.database.pool import Connection

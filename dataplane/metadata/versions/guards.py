@@ -5,8 +5,9 @@ The key's lock serializes two puts with the same token. If their keys differ, th
 
 from __future__ import annotations
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
-from dataplane.contracts.values import BucketRecord, CommitResult, NewVersion, WriteConditions
+from dataplane.contracts.objects import CommitResult, NewVersion, WriteConditions
 from dataplane.errors import PreconditionFailed, TokenReused
 from dataplane.metadata.database.pool import Connection, MetadataPool, WriteRaceError
 from dataplane.metadata.database.tables import OBJECT_VERSION, PUT_TOKEN, statement

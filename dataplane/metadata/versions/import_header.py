@@ -12,7 +12,7 @@ from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
 from dataplane.contracts.guards import ImportedVersion, ObservedVersion
-from dataplane.contracts.values import NULL_VERSION
+from dataplane.contracts.objects import NULL_VERSION
 from dataplane.metadata.versions.version_ids import can_preserve_id
 
 _FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention", "noncurrent"))

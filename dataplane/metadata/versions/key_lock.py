@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from dataplane.contracts.values import NULL_VERSION, BucketRecord, DefaultRetention, LockMode, Versioning
+from dataplane.contracts.buckets import BucketRecord, DefaultRetention, LockMode, Versioning
+from dataplane.contracts.objects import NULL_VERSION
 from dataplane.errors import NoSuchBucket, ObjectLocked
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import BUCKET_STATE, INDEXED_BY_ID, OBJECT_VERSION, columns, statement

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from dataplane.contracts.values import NULL_VERSION, ObjectVersion, PartRecord
+from dataplane.contracts.objects import NULL_VERSION, ObjectVersion, PartRecord
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (

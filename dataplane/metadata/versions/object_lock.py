@@ -9,16 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import datetime
 
+from dataplane.contracts.buckets import BucketRecord, DefaultRetention, Retention
 from dataplane.contracts.guards import import_of
-from dataplane.contracts.values import (
-    NO_CONDITIONS,
-    NULL_VERSION,
-    BucketRecord,
-    DefaultRetention,
-    NewVersion,
-    Retention,
-    WriteConditions,
-)
+from dataplane.contracts.objects import NO_CONDITIONS, NULL_VERSION, NewVersion, WriteConditions
 from dataplane.errors import ObjectLockDisabled, ObjectLocked
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind

@@ -12,7 +12,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from dataplane.contracts.values import ChecksumType, CommitResult, NewVersion, WriteKind
+from dataplane.contracts.checksums import ChecksumType
+from dataplane.contracts.objects import CommitResult, NewVersion, WriteKind
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
     BLOB,

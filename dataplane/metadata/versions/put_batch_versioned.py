@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from dataplane.contracts.values import CommitResult, NewVersion, Versioning, WriteKind
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.objects import CommitResult, NewVersion, WriteKind
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, PgArray, TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (

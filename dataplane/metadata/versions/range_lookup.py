@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from dataplane.contracts.values import NULL_VERSION, ObjectVersion
+from dataplane.contracts.objects import NULL_VERSION, ObjectVersion
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, VERSION_PART, Statement, columns, statement
 from dataplane.metadata.models import BlobRow, VersionPartRow

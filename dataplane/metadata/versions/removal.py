@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.guards import import_of, original_version_id
-from dataplane.contracts.values import NULL_VERSION, BucketRecord, DeleteItem, DeleteResult, Versioning
+from dataplane.contracts.objects import NULL_VERSION, DeleteItem, DeleteResult
 from dataplane.errors import NoSuchKey, NoSuchVersion
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from psycopg import errors as pg
 
-from dataplane.contracts.values import BucketRecord, RenameRequest, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import RenameRequest
 from dataplane.errors import NoSuchKey, OperationAborted, TokenReused, VersioningUnwanted
 from dataplane.metadata.database.pool import Connection, MetadataPool, WriteRaceError
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, RENAME_TOKEN, statement

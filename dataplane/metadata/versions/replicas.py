@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.guards import ImportedVersion, ObservedVersion
-from dataplane.contracts.values import NULL_VERSION, Versioning
+from dataplane.contracts.objects import NULL_VERSION
 from dataplane.errors import PreconditionFailed
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import OBJECT_VERSION, VERSION_PART, statement

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.key_lock import lock_key

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataplane.contracts.values import ObjectVersion, Versioning
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, OperationAborted
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, Statement, statement
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus

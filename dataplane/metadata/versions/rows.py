@@ -11,23 +11,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
-from dataplane.contracts.values import (
+from dataplane.contracts.buckets import DefaultRetention, LockMode
+from dataplane.contracts.checksums import SEALED_VALUE, Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import (
     NO_HEADERS,
-    SEALED_VALUE,
-    BlobRecord,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
-    DefaultRetention,
-    Encryption,
-    ErasureProfile,
     InlineBody,
-    LockMode,
     ObjectAttributes,
     ObjectHeaders,
     ObjectVersion,
     PartRecord,
 )
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.erasure.profile import parse_profile
 from dataplane.metadata.versions.seal_column import read_seal, seal_fields
 

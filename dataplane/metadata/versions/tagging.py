@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from dataplane.contracts.values import NULL_VERSION, BucketRecord, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import NULL_VERSION
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.key_lock import lock_key

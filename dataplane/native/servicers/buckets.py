@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from dataplane.contracts.values import BucketRecord, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import AccessRequest, Authorizer
 from dataplane.native.object_messages import decode_page_token, encode_page_token, page_size_of

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Any, Final, Protocol
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.guards import Fence
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.tasks.user_lease_rows import UserLease
 from dataplane.native.authentication import CallAuthenticator

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from dataplane.contracts.values import WriteConditions
+from dataplane.contracts.objects import WriteConditions
 from dataplane.errors import InvalidArgument
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator

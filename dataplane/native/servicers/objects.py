@@ -8,7 +8,7 @@ from contextlib import aclosing
 from typing import Any, Final
 
 from dataplane.contracts.guards import PutBefore
-from dataplane.contracts.values import DeleteItem, DeleteResult, ObjectVersion
+from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, PreconditionFailed
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator

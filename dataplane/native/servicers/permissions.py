@@ -12,7 +12,7 @@ from authzed.api.v1 import permission_service_pb2_grpc as service
 from google.rpc.status_pb2 import Status
 
 from dataplane.access.actions import RELATION_READ, RELATION_WRITE, WILDCARD
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import InvalidArgument
 from dataplane.native import authz_messages as values
 from dataplane.native.authentication import CallAuthenticator

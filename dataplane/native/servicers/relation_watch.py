@@ -14,7 +14,7 @@ from authzed.api.v1 import watch_service_pb2 as messages
 from authzed.api.v1 import watch_service_pb2_grpc as service
 
 from dataplane.access.actions import RELATION_READ, WILDCARD
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import InvalidArgument, OverLimit
 from dataplane.metadata.journal.change_order import ChangePosition, ChangesDropped
 from dataplane.native import authz_messages as values

@@ -6,7 +6,7 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource, NoTextIndex
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import AccessRequest, Authorizer, NativeCaller

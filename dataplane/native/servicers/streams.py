@@ -7,8 +7,9 @@ from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from typing import Any, Final
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.guards import Fence, PutBefore, WriteGuards
-from dataplane.contracts.values import BucketRecord, DeleteItem
+from dataplane.contracts.objects import DeleteItem
 from dataplane.errors import InvalidArgument, NoSuchKey, OperationAborted, PreconditionFailed, StreamSealed
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from typing import Any, Final
 
+from dataplane.contracts.checksums import ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import WriteGuards
-from dataplane.contracts.values import ChecksumAlgorithm, ChecksumType, CompletedPart
+from dataplane.contracts.objects import CompletedPart
 from dataplane.errors import InvalidArgument, NoSuchKey, NoSuchUpload, PreconditionFailed
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator

@@ -13,7 +13,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 from uuid import UUID
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import NoSuchKey
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, PERSONALDB_ENTRY, PERSONALDB_GROUP, statement

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import DomainError, MetadataUnavailable
 from dataplane.objects.reader import ObjectReader
 from dataplane.search.extraction.charsets import is_utf_8

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.tasks.lease_guard import write_under_lease

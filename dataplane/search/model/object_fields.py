@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Final
 
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.seals import SealKind
-from dataplane.contracts.values import ObjectVersion
 
 BUILTIN_FIELDS: Final = frozenset(("key", "size", "modified", "etag", "content_type", "storage_class"))
 TAG: Final = "tag:"

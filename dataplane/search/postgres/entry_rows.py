@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.arrays import TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import OBJECT_VERSION, statement

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.arrays import TextArray, TimeArray
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, INDEX_PASSAGE, statement

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.arrays import TextArray, TimeArray
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, Statement, columns, statement

@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import OBJECT_VERSION, Statement, statement
 from dataplane.metadata.listings.key_ranges import KeyRanges

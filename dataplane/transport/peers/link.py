@@ -16,7 +16,7 @@ from typing import Any, NamedTuple, TypeVar
 import aiohttp
 from yarl import URL
 
-from dataplane.contracts.values import Peer
+from dataplane.contracts.storage import Peer
 from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock

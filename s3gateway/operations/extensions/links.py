@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import BrokenLink
 from s3gateway.http.errors import S3Error
 from s3gateway.routing.addressing import parse_copy_source

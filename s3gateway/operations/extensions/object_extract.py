@@ -11,7 +11,7 @@ import logging
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from dataplane.contracts.values import ObjectAttributes, WriteConditions
+from dataplane.contracts.objects import ObjectAttributes, WriteConditions
 from dataplane.errors import DomainError
 from dataplane.objects.digests import PARALLEL_PIECE_BYTES
 from dataplane.ports import Digest

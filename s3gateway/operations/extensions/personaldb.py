@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from anvil.personaldb.format.entries import MAX_INLINE_BYTES, MAX_PAYLOAD_BYTES, EntryKind, object_name
 from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import DomainError, EntityTooLarge, InvalidArgument, Unavailable
 from dataplane.metadata.listings.key_ranges import KeyRange, intersection
 from dataplane.personaldb.groups import (

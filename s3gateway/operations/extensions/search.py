@@ -12,7 +12,7 @@ from typing import Final
 
 from dataplane.access.actions import OBJECT_READ
 from dataplane.access.policy.scope import ANY_KEY
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, intersection, union
 from dataplane.search.hybrid import HybridSearch

@@ -13,7 +13,7 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import Final
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import AccessDenied, DomainError, InvalidArgument
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded, WatchTokenInvalid
 from dataplane.watch.event_stream import CONTENT_TYPE, expired_event, server_sent_events

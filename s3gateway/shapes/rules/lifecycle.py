@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime, time
 from typing import Any, Final
 
-from dataplane.contracts.values import STORAGE_CLASSES
+from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.lifecycle.rules import (
     Expiration,
     LifecycleConfig,

@@ -12,8 +12,8 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Final
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.log_lines import LogDestination
-from dataplane.contracts.values import BucketRecord
 from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
 

@@ -13,7 +13,7 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Final
 
-from dataplane.contracts.values import STORAGE_CLASSES
+from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.lifecycle.rules import RuleFilter
 from dataplane.replication.rules import ReplicationConfig, ReplicationRule
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented

@@ -11,7 +11,7 @@ import defusedxml.ElementTree
 from defusedxml.common import DefusedXmlException
 
 from dataplane.access.acl import AclGrant, read_acl, write_acl
-from dataplane.contracts.values import Checksum
+from dataplane.contracts.checksums import Checksum
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.acl import GROUPS, acl_document, ownership_document, parse_acl, parse_ownership

@@ -18,8 +18,8 @@ from hashlib import md5
 from typing import Any
 from xml.etree import ElementTree
 
+from dataplane.contracts.principals import Principal
 from dataplane.contracts.seals import NamedKey
-from dataplane.contracts.values import Principal
 from s3gateway.app import S3Gateway
 from s3gateway.auth.payload import UNSIGNED, UNSIGNED_TRAILER, PayloadAuthentication
 from s3gateway.http.errors import ERRORS

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from dataplane.contracts.values import ChecksumType
+from dataplane.contracts.checksums import ChecksumType
 from dataplane.errors import InvalidRange, MetadataTooLarge
 from s3gateway.auth.claims import http_date_to_amz
 from s3gateway.body.checksums import declared_checksum, parse_content_md5, parse_object_checksum, upload_checksum

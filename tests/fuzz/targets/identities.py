@@ -8,7 +8,7 @@ from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy, parse_trust_policy
 from dataplane.access.sessions import SessionClaims, open_claims, seal_claims
 from dataplane.contracts.identity import PrincipalKind, Session
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken, MalformedPolicy
 from s3gateway.authorization.condition_values import ConditionValues

@@ -9,7 +9,9 @@ from typing import Any
 
 from google.protobuf.message import DecodeError
 
-from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectVersion, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectAttributes, ObjectVersion
+from dataplane.contracts.principals import Principal
 from dataplane.errors import BrokenLink, DomainError
 from dataplane.native import object_messages as values
 from dataplane.native.authorizer import AccessRequest, NativeCaller

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.files import StoreDirectory
 from dataplane.shards.identity import prepare_store
 from dataplane.transport.local import LocalTransport

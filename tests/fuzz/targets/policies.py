@@ -6,7 +6,7 @@ import json
 
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.parse import parse_policy
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import MalformedPolicy
 from s3gateway.authorization.condition_values import ConditionValues
 from s3gateway.http.client_address import ClientOrigin

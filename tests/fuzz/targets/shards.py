@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from dataplane.contracts.values import BlobRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import ObjectDamaged
 from dataplane.shards.frames import BadFrame, pack_header, unpack_header

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import jwt
 
 from dataplane.access.tokens import MAX_TOKEN_BYTES, issue_token, parse_scope, verify_token, write_scope
-from dataplane.contracts.values import Grant, Principal
+from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import InvalidArgument, InvalidContinuationToken, InvalidToken
 from dataplane.metadata.journal.change_order import ChangePosition
 from dataplane.watch.errors import WatchTokenInvalid

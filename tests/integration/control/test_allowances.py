@@ -19,8 +19,8 @@ from control.services.lookup import get_bucket, get_tenant
 from control.services.origin import AuditOrigin
 from control.services.topology.erasure_profiles import bucket_profiles
 from control.services.topology.nodes import register_node, register_store
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.contracts.tenant_limits import Quota, Quotas, RateLimits
-from dataplane.contracts.values import ErasureProfile
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 from tests.integration.control.test_commands import run, run_json

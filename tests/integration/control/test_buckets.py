@@ -16,7 +16,7 @@ from control.services.accounts import tenants
 from control.services.buckets import bucket_documents, bucket_phases, buckets, outbox
 from control.services.buckets.bucket_documents import MAX_PER_KIND
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import EMPTY_DOCUMENTS, DocumentKind, Versioning
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind, Versioning
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,

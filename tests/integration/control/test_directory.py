@@ -17,7 +17,8 @@ from control.services.accounts import apps, credentials, grants, tenants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_phases
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import BucketRecord, DocumentKind, Grant
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.principals import Grant
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import (
     BucketAlreadyOwnedByYou,

@@ -18,7 +18,7 @@ from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import groups, identity_policies, managed_policies
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.metadata.models import ObjectVersionRow, VectorBucketRow
 
 ORIGIN = AuditOrigin("test")

@@ -16,7 +16,8 @@ from control.services.origin import AuditOrigin
 from dataplane.access.decide import DecisionReason, decide, evaluate_policies
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.rules import NO_RULES
-from dataplane.contracts.values import BucketRecord, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource
 from tests.integration.control.test_directory import create, in_thread

@@ -14,7 +14,7 @@ from control.services.origin import AuditOrigin
 from control.services.provisioning import InitialSecrets, ProvisioningResult, new_initial_secrets, provision_defaults
 from control.services.topology import regions
 from control.services.topology.nodes import STORE_NUMBER_LIMIT, register_node, register_store, stores_of
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource, QuotaExceeded
 

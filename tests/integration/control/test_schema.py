@@ -16,7 +16,7 @@ from control.services.buckets import bucket_documents
 from control.services.origin import AuditOrigin
 from control.services.topology.nodes import register_node
 from dataplane.access.acl import Ownership
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 
 pytestmark = pytest.mark.usefixtures("control_databases")
 

@@ -8,7 +8,7 @@ from control.deployment import RegionalServices
 from control.models import Bucket, Region, Tenant
 from control.services.buckets import bucket_phases, buckets
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import Versioning
+from dataplane.contracts.buckets import Versioning
 from dataplane.errors import BucketNotEmpty, OperationAborted
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 from dataplane.metadata.models import BucketStateRow, ObjectVersionRow, TaskRow, UploadRow

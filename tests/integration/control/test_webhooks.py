@@ -17,7 +17,7 @@ from control.models import AuditEntry, Tenant, Webhook
 from control.services.accounts import tenants, webhooks
 from control.services.buckets import bucket_documents, buckets
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument
 

@@ -11,7 +11,7 @@ from django.urls import reverse
 
 from control.models import AuditEntry, Node, Region, Store
 from control.services.repair import repair_status
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import LeaseRow, TaskRow
 
 # Passes are asked for over a connection of their own: rows must be committed, and go with the tables.

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts.values import ObjectHeaders, ObjectVersion
+from dataplane.contracts.objects import ObjectHeaders, ObjectVersion
 from dataplane.search.extraction.extractor import MAX_FILE_BYTES, ExtractionLimits, TextExtractor
 from dataplane.search.indexer.document_texts import BATCH_CHARACTERS, CONCURRENCY, DocumentTextReader
 from dataplane.search.model.texts import MAX_TEXT_BYTES, MissingTextReason, ObjectText

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, RepairReason
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SegmentRange
 from dataplane.errors import ObjectDamaged

@@ -11,7 +11,8 @@ import psycopg
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import DeleteItem, RepairReason
+from dataplane.contracts.objects import DeleteItem
+from dataplane.contracts.storage import RepairReason
 from dataplane.jobs.scans import losses as losses_module
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import request_pass

@@ -16,7 +16,8 @@ import psycopg
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import BlobRecord, DeleteItem, RepairReason
+from dataplane.contracts.objects import DeleteItem
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.errors import OperationAborted
 from dataplane.jobs.scans import orphans as orphans_module
 from dataplane.jobs.scans.orphan_rules import OrphanRules

@@ -10,7 +10,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete

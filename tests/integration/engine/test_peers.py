@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreCondition, StoreState
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import QuorumNotReached
 from dataplane.shards.blob_ids import new_blob_id

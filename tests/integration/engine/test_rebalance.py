@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, BucketRecord, ObjectAttributes, StoreCondition
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectAttributes
+from dataplane.contracts.storage import BlobRecord, StoreCondition
 from dataplane.jobs.redundancy.rebalance import RebalanceJob
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE

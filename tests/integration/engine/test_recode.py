@@ -13,16 +13,10 @@ from uuid import UUID
 
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import CompletedPart, DeleteItem, ObjectAttributes
 from dataplane.contracts.seals import CustomerKey
-from dataplane.contracts.values import (
-    BlobRecord,
-    BucketRecord,
-    CompletedPart,
-    DeleteItem,
-    ErasureProfile,
-    ObjectAttributes,
-    StoreCondition,
-)
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker

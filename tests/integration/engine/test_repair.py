@@ -11,8 +11,10 @@ from pathlib import Path
 
 import psycopg
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.contracts.seals import CustomerKey
-from dataplane.contracts.values import BlobRecord, BucketRecord, DeleteItem, ObjectAttributes, RepairReason
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.redundancy.throttle import Throttle

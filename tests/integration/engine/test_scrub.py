@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import DeleteItem, RepairReason
+from dataplane.contracts.objects import DeleteItem
+from dataplane.contracts.storage import RepairReason
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.scans import passes as passes_module
 from dataplane.jobs.scans import scrub as scrub_module

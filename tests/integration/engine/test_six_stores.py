@@ -12,7 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, CompletedPart, DeleteItem, ErasureProfile, ObjectAttributes
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import CompletedPart, DeleteItem, ObjectAttributes
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.errors import ObjectDamaged
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.metadata.store import MetadataStore

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import psycopg
 
-from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.steward_jobs import node_periodic_jobs, steward_tasks

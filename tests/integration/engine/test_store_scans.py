@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import RepairReason
+from dataplane.contracts.storage import RepairReason
 from dataplane.jobs.scans.losses import LossSearch
 from dataplane.jobs.scans.pass_names import store_losses_name
 from dataplane.jobs.scans.passes import PassProgress, PassResult, PassRunner, PassState

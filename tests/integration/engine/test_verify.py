@@ -13,18 +13,11 @@ import psycopg
 import pytest
 
 from dataplane.checksums import new_digest
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.checksums import ChecksumAlgorithm
+from dataplane.contracts.objects import CompletedPart, DeleteItem, ObjectAttributes, ObjectVersion, PartRecord
 from dataplane.contracts.seals import CustomerKey
-from dataplane.contracts.values import (
-    BlobRecord,
-    BucketRecord,
-    ChecksumAlgorithm,
-    CompletedPart,
-    DeleteItem,
-    ObjectAttributes,
-    ObjectVersion,
-    PartRecord,
-    Versioning,
-)
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout

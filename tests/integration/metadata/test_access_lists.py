@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.errors import OperationAborted
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind

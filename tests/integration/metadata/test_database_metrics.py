@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import DeleteItem, Versioning, WriteConditions
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.objects import DeleteItem, WriteConditions
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.slow_queries import SlowQueryThreshold
 from dataplane.metadata.store import MetadataStore

@@ -6,14 +6,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import (
-    NULL_VERSION,
-    BucketRecord,
-    DeleteItem,
-    DeleteResult,
-    ObjectAttributes,
-    Versioning,
-)
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import NULL_VERSION, DeleteItem, DeleteResult, ObjectAttributes
 from dataplane.errors import (
     InvalidArgument,
     MarkerNotAllowed,

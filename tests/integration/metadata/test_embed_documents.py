@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts.values import DeleteItem, ObjectVersion
+from dataplane.contracts.objects import DeleteItem, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore

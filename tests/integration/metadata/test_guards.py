@@ -9,8 +9,9 @@ from typing import Any
 
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
-from dataplane.contracts.values import NULL_VERSION, BucketRecord, DeleteItem, NewVersion, Versioning
+from dataplane.contracts.objects import NULL_VERSION, DeleteItem, NewVersion
 from dataplane.errors import PreconditionFailed, TokenReused
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.versions import guards

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectVersion
 from dataplane.errors import IndexNotReady, ObjectDamaged
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore

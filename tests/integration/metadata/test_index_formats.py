@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from dataplane.contracts.values import ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import IndexNotReady
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model import analysis_v1

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, ObjectVersion, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectVersion
 from dataplane.metadata.listings.inventory import Inventory, InventoryCursor
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_bucket, make_inline, make_joined, make_part, make_sharded, rows

@@ -9,7 +9,8 @@ from datetime import UTC, datetime, timedelta
 import psycopg
 import pytest
 
-from dataplane.contracts.values import BucketRecord, DeleteItem, DeleteResult, ObjectAttributes, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes
 from dataplane.jobs.cleanup.lifecycle import NAME, LifecycleDependencies, LifecycleJob
 from dataplane.jobs.scans.passes import PassRunner, request_pass
 from dataplane.lifecycle.document import write_configuration

@@ -7,17 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.contracts.values import (
-    BucketRecord,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
-    ObjectAttributes,
-    ObjectHeaders,
-    PartRecord,
-    Versioning,
-    WriteConditions,
-)
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import ObjectAttributes, ObjectHeaders, PartRecord, WriteConditions
 from dataplane.errors import ChangedSince, InvalidPart, NoSuchUpload, OperationAborted, PreconditionFailed
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind

@@ -6,18 +6,14 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import (
+from dataplane.contracts.buckets import BucketRecord, DefaultRetention, LockMode, Retention, Versioning
+from dataplane.contracts.objects import (
     NULL_VERSION,
-    BucketRecord,
-    DefaultRetention,
     DeleteItem,
     DeleteResult,
-    LockMode,
     NewVersion,
     ObjectAttributes,
     ObjectVersion,
-    Retention,
-    Versioning,
 )
 from dataplane.errors import (
     MarkerNotAllowed,

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
-from dataplane.contracts.values import DeleteItem, ObjectAttributes
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.errors import IndexNotReady
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, KeyRanges
 from dataplane.metadata.store import MetadataStore

@@ -8,18 +8,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import (
-    BucketRecord,
-    Checksum,
-    ChecksumAlgorithm,
-    DeleteItem,
-    Encryption,
-    InlineBody,
-    NewVersion,
-    ObjectAttributes,
-    ObjectHeaders,
-    Versioning,
-)
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.objects import DeleteItem, InlineBody, NewVersion, ObjectAttributes, ObjectHeaders
+from dataplane.contracts.storage import Encryption
 from dataplane.errors import InvalidArgument, InvalidKey, NoSuchBucket, OperationAborted
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind

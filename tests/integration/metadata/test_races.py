@@ -10,7 +10,8 @@ from typing import Any
 import psycopg
 import pytest
 
-from dataplane.contracts.values import DeleteItem, DeleteResult, Versioning, WriteConditions
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.objects import DeleteItem, DeleteResult, WriteConditions
 from dataplane.errors import NoSuchBucket, NoSuchKey, OperationAborted, PreconditionFailed
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates

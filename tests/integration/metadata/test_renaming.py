@@ -7,7 +7,8 @@ import random
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, DeleteItem, ReadConditions, RenameRequest, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import DeleteItem, ReadConditions, RenameRequest
 from dataplane.errors import (
     DomainError,
     NoSuchKey,

@@ -15,7 +15,7 @@ import pytest
 from prometheus_client import Histogram
 
 from anvil_site.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.database import direct_statements, pool, replica
 from dataplane.metadata.store import MetadataStore
 from dataplane.telemetry import metrics

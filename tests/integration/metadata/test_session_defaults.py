@@ -9,7 +9,7 @@ import pytest
 from django.db import connections, transaction
 from psycopg import sql
 
-from dataplane.contracts.values import DeleteItem
+from dataplane.contracts.objects import DeleteItem
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import assert_consistent, make_bucket, make_inline
 from tests.support.postgres import Databases, django_connected_to

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.telemetry.traffic import REGION, RequestTotals, bucket_subject, percentile, tenant_subject

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 
 import pytest
 
-from dataplane.contracts.values import DeleteItem, ObjectVersion
+from dataplane.contracts.objects import DeleteItem, ObjectVersion
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model.languages import LANGUAGES

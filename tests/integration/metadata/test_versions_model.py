@@ -13,15 +13,14 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from dataplane.contracts.values import (
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import (
     NO_CONDITIONS,
     NULL_VERSION,
-    BucketRecord,
     DeleteItem,
     DeleteResult,
     NewVersion,
     ObjectAttributes,
-    Versioning,
     WriteConditions,
 )
 from dataplane.errors import DomainError, NoSuchKey, NoSuchVersion, ObjectLocked, PreconditionFailed

@@ -11,7 +11,8 @@ from typing import Any
 import psycopg
 import pytest
 
-from dataplane.contracts.values import BucketRecord, DeleteItem
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem
 from dataplane.metadata.journal.change_order import TransactionSample
 from dataplane.metadata.journal.journal_tail import JournalTail
 from dataplane.metadata.store import MetadataStore

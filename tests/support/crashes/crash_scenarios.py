@@ -15,19 +15,9 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts.values import (
-    BlobRecord,
-    BucketRecord,
-    CompletedPart,
-    DeleteItem,
-    ErasureProfile,
-    ObjectAttributes,
-    RepairReason,
-    StoreCondition,
-    StoreState,
-    Versioning,
-    WriteConditions,
-)
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import CompletedPart, DeleteItem, ObjectAttributes, WriteConditions
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, RepairReason, StoreCondition, StoreState
 from dataplane.errors import BucketAlreadyOwnedByYou, NoSuchBucket, NoSuchKey, NoSuchUpload
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.rebalance import RebalanceJob

@@ -39,7 +39,7 @@ class Case:
 @asynccontextmanager
 async def world_of(case: Case) -> AsyncIterator[object]:
     """The `World` of a case: an engine on its stores, as a process finds them at its start."""
-    from dataplane.contracts.values import BucketRecord
+    from dataplane.contracts.buckets import BucketRecord
     from dataplane.metadata.store import MetadataStore
     from tests.support.crashes.crash_scenarios import SETTINGS, World
     from tests.support.engine import open_stores, running_engine

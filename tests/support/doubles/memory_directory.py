@@ -8,8 +8,9 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import count
 
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
+from dataplane.contracts.principals import Credential, Grant, Principal
 from dataplane.contracts.seals import NamedKey
-from dataplane.contracts.values import EMPTY_DOCUMENTS, BucketRecord, Credential, DocumentKind, Grant, Principal
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,

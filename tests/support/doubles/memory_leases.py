@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.guards import Fence
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import LeaseHeld, LeaseLost
 from dataplane.metadata.tasks.user_lease_rows import UserLease
 

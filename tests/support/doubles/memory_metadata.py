@@ -13,28 +13,23 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.contracts.values import (
+from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetention, Retention, Versioning
+from dataplane.contracts.checksums import ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import (
     NO_CONDITIONS,
     NULL_VERSION,
-    BlobRecord,
-    BucketRecord,
-    BucketState,
-    ChecksumAlgorithm,
-    ChecksumType,
     CommitResult,
-    DefaultRetention,
     DeleteItem,
     DeleteResult,
     NewVersion,
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
-    Retention,
     UploadRecord,
-    Versioning,
     WriteConditions,
 )
+from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import (
     DomainError,
     InvalidPart,

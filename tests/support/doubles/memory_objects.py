@@ -15,36 +15,27 @@ from typing import Any
 from uuid import UUID
 
 from dataplane.checksums import new_digest
+from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetention, LockMode, Retention, Versioning
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
-from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
-from dataplane.contracts.seals import ObjectSeal
-from dataplane.contracts.values import (
+from dataplane.contracts.objects import (
     NO_CONDITIONS,
     NULL_VERSION,
-    BlobRecord,
-    BucketRecord,
-    BucketState,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
     CompletedPart,
-    DefaultRetention,
     DeleteItem,
     DeleteResult,
-    Encryption,
-    ErasureProfile,
     InlineBody,
-    LockMode,
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
     RenameRequest,
-    Retention,
     UploadRecord,
-    Versioning,
     WriteConditions,
     WriteKind,
 )
+from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.seals import ObjectSeal
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
 from dataplane.errors import (

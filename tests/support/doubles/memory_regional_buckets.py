@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
-from dataplane.contracts.values import Versioning
+from dataplane.contracts.buckets import Versioning
 
 
 class MemoryRegionalBuckets:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import NoTextIndex
 from dataplane.search.model.definition import IndexDefinition
 from dataplane.search.postgres.index_rows import TextIndex

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.transport.base import (
     Buffer,
     Extent,

@@ -19,7 +19,7 @@ from anvil_site.configuration.option_sources import (
     options_from,
 )
 from anvil_site.configuration.options import OPTIONS, Options
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 
 KEY = "0f" * 32
 DATABASES = {

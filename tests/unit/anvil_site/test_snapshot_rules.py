@@ -12,7 +12,7 @@ from anvil_site.snapshots.catalog import SnapshotCatalog, SnapshotSchedule
 from anvil_site.snapshots.descriptor import SnapshotDescriptor
 from anvil_site.snapshots.layout import SnapshotLayout
 from anvil_site.snapshots.recovery.placement import RecoveredPlacement, ReportedShard, ShardEncoding, recover_placement
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.jobs.scans.orphan_rules import OrphanRules
 from dataplane.shards import snapshot_ids
 from dataplane.shards.blob_ids import new_blob_id

@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from dataplane.contracts.values import DefaultRetention, LockMode, Retention
+from dataplane.contracts.buckets import DefaultRetention, LockMode, Retention
 
 
 @pytest.mark.parametrize(

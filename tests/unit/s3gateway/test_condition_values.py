@@ -6,7 +6,7 @@ import pytest
 
 from dataplane.access.policy.catalog import CONDITION_KEYS, EXISTING_TAG, PRINCIPAL_TAG, REQUEST_TAG
 from dataplane.access.policy.patterns import UnresolvedCondition
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from s3gateway.authorization.condition_values import ConditionValues, ExtraValues
 from s3gateway.http.client_address import ClientOrigin
 from s3gateway.http.request import S3Request

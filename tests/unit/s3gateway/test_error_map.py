@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from dataplane import errors
-from dataplane.contracts.values import NULL_VERSION
+from dataplane.contracts.objects import NULL_VERSION
 from s3gateway.error_map import TRANSLATIONS, to_s3_error
 from s3gateway.http.errors import ERRORS, S3Error
 

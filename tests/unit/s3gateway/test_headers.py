@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from dataplane.contracts.values import NO_HEADERS, NULL_VERSION, ObjectHeaders
+from dataplane.contracts.objects import NO_HEADERS, NULL_VERSION, ObjectHeaders
 from dataplane.errors import MetadataTooLarge
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import (

@@ -9,7 +9,9 @@ from typing import Any
 import pytest
 
 from dataplane.access.token_scopes import restrict_to_scopes
-from dataplane.contracts.values import DocumentKind, Grant, ObjectAttributes
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.objects import ObjectAttributes
+from dataplane.contracts.principals import Grant
 from dataplane.errors import (
     AccessDenied,
     InvalidBucketName,

@@ -13,7 +13,8 @@ from typing import Any, Final
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, ObjectVersion
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectVersion
 from s3gateway.app import S3Gateway
 from s3gateway.authorization.stages import Authorization
 from s3gateway.http.errors import S3Error

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 from dataplane.errors import MarkerNotAllowed, NoSuchKey, NoSuchVersion
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response

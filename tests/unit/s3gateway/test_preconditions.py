@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts.values import NO_CONDITIONS, ReadConditions, WriteConditions
+from dataplane.contracts.objects import NO_CONDITIONS, ReadConditions, WriteConditions
 from dataplane.errors import NotModified, PreconditionFailed
 from s3gateway.http.errors import S3Error
 from s3gateway.http.preconditions import (

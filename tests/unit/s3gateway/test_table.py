@@ -10,7 +10,7 @@ import pytest
 from dataplane.access.actions import ACTIONS
 from dataplane.access.policy.catalog import ACTIONS as ACTIONS_OF_POLICIES
 from dataplane.access.policy.catalog import ResourceType
-from dataplane.contracts.values import ChecksumAlgorithm
+from dataplane.contracts.checksums import ChecksumAlgorithm
 from s3gateway.authorization.policy_actions import operation_actions, required_actions, versioned_action
 from s3gateway.http.request import S3Request
 from s3gateway.pipeline import load_handlers

@@ -20,7 +20,7 @@ from control.relations import checks, relationships, schemas
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
 from control.services.origin import AuditOrigin
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import OverLimit
 from dataplane.relations.api_types import CheckRequest, RelationshipFilter, RelationshipUpdate, UpdateKind
 from dataplane.relations.bucket_schema import refs_for_key

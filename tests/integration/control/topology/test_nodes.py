@@ -25,7 +25,7 @@ from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_totals import RepairTotals
 from control.services.topology import node_lifecycle, shard_counts, stateful_sets, stores
 from control.services.topology.nodes import register_node, register_store
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NodeRemoved, NoSuchResource

@@ -16,7 +16,7 @@ from control.models import AuditEntry, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import stores
 from control.services.topology.nodes import register_node, register_store, stores_of
-from dataplane.contracts.values import StoreState
+from dataplane.contracts.storage import StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.transport.base import StoreSpace
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import psycopg
 
-from dataplane.contracts.values import DeleteItem
+from dataplane.contracts.objects import DeleteItem
 from dataplane.metadata.redundancy.backup_rows import BackupRows
 from dataplane.metadata.store import MetadataStore
 from tests.support.metadata import make_blob, make_bucket, make_sharded

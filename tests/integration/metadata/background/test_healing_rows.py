@@ -9,7 +9,7 @@ from uuid import UUID
 import psycopg
 import pytest
 
-from dataplane.contracts.values import DeleteItem
+from dataplane.contracts.objects import DeleteItem
 from dataplane.errors import OperationAborted
 from dataplane.metadata.redundancy.sweep_rows import KnownBlob, RepairScanRows
 from dataplane.metadata.store import MetadataStore

@@ -10,8 +10,9 @@ from functools import partial
 import psycopg
 import pytest
 
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.objects import NO_CONDITIONS, DeleteItem, ObjectAttributes
 from dataplane.contracts.tenant_limits import QuotaUsage
-from dataplane.contracts.values import NO_CONDITIONS, DeleteItem, ObjectAttributes, Versioning
 from dataplane.metadata.journal.horizon import OLDEST_WRITER, with_time_bounds
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.journal.journal_periods import PERIODS_AHEAD, Period

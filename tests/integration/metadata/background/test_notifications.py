@@ -9,7 +9,8 @@ from urllib.parse import unquote_plus
 import psycopg
 import pytest
 
-from dataplane.contracts.values import BucketRecord, DeleteItem, Versioning, WriteKind
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import DeleteItem, WriteKind
 from dataplane.jobs.steward_jobs import region_periodic_jobs
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.store import MetadataStore

@@ -8,7 +8,8 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, DeleteItem, RepairReason
+from dataplane.contracts.objects import DeleteItem
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.jobs.redundancy.repair_queue import RepairRequest
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.redundancy.repair_rows import RepairRows

@@ -7,8 +7,9 @@ import asyncio
 import psycopg
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import DeleteItem
 from dataplane.contracts.tenant_limits import QuotaUsage
-from dataplane.contracts.values import BucketRecord, DeleteItem
 from dataplane.metadata.journal.usage_rows import BucketUsage, UsageRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.notifications.rows import NotificationRows

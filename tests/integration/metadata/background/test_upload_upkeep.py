@@ -7,7 +7,8 @@ import asyncio
 import psycopg
 import pytest
 
-from dataplane.contracts.values import BucketRecord, ObjectAttributes, UploadRecord
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectAttributes, UploadRecord
 from dataplane.errors import NoSuchUpload
 from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploadsJob
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler

@@ -7,8 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.guards import Fence, WriteGuards
-from dataplane.contracts.values import BucketRecord, DeleteItem, ObjectAttributes, Versioning
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.errors import LeaseHeld, LeaseLost, QuotaExceeded
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.store import MetadataStore

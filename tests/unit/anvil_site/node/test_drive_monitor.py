@@ -12,7 +12,7 @@ import pytest
 from anvil_site.node.drives import drive_replacement
 from anvil_site.node.drives.drive_monitor import DriveMonitor
 from anvil_site.storage_layout import StorageLayout
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.identity import read_identity
 from dataplane.shards.store_health import StoreFault
 from tests.support.lost_drives import make_store

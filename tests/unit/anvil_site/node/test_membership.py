@@ -11,7 +11,7 @@ from pathlib import Path
 
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import MembershipFeed, fetch_view, follow_feed
-from dataplane.contracts.values import Peer
+from dataplane.contracts.storage import Peer
 from gossip.view import MembershipView, MemberView
 from tests.support.waiting import until
 

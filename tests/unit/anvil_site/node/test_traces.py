@@ -14,7 +14,7 @@ import pytest
 
 from anvil_site.asgi import api_application
 from anvil_site.observability.tracing import export_traces
-from dataplane.contracts.values import Peer
+from dataplane.contracts.storage import Peer
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.metadata.database.batcher import Batcher
 from dataplane.shards.blob_ids import new_blob_id

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from anvil_site.web.authzen import MAX_BYTES, AuthZenApplication
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 from dataplane.errors import DomainError
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.relations.api_types import CheckRequest, NotDefined

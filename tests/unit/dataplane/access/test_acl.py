@@ -22,7 +22,8 @@ from dataplane.access.acl import (
 )
 from dataplane.access.decide import DecisionReason, ObjectAccess, PolicyResult, decide, decide_object
 from dataplane.access.policy.conditions import Effect
-from dataplane.contracts.values import BucketRecord, Grant, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Grant, Principal
 
 BUCKET = BucketRecord(1, "photos", 1, "acme", "us-east-1", datetime(2026, 1, 1, tzinfo=UTC))
 OWNER = Principal(1, "acme", 1, "app", "A", (Grant("*", "*"),))

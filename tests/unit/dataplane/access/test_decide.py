@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 import pytest
 
 from dataplane.access.decide import DecisionReason, decide, decide_any_key
-from dataplane.contracts.values import BucketRecord, Grant, Principal
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Grant, Principal
 
 WHEN = datetime(2026, 1, 1, tzinfo=UTC)
 PRIVATE = BucketRecord(1, "photos", 1, "acme", "us-east-1", WHEN)

@@ -12,7 +12,7 @@ from dataplane.access.grants import (
     matches,
     overlaps_prefix,
 )
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 
 
 @pytest.mark.parametrize(

@@ -22,8 +22,9 @@ from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.principals import caller_arn, principal_arn, user_id
 from dataplane.access.rules import NO_RULES, BucketRules
 from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, open_claims, seal_claims, session_credential
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import IdentityPolicyResult, PrincipalKind, Session
-from dataplane.contracts.values import BucketRecord, Grant, Principal
+from dataplane.contracts.principals import Grant, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken, MalformedPolicy, QuotaExceeded
 

@@ -13,7 +13,7 @@ from dataplane.access.policy.document import Policy, PolicyRequest
 from dataplane.access.policy.parse import MAX_POLICY_BYTES, parse_policy
 from dataplane.access.policy.patterns import ConditionLookup, UnresolvedCondition
 from dataplane.access.policy.principals import principal_arn
-from dataplane.contracts.values import Principal
+from dataplane.contracts.principals import Principal
 from dataplane.errors import MalformedPolicy
 
 ANN = Principal(2, "other", 7, "ann", "AK")

@@ -19,7 +19,7 @@ from dataplane.access.tokens import (
     verify_token,
     write_scope,
 )
-from dataplane.contracts.values import Grant, Principal
+from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import AccessDenied, InvalidArgument, InvalidToken
 
 SECRET = "a secret of more than thirty-two bytes"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import InlineBody
+from dataplane.contracts.objects import InlineBody
 from dataplane.crypto.envelope import INLINE_BINDING, TAG_BYTES, Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 

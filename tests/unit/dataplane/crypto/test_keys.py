@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import Encryption
+from dataplane.contracts.storage import Encryption
 from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, WRAPPED_KEY_BYTES, DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 

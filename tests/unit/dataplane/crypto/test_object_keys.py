@@ -7,8 +7,8 @@ from uuid import uuid4
 
 import pytest
 
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.contracts.seals import SealKind
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectCipher, ObjectKeyRing, WrongWrappingKey, customer_ring
 from dataplane.errors import EncryptionKeyMissing

@@ -8,7 +8,7 @@ import random
 
 import pytest
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.codec import ErasureCodec, codec_for
 
 LADDER = [

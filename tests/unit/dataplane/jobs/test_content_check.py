@@ -9,7 +9,9 @@ from collections.abc import Sequence
 import pytest
 
 from dataplane.checksums import new_digest
-from dataplane.contracts.values import BlobRecord, Checksum, ChecksumAlgorithm, ChecksumType, PartRecord
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import PartRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.verify.content_check import ContentCheck, MultipartCheck
 from dataplane.objects.checksums import finish_checksum, multipart_checksum, supports_type
 from tests.support.metadata import make_blob

@@ -12,7 +12,7 @@ from uuid import uuid4
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import DeleteItem, ObjectAttributes
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.jobs.cleanup.completed_uploads import CompletedUploadsJob
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.jobs.cleanup.lifecycle import LifecycleDependencies, LifecycleJob
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.lifecycle.rules import Calendar

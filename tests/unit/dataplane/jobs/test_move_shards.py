@@ -9,7 +9,14 @@ from uuid import UUID
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile, RepairReason, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import (
+    BlobRecord,
+    ErasureProfile,
+    RepairReason,
+    StoreCondition,
+    StoreRecord,
+    StoreState,
+)
 from dataplane.jobs.redundancy import move_shards
 from dataplane.jobs.redundancy.move_shards import MOVES, SETTLE_SECONDS, EvacuationJob
 from dataplane.jobs.scans.passes import PassRunner

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.jobs.scans.orphan_rules import CLOCK_SKEW_SECONDS, OrphanRules
 from dataplane.shards.walk import FoundShard
 

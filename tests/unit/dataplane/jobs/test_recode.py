@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from blake3 import blake3
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.throttle import Throttle

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreCondition, StoreState
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
 from dataplane.jobs.redundancy.throttle import Throttle

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, has_destination, plan_repair
 from dataplane.shards.inspect import ShardState
 

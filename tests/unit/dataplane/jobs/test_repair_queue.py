@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import RepairReason
+from dataplane.contracts.storage import RepairReason
 from dataplane.jobs.redundancy.repair_queue import BATCH_BLOBS, RepairQueue, RepairRequest
 from tests.support.doubles.memory_tasks import ManualClock
 

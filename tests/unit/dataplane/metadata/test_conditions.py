@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import NO_CONDITIONS, NO_READ_CONDITIONS, ReadConditions, WriteConditions
+from dataplane.contracts.objects import NO_CONDITIONS, NO_READ_CONDITIONS, ReadConditions, WriteConditions
 from dataplane.errors import DomainError, NoSuchKey, PreconditionFailed
 from dataplane.metadata.versions.conditions import require_for_rename, require_for_write
 

@@ -14,7 +14,7 @@ import pytest
 from prometheus_client import REGISTRY
 
 from dataplane.access.tokens import verify_token, write_scope
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 from dataplane.native.services import NativeService, native_services
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from tests.support.doubles.memory_directory import MemoryDirectory

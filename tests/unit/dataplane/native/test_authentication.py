@@ -12,7 +12,7 @@ import pytest
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy
 from dataplane.access.tokens import issue_token
 from dataplane.contracts.identity import Session
-from dataplane.contracts.values import Credential, Grant
+from dataplane.contracts.principals import Credential, Grant
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
 from dataplane.native.authentication import CallAuthenticator
 from tests.support.doubles.memory_directory import MemoryDirectory

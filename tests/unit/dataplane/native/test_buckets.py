@@ -9,7 +9,7 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 from dataplane.native.v1 import auth_pb2
 from dataplane.native.v1 import buckets_pb2 as messages
 from tests.support.grpc_servers import ServeGrpc

@@ -9,7 +9,7 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 from dataplane.native.v1 import leases_pb2 as messages
 from tests.support.grpc_servers import ServeGrpc
 from tests.support.native_api import NativeApi, native_api, refused

@@ -9,7 +9,7 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts.values import Versioning
+from dataplane.contracts.buckets import Versioning
 from dataplane.native.v1 import links_pb2 as messages
 from dataplane.native.v1 import objects_pb2
 from tests.support.grpc_servers import ServeGrpc

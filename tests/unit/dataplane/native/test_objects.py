@@ -11,7 +11,9 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts.values import CompletedPart, Grant, ObjectAttributes, ObjectVersion, Versioning
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.objects import CompletedPart, ObjectAttributes, ObjectVersion
+from dataplane.contracts.principals import Grant
 from dataplane.native.v1 import auth_pb2, links_pb2
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.objects.bytes_body import BytesBody

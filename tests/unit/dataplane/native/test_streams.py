@@ -10,7 +10,8 @@ from typing import Any
 import grpc
 import pytest
 
-from dataplane.contracts.values import Grant, Versioning
+from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.principals import Grant
 from dataplane.native import stream_records
 from dataplane.native.v1 import objects_pb2
 from dataplane.native.v1 import streams_pb2 as messages

@@ -12,8 +12,8 @@ import grpc
 import grpc.aio
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject, ObjectPage
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import AccessDenied
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.native.authentication import CallAuthenticator

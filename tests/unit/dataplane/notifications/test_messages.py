@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
 from dataplane.notifications.messages import EVENT_NAMES, event_record, signature
 from dataplane.notifications.subscriptions import SUPPORTED_EVENTS, NotificationDestination

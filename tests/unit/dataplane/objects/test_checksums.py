@@ -13,7 +13,9 @@ from uuid import uuid4
 import pytest
 
 from dataplane.checksums import new_digest
-from dataplane.contracts.values import BlobRecord, Checksum, ChecksumAlgorithm, ChecksumType, ErasureProfile, PartRecord
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import PartRecord
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.objects.checksums import default_type, finish_checksum, multipart_checksum, supports_type
 from dataplane.objects.digests import PARALLEL_PIECE_BYTES, DigestFeed
 

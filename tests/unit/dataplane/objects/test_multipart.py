@@ -11,20 +11,17 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts.pages import PartPage
-from dataplane.contracts.values import (
-    BucketRecord,
-    Checksum,
-    ChecksumAlgorithm,
-    ChecksumType,
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.objects import (
     CompletedPart,
     DeleteItem,
     ObjectAttributes,
     ObjectHeaders,
     PartRecord,
-    Versioning,
     WriteConditions,
 )
+from dataplane.contracts.pages import PartPage
 from dataplane.errors import (
     ChecksumMismatch,
     EntityTooLarge,

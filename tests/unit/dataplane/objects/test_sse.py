@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import ObjectAttributes, ObjectVersion
 from dataplane.contracts.seals import CustomerKey, NamedKey
-from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectVersion
 from dataplane.errors import CustomerKeyNeeded, NamedKeyMissing, ObjectDamaged, WrongCustomerKey
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.engine import Engine, MemoryBody, running_engine

@@ -12,18 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import (
-    Checksum,
-    ChecksumAlgorithm,
-    DefaultRetention,
-    DeleteItem,
-    LockMode,
-    ObjectAttributes,
-    ObjectHeaders,
-    Retention,
-    Versioning,
-    WriteConditions,
-)
+from dataplane.contracts.buckets import DefaultRetention, LockMode, Retention, Versioning
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectHeaders, WriteConditions
 from dataplane.errors import (
     BadDigest,
     IncompleteBody,

@@ -8,7 +8,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile, StoreRecord
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreRecord
 from dataplane.placement.balance import rebalance_targets
 from dataplane.placement.domains import domain_count, fullest_cell, spread
 from dataplane.placement.rendezvous import rank_stores

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import LockMode, Retention
+from dataplane.contracts.buckets import LockMode, Retention
 from dataplane.replication.replica_state import (
     Replica,
     ReplicaAttribute,

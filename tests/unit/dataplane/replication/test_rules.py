@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.lifecycle.rules import RuleFilter
 from dataplane.replication.rules import (
     ReplicationConfig,

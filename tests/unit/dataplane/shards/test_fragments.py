@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, RepairReason
+from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import ObjectDamaged
 from dataplane.shards.fragments import FragmentTimeouts

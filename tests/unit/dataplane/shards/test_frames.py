@@ -6,7 +6,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.frames import (
     BadFrame,

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.runtime import failpoints
 from dataplane.shards.inspect import PIECE_BYTES, ShardFinding, ShardState, inspect_shard

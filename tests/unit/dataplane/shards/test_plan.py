@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.shards.plan import QuorumDecision, ReadPlan, WritePlan
 
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 from prometheus_client import REGISTRY
 
-from dataplane.contracts.values import BlobRecord, Encryption, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged

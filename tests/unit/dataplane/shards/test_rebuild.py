@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.contracts.values import BlobRecord, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.profile import LADDER
 from dataplane.runtime.failpoints import armed, failing

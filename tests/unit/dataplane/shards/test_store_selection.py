@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import StoreRecord
+from dataplane.contracts.storage import StoreRecord
 from dataplane.erasure.profile import parse_profile
 from dataplane.shards.store_selection import better_profiles, supported_profiles
 

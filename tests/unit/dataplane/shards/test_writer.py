@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from dataplane.contracts.values import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.shards.frames import unpack_header

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.telemetry.traffic import MAX_TRACKED_BUCKETS, REGION, RequestTotals, TrafficCounter, percentile
 
 NOTHING = {"received_bytes": 0, "sent_bytes": 0}

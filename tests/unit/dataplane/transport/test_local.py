@@ -12,7 +12,7 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.values import StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.shards import files
 from dataplane.shards.blob_ids import new_blob_id

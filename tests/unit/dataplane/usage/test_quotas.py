@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.tenant_limits import Quota, Quotas, QuotaUsage
-from dataplane.contracts.values import BucketRecord
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.objects.bytes_body import BytesBody
 from dataplane.ports import Body

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from s3gateway.access_logs.lines import LoggedRequest, request_lines
 from s3gateway.authorization.context import CopiedObject
 from s3gateway.http.request import S3Request

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from s3gateway.settings import MAX_KEY_BYTES
 from s3gateway.shapes.rules.logging_rule import KeyFormat, LoggingRule, has_valid_keys, object_key
 

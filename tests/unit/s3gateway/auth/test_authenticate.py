@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from dataplane.contracts.identity import Session
-from dataplane.contracts.values import Credential
+from dataplane.contracts.principals import Credential
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.auth.payload import EMPTY, EMPTY_SHA256, PayloadKind
 from s3gateway.http.errors import S3Error

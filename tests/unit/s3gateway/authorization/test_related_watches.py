@@ -9,7 +9,7 @@ from pathlib import Path
 import grpc
 import pytest
 
-from dataplane.contracts.values import DocumentKind
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.native.v1.objects_pb2 import PutObjectHeader, PutObjectRequest
 from dataplane.native.v1.watch_pb2 import WatchRequest
 from dataplane.watch import feed

@@ -8,7 +8,8 @@ import json
 
 import pytest
 
-from dataplane.contracts.values import DocumentKind, Grant
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.principals import Grant
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.doubles.memory_permissions import MemoryPermissions

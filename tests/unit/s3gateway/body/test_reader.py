@@ -7,7 +7,7 @@ import hashlib
 
 import pytest
 
-from dataplane.contracts.values import Checksum, ChecksumAlgorithm
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from s3gateway.auth.chunk_signature import ChunkSigner
 from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication, PayloadKind
 from s3gateway.body.reader import RequestBody, open_body

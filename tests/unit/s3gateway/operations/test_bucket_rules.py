@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, DocumentKind, Grant
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.principals import Grant
 from s3gateway.app import S3Gateway
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, Grant
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.principals import Grant
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects

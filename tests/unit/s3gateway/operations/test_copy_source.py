@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 from s3gateway.operations.copy_source import source_candidates
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.requests.gateway_client import GatewayClient, Reply

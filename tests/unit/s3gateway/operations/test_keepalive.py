@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import InvalidPart, PreconditionFailed
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.authorization.context import RequestContext

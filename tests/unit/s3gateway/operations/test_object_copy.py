@@ -7,7 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, Grant, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.principals import Grant
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects

@@ -8,7 +8,8 @@ import zlib
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, Grant, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.principals import Grant
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient, Reply

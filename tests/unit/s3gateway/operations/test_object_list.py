@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient
 

@@ -6,7 +6,8 @@ import json
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, Grant, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.principals import Grant
 from s3gateway.app import S3Gateway
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects

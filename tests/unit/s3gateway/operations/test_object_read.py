@@ -9,7 +9,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, ObjectAttributes, ObjectHeaders, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.objects import ObjectAttributes, ObjectHeaders
 from dataplane.errors import ObjectDamaged
 from s3gateway.operations.extensions.links import LINK_METADATA
 from tests.support.doubles.memory_directory import MemoryDirectory

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from dataplane.contracts.values import BucketRecord, Versioning
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.seals import NamedKey
-from dataplane.contracts.values import BucketRecord
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.encryption import CONTEXT, SSE, check_encryption, key_arn, key_reference, kms_context
 

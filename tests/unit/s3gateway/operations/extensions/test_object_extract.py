@@ -9,7 +9,7 @@ import tarfile
 
 import pytest
 
-from dataplane.contracts.values import Grant
+from dataplane.contracts.principals import Grant
 from s3gateway.operations.extensions import object_extract
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.requests.archives import tar_of

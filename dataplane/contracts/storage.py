@@ -1,0 +1,132 @@
+"""Blobs, erasure profiles, stores and peers, which describe how and where data is stored."""
+
+from __future__ import annotations
+
+import enum
+from dataclasses import dataclass, field
+from uuid import UUID
+
+
+@dataclass(frozen=True, slots=True)
+class Encryption:
+    """The key material of an encrypted body: its own AES-256-GCM data key, wrapped by the server key `key_id`.
+
+    `wrapped_key` is nonce (12 bytes) + encrypted key (32) + tag (16). Segment i uses nonce i (96-bit big endian).
+    """
+
+    key_id: str
+    wrapped_key: bytes = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ErasureProfile:
+    """An erasure coding profile of k data and m parity fragments. k=1 is mirroring, and m=0 has no redundancy."""
+
+    k: int
+    m: int
+
+    @property
+    def shards(self) -> int:
+        return self.k + self.m
+
+    @property
+    def write_quorum(self) -> int:
+        """The number of shards that must be durable before a write is acknowledged."""
+        return self.k if self.m == 0 else self.k + max(1, self.m - 1)
+
+    def __str__(self) -> str:
+        return f"{self.k}+{self.m}"
+
+
+@dataclass(frozen=True, slots=True)
+class BlobRecord:
+    """An immutable byte sequence stored as shards. `stores[i]` is the store number of shard i."""
+
+    id: UUID
+    size: int
+    profile: ErasureProfile
+    segment_bytes: int
+    stores: tuple[int, ...]
+    encryption: Encryption | None
+    content_hash: bytes = b""
+    """The 32-byte BLAKE3 hash of the plaintext, or empty if it was not computed."""
+    coded_as: UUID | None = None
+    """The ID of the blob's shards if it has been re-encoded, otherwise None."""
+    wanted_profile: ErasureProfile | None = None
+    """The profile that the bucket requests, even if it could not be used, or None for the default."""
+
+    @property
+    def shards_id(self) -> UUID:
+        """The ID that names the shard files. Encryption is bound to `id`, which never changes."""
+        return self.coded_as or self.id
+
+    @property
+    def places(self) -> tuple[UUID, tuple[int, ...]]:
+        """The location of the blob's shards, which changes when they are moved or re-encoded."""
+        return self.shards_id, self.stores
+
+
+class RepairReason(enum.StrEnum):
+    """The reason why a shard must be rebuilt. The values are stored in tasks and must not be renamed."""
+
+    MISSING = "missing"
+    """The store is working but does not have the shard."""
+    CORRUPT = "corrupt"
+    """The shard file is truncated, has wrong content or belongs to another shard."""
+    OWED = "owed"
+    """The shard was not yet durable when the write was acknowledged."""
+    MOVED = "moved"
+    """The shard's store was removed, so the shard belongs on another one."""
+    UNREACHABLE = "unreachable"
+    """The shard's store has been unavailable for longer than the grace period."""
+
+
+class StoreState(enum.StrEnum):
+    """The lifecycle state of a store. The values are stored and must not be renamed."""
+
+    ACTIVE = "active"
+    LEAVING = "leaving"
+    """The store accepts no new shards, and its shards are moving to other stores."""
+    REMOVED = "removed"
+    """The store no longer holds any shard that is needed."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoreRecord:
+    """A store, which is one data path of a node. Blob rows refer to its `number`. `path` is set only on its node."""
+
+    number: int
+    id: str
+    node_id: str
+    path: str = ""
+    weight: float = 1.0
+    read_only: bool = False
+    cell: str = ""
+    """The node's failure domain, such as a rack or zone, or "" if none is configured."""
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """Another current member of the region's cluster. Nodes that are dead or have left are not peers."""
+
+    node_id: str
+    addresses: tuple[tuple[str, int], ...]
+    """The (host, TCP port) addresses of the peer's cluster listener, in order of preference."""
+    suspect: bool = False
+    """Whether the peer has recently failed to respond, in which case other peers are tried first."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoreCondition:
+    """A store's state according to the control plane, which can differ from the actual state of its drive."""
+
+    record: StoreRecord
+    state: StoreState = StoreState.ACTIVE
+    away: bool = False
+    """Whether the store has been unavailable beyond the grace period, so that its shards are rebuilt elsewhere."""
+    free_bytes: int = -1
+    """The free space for shards at the node's last report, or -1 if there has been none."""
+
+    @property
+    def accepts_shards(self) -> bool:
+        return self.state is StoreState.ACTIVE and not self.record.read_only
