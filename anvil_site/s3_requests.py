@@ -43,7 +43,7 @@ def send_json_request(
     body = b"" if document is None else json.dumps(document).encode()
     connection = S3Connection(caller)
     try:
-        return json.loads(connection.ask(method, f"/{bucket}", query, body=body).body or b"null")
+        return json.loads(connection.request(method, f"/{bucket}", query, body=body).body or b"null")
     except CommandFailed as error:
         raise CommandError(str(error), returncode=error.status) from error
     finally:

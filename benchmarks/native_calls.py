@@ -139,7 +139,7 @@ class Connection(asyncio.Protocol):
 class Http1Connection(Connection):
     """Of S3."""
 
-    async def ask(self, request: Request) -> int:
+    async def request(self, request: Request) -> int:
         """How many bytes the reply's body had."""
         self._partial, self._left, self._ended, self.received = b"", 0, False, 0
         self._send(request.head, request.body)
@@ -186,7 +186,7 @@ class Http2Connection(Connection):
             PREFACE + frame(SETTINGS, 0, 0, settings) + frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", LARGEST - 65535))
         )
 
-    async def ask(self, call: Call) -> int:
+    async def request(self, call: Call) -> int:
         """How many bytes of DATA the reply had."""
         self._read_bytes += self.received
         if self._read_bytes > LARGEST // 2:
@@ -282,7 +282,7 @@ class Connections:
 
         async def some(connection: Any, own: Sequence[Any]) -> None:
             for request in own:
-                assert await connection.ask(request) >= reply_bytes
+                assert await connection.request(request) >= reply_bytes
 
         async def everything() -> None:
             step = len(self._opened)

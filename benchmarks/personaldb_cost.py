@@ -83,7 +83,7 @@ def main() -> None:
         folder.chmod(0o755)
         with running_node(folder / "d1", workers=1) as node:
             connection = S3Connection(Endpoint(node.url, node.region, Credential(node.access_key, node.secret_key, "")))
-            connection.ask("PUT", "/team")
+            connection.request("PUT", "/team")
             print("| | wall | CPU of the client | CPU of the node | memory of the client |\n|---|--:|--:|--:|--:|")
             measure_commits(node, folder, HttpGroup(connection, "team/notes"), arguments.commits)
             for megabytes in arguments.megabytes:

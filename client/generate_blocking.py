@@ -15,8 +15,8 @@ PACKAGE = Path(__file__).resolve().parent / "anvil" / "client"
 MIXIN_MODULES = ("coordination.py", "searching.py", "streams.py")
 _HEADER = '"""The blocking client. Do not edit it: `make blocking-client` generates it from `async_client.py`."""'
 _REPLACEMENTS = (
-    (r"import AsyncWaits\b", "import completed, iterated, AsyncWaits"),
-    (r"\bAsyncWaits\b", "BlockingWaits"),
+    (r"import AsyncIoStrategy\b", "import run_sync, iterate_sync, AsyncIoStrategy"),
+    (r"\bAsyncIoStrategy\b", "BlockingIoStrategy"),
     (r"Async(?=[A-Z])", ""),
     (r"\basync (def|for|with)\b", r"\1"),
     (r"__a(enter|exit|iter|next)__", r"__\1__"),
@@ -49,11 +49,11 @@ def _translate(source: str) -> str:
             case ast.Await(ast.Call(ast.Attribute(ast.Name("self"))) as call):  # The class's own methods already block.
                 edits.append((node, _text(source, call)))
             case ast.Await(awaitable):
-                edits.append((node, f"completed({_text(source, awaitable)})"))
+                edits.append((node, f"run_sync({_text(source, awaitable)})"))
             case ast.FunctionDef(
                 returns=ast.Subscript(ast.Name("AsyncIterator")), body=[*_, ast.Return(ast.expr() as iterator)]
             ):
-                edits.append((iterator, f"iterated({_text(source, iterator)})"))
+                edits.append((iterator, f"iterate_sync({_text(source, iterator)})"))
     # Editing from the end keeps the earlier positions valid.
     for node, text in sorted(edits, key=lambda edit: (edit[0].lineno, edit[0].col_offset), reverse=True):
         before, _, after = _split(source, node)

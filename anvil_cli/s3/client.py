@@ -64,7 +64,7 @@ class ListedPrefix:
 
 class S3Client:
     def __init__(self, connection: S3Connection) -> None:
-        self._request = connection.ask
+        self._request = connection.request
         self.connection = connection
         self._preserves_keys: dict[tuple[str, tuple[bool, ...]], bool] = {}
 

@@ -157,7 +157,7 @@ class AccessSync:
     def _refuses_anonymous(self, place: ObjectPath) -> bool:
         anonymous = S3Connection(replace(self._context.source.connection.endpoint, credential=None))
         try:
-            anonymous.ask("HEAD", f"/{place}")
+            anonymous.request("HEAD", f"/{place}")
         except S3ResponseError as error:
             return error.http_status in (401, 403)
         finally:

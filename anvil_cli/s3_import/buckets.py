@@ -48,7 +48,7 @@ def import_bucket(
     report = ImportReport(output, place.bucket)
     try:
         listing = {"list-type": "2", "max-keys": "1", "prefix": place.key}
-        product = source.connection.ask("GET", f"/{place.bucket}", listing).header("server").lower()
+        product = source.connection.request("GET", f"/{place.bucket}", listing).header("server").lower()
         with open_journal(journal_folder(options.journal_folder, source, target), place.bucket) as journal:
             _import(ImportContext(source, target, place, options, workers, journal, report, product))
     except CommandFailed as error:
@@ -74,7 +74,7 @@ def report_deleted_buckets(
 
 def _is_missing(store: S3Client, bucket: str) -> bool:
     try:
-        store.connection.ask("HEAD", f"/{bucket}")
+        store.connection.request("HEAD", f"/{bucket}")
     except S3ResponseError as error:
         return error.http_status == 404
     return False
@@ -143,7 +143,7 @@ def _ensure_bucket(context: ImportContext, *, with_object_lock: bool) -> datetim
 
 
 def _creation_time(context: ImportContext) -> datetime | None:
-    reply = context.target.connection.ask("GET", "/", {"prefix": context.place.bucket})
+    reply = context.target.connection.request("GET", "/", {"prefix": context.place.bucket})
     return dict(read_buckets(reply.body)).get(context.place.bucket)
 
 
@@ -152,7 +152,9 @@ def _require_anvil(context: ImportContext) -> None:
 
     def probe(header: str) -> S3ResponseError | None:
         try:
-            context.target.connection.ask("POST", f"/{context.probe}", {"uploadId": "0"}, headers={IMPORT_OF: header})
+            context.target.connection.request(
+                "POST", f"/{context.probe}", {"uploadId": "0"}, headers={IMPORT_OF: header}
+            )
         except S3ResponseError as error:
             if isinstance(error, FatalError):
                 raise

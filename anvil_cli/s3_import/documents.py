@@ -22,7 +22,7 @@ def read_text(store: S3Client, path: str, name: str, query: Mapping[str, str] | 
     Raises `CommandFailed` for all other errors, because a document that cannot be read is not an absent one.
     """
     try:
-        body = store.connection.ask("GET", path, {name: "", **(query or {})}).body
+        body = store.connection.request("GET", path, {name: "", **(query or {})}).body
     except S3ResponseError as error:
         if error.code in _NO_DOCUMENT or (error.http_status in (404, 405, 501) and error.code not in _NO_OBJECT):
             return None
@@ -46,9 +46,9 @@ def write(store: S3Client, path: str, name: str, text: str | None, query: Mappin
     """Put a subresource, or delete it if `text` is None."""
     query = {name: "", **(query or {})}
     if text is None:
-        store.connection.ask("DELETE", path, query)
+        store.connection.request("DELETE", path, query)
     else:
-        store.connection.ask("PUT", path, query, headers=content_md5(text.encode()), body=text.encode())
+        store.connection.request("PUT", path, query, headers=content_md5(text.encode()), body=text.encode())
 
 
 def parse(text: str) -> Element:

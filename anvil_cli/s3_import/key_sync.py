@@ -283,7 +283,7 @@ class KeySync:
         headers = {"x-amz-if-match-last-modified-time": format_datetime(copy.modified, usegmt=True)}
         if not copy.is_marker:
             headers["if-match"] = f'"{copy.etag}"'
-        context.target.connection.ask("DELETE", f"/{copy.place}", {"versionId": copy.version_id}, headers=headers)
+        context.target.connection.request("DELETE", f"/{copy.place}", {"versionId": copy.version_id}, headers=headers)
         context.journal.forget(record)
         context.journal.remove_target(copy)
         context.report.add(ImportOutcome.DELETED, copy, "the source no longer has it")

@@ -93,7 +93,7 @@ def list_versions(store: S3Client, place: ObjectPath) -> Iterator[ImportListingE
     query = protocol.versions_query(place.key)
     while True:
         try:
-            page = protocol.read_versions(store.connection.ask("GET", f"/{place.bucket}", query).body)
+            page = protocol.read_versions(store.connection.request("GET", f"/{place.bucket}", query).body)
         except S3ResponseError as error:
             if error.http_status != 501 or "key-marker" in query:
                 raise

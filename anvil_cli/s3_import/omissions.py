@@ -74,7 +74,7 @@ class OmissionReporter:
         context, name = self._context, self._context.setting_name("quota")
         query = {"bucket": context.place.bucket}
         try:
-            quota = json.loads(context.source.connection.ask("GET", "/minio/admin/v3/get-bucket-quota", query).body)
+            quota = json.loads(context.source.connection.request("GET", "/minio/admin/v3/get-bucket-quota", query).body)
         except FatalError:
             raise
         except (S3ResponseError, ValueError) as error:

@@ -72,7 +72,7 @@ class VersionCopier:
         """
         target, commit, result = self.context.target, {IMPORT_OF: format_import_header(imported)}, VersionCopyResult()
         if version.is_marker:
-            target.connection.ask("DELETE", f"/{version.place}", headers=commit)
+            target.connection.request("DELETE", f"/{version.place}", headers=commit)
             return result
         reply, body = self._open(version)
         if self._is_link(version, reply):

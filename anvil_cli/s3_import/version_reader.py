@@ -48,7 +48,7 @@ class VersionReader:
 
     def head(self, **query: str) -> BufferedResponse:
         path, headers = f"/{self.version.place}", WITH_CHECKSUM | self._condition
-        return self.store.connection.ask("HEAD", path, self.version.query | query, headers=headers)
+        return self.store.connection.request("HEAD", path, self.version.query | query, headers=headers)
 
     def get(self, length: int, headers: Mapping[str, str]) -> tuple[BufferedResponse, bytes]:
         """Read at most one byte more than the expected `length`."""
@@ -59,7 +59,7 @@ class VersionReader:
             body = response.read(length + 1)
 
         path, lines = f"/{self.version.place}", {**headers, **self._condition}
-        reply = self.store.connection.ask("GET", path, self.version.query, headers=lines, receive=receive)
+        reply = self.store.connection.request("GET", path, self.version.query, headers=lines, receive=receive)
         return reply, body
 
     def blocks(self, start: int, length: int) -> Iterator[bytes]:
@@ -109,7 +109,7 @@ class VersionReader:
 
         path, query = f"/{self.version.place}", self.version.query | {"partNumber": str(number)}
         with suppress(_BodyNotNeededError):
-            self.store.connection.ask("GET", path, query, headers=self._condition, receive=receive)
+            self.store.connection.request("GET", path, query, headers=self._condition, receive=receive)
         return length
 
     @property

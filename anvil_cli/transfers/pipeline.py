@@ -27,7 +27,7 @@ PendingResponse = AbstractContextManager[None]
 class PrefetchedTask:
     """A task whose request can optionally be sent before the task starts."""
 
-    ask: Callable[[], PendingResponse]
+    request: Callable[[], PendingResponse]
     task: Callable[[], None]
 
     def __call__(self) -> None:
@@ -57,7 +57,7 @@ class DownloadPipeline:
             for _ in range(self._depth):  # Finish a batch, so that the next requests reach the store together.
                 self._finish_one()
         began = monotonic()
-        self._pending.append((foreseen.ask(), foreseen, monotonic() - began))
+        self._pending.append((foreseen.request(), foreseen, monotonic() - began))
 
     def finish(self) -> None:
         while self._pending:

@@ -112,7 +112,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         install(replace(get_deployment(), store=store_access(gateway, node, options), metrics=exposition.render))
         membership.subscribe(engine.set_peers)
         if options.cluster_secret is not None:
-            following = follow_feed(feed_path(node.socket_dir), membership.show, listener.hear)
+            following = follow_feed(feed_path(node.socket_dir), membership.show, listener.receive_message)
             await stack.enter_async_context(_background_task(following, "follow-members"))
         readiness = _readiness(options, node, membership, listener)
         relations = DjangoRelations()

@@ -110,7 +110,7 @@ def _remove(url: str, region: str, tenant: Tenant) -> None:
 def _remove_buckets(store: S3Client) -> None:
     for bucket, _made in store.buckets():
         with suppress(S3ResponseError):  # The group does not exist, or PersonalDB is unavailable.
-            store.connection.ask("DELETE", f"/{bucket}/{GROUP}", {"personaldb": ""})
+            store.connection.request("DELETE", f"/{bucket}/{GROUP}", {"personaldb": ""})
         try:
             _remove_bucket(store, bucket)
         except S3ResponseError as refusal:

@@ -23,7 +23,7 @@ from benchmarks.bench.cells import OPERATIONS, Bench, Body, Cell, Limits
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
 from benchmarks.bench.peers import parse_peers
-from benchmarks.bench.started import Started, Wanted, node_names, started
+from benchmarks.bench.started import NodeSpec, Started, node_names, started
 from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
 from tests.support.node_process import ROOT, NodeFailed
 
@@ -151,7 +151,7 @@ def main() -> int:
     names = [*node_names(stores), *(peer.name for peer in options.peers), *(target.name for target in options.target)]
     if len(set(names)) != len(names):
         parser.error(f"every target needs a name of its own, and these are {', '.join(names)}")
-    wanted = Wanted(stores, options.workers, options.nodes, options.peers)
+    wanted = NodeSpec(stores, options.workers, options.nodes, options.peers)
     with tempfile.TemporaryDirectory(prefix="anvil-bench-") as made, tempfile.TemporaryDirectory(dir=ram()) as scratch:
         try:
             with started(wanted, options.directory or Path(made), disposable=not options.directory) as servers:

@@ -16,7 +16,7 @@ from tests.support.programs.local_cluster import LocalCluster, local_cluster
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class NodeSpec:
     """What to start."""
 
     stores: list[int]
@@ -55,7 +55,7 @@ def _target_of_cluster(cluster: LocalCluster, *, disposable: bool) -> Target:
 
 
 @contextlib.contextmanager
-def started(wanted: Wanted, directory: Path, *, disposable: bool) -> Iterator[Started]:
+def started(wanted: NodeSpec, directory: Path, *, disposable: bool) -> Iterator[Started]:
     """`disposable`: nobody wants the data in `directory` afterwards."""
     found = Started()
     with contextlib.ExitStack() as running:

@@ -36,7 +36,7 @@ class Endpoint:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class SoakResponse:
     status: int
     headers: Mapping[str, str]
     """By lower-case name."""
@@ -65,7 +65,7 @@ class S3Client:
         *,
         headers: Mapping[str, str] | None = None,
         body: Bytes = b"",
-    ) -> Answer:
+    ) -> SoakResponse:
         """`path` is "/bucket/key", not encoded. Raises OSError and http.client.HTTPException."""
         if time.monotonic() - self._used_at > IDLE_SECONDS:
             self._connection.close()
@@ -75,7 +75,7 @@ class S3Client:
                 self._connection.send(body)
             response = self._connection.getresponse()
             lines = {name.lower(): value for name, value in response.getheaders()}
-            answer = Answer(response.status, lines, response.read())
+            answer = SoakResponse(response.status, lines, response.read())
             self._used_at = time.monotonic()
             return answer
         except BaseException:

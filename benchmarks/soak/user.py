@@ -16,7 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from benchmarks.soak.s3_client import Answer, Bytes, S3Client
+from benchmarks.soak.s3_client import Bytes, S3Client, SoakResponse
 
 KIB, MIB = 1 << 10, 1 << 20
 PLAIN, VERSIONED = "soak-plain", "soak-versioned"
@@ -255,7 +255,7 @@ class User:
         key = f"{self._prefix}versioned-{self._dice.randrange(VERSIONED_KEYS)}"
         self._remember(key, self._client.call("DELETE", f"/{VERSIONED}/{key}"), 204, None)
 
-    def _remember(self, key: str, answer: Answer, status: int, stretch: Stretch | None) -> None:
+    def _remember(self, key: str, answer: SoakResponse, status: int, stretch: Stretch | None) -> None:
         self._expect(answer, status, key)
         versions = self._memory.versions.setdefault(key, [])
         versions.append(Version(answer.headers["x-amz-version-id"], stretch))
@@ -316,7 +316,7 @@ class User:
             raise WrongAnswer(f"an upload without an id: {_excerpt(answer)}")
         return match[1]
 
-    def _upload_part(self, key: str, upload_id: str, number: int, stretch: Stretch) -> Answer:
+    def _upload_part(self, key: str, upload_id: str, number: int, stretch: Stretch) -> SoakResponse:
         query = {"uploadId": upload_id, "partNumber": str(number)}
         answer = self._client.call("PUT", f"/{PLAIN}/{key}", query, body=self._material.of(stretch))
         self._expect(answer, 200, key)
@@ -375,12 +375,12 @@ class User:
         if answer.body != self._material.of(version.stretch):
             raise WrongAnswer(f"version {version.id} of {key} is not what was written")
 
-    def _expect(self, answer: Answer, status: int, what: str) -> None:
+    def _expect(self, answer: SoakResponse, status: int, what: str) -> None:
         if answer.status != status:
             raise WrongAnswer(f"{what}: {answer.status} where {status} was expected: {_excerpt(answer)}")
 
 
-def _excerpt(answer: Answer) -> str:
+def _excerpt(answer: SoakResponse) -> str:
     return answer.body[:300].decode(errors="replace")
 
 

@@ -121,7 +121,7 @@ class Run:
 
                 def keep_asking() -> None:
                     nonlocal asked
-                    asked = connected.ask(ASKED_PER_SECOND, self._options.seconds)
+                    asked = connected.request(ASKED_PER_SECOND, self._options.seconds)
 
                 cost = version.cost_of(keep_asking)
                 connected.close()

@@ -51,7 +51,7 @@ class Connected:
         address = (target.address, target.port)
         self._connections: Sequence[socket.socket] = [socket.create_connection(address, 30) for _ in range(count)]
 
-    def ask(self, per_second: float, seconds: float) -> int:
+    def request(self, per_second: float, seconds: float) -> int:
         """How many requests there were."""
         count, began = int(per_second * seconds), time.monotonic()
         for number in range(count):

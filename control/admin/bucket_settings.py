@@ -122,7 +122,7 @@ class SettingsView(BucketView):
     def stored(self) -> str:
         """Return the bucket's configuration document for this tab, or an empty string if it has none."""
         try:
-            return self.objects.ask("GET", query=[(self.tab.parameter, "")]).body.decode()
+            return self.objects.request("GET", query=[(self.tab.parameter, "")]).body.decode()
         except GatewayError as refusal:
             if refusal.status == HTTPStatus.NOT_FOUND and refusal.code != "NoSuchBucket":
                 return ""
@@ -131,7 +131,7 @@ class SettingsView(BucketView):
     def save(self, request: HttpRequest, text: str) -> None:
         """Store the configuration document and write an audit entry. Empty text deletes a removable configuration."""
         method = "PUT" if text or not self.tab.removable else "DELETE"
-        self.objects.ask(method, query=[(self.tab.parameter, "")], body=text.encode())
+        self.objects.request(method, query=[(self.tab.parameter, "")], body=text.encode())
         audit_trail.record(
             origin_of(request), "bucket.change_settings", self.bucket, self.tab.name, identity=self.acting_as
         )

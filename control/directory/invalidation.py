@@ -110,7 +110,7 @@ class InvalidationListener:
         """Wait until the listener is receiving notifications."""
         await self._listening.wait()
 
-    def hear(self, notice: str) -> None:
+    def receive_message(self, notice: str) -> None:
         """Handle a change notification from any source. Duplicates are harmless."""
         kind, _, key = notice.partition(":")
         self._cache.forget(kind, key)
@@ -155,7 +155,7 @@ class InvalidationListener:
             ping_seconds = self._ping_seconds or (LOCAL_PING_SECONDS if is_local else PING_SECONDS)
             while True:
                 async for notice in connection.notifies(timeout=ping_seconds):
-                    self.hear(notice.payload)
+                    self.receive_message(notice.payload)
                 await self._ping(connection)
         finally:
             with contextlib.suppress(psycopg.Error, OSError):

@@ -55,12 +55,12 @@ class BucketClient:
         return page._replace(versions=markers)
 
     def list_objects(self, query: Mapping[str, str]) -> ObjectPage:
-        return protocol.read_objects(self.ask("GET", query=list(query.items())).body)
+        return protocol.read_objects(self.request("GET", query=list(query.items())).body)
 
     def list_versions(self, query: Mapping[str, str]) -> VersionPage:
-        return protocol.read_versions(self.ask("GET", query=list(query.items())).body)
+        return protocol.read_versions(self.request("GET", query=list(query.items())).body)
 
-    def ask(
+    def request(
         self,
         method: str,
         key: str = "",

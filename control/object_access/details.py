@@ -79,7 +79,7 @@ def describe(objects: BucketClient, key: str, version: str = "") -> ObjectDetail
 
     Raises `GatewayError` on failure, including when a delete marker hides the object.
     """
-    headers = objects.ask("HEAD", key, query=_version_query(version)).headers
+    headers = objects.request("HEAD", key, query=_version_query(version)).headers
     modified = parsedate_to_datetime(headers["last-modified"])
     return ObjectDetails(key, int(headers.get("content-length", 0)), modified, headers)
 
@@ -94,7 +94,7 @@ def versions_of(objects: BucketClient, key: str) -> list[Version]:
 
 
 def tags_of(objects: BucketClient, key: str, version: str = "") -> dict[str, str]:
-    return protocol.read_tags(objects.ask("GET", key, query=[("tagging", ""), *_version_query(version)]).body)
+    return protocol.read_tags(objects.request("GET", key, query=[("tagging", ""), *_version_query(version)]).body)
 
 
 def set_tags(objects: BucketClient, key: str, tags: Sequence[tuple[str, str]]) -> None:
@@ -127,7 +127,9 @@ def set_metadata(objects: BucketClient, key: str, headers: Mapping[str, str]) ->
         "x-amz-copy-source-if-match": found.headers["etag"],
         "x-amz-metadata-directive": "REPLACE",
     }
-    objects.ask("PUT", key, headers={**headers, **_preserved_headers(found), **_acl_headers(objects, key), **source})
+    objects.request(
+        "PUT", key, headers={**headers, **_preserved_headers(found), **_acl_headers(objects, key), **source}
+    )
     return found
 
 
@@ -136,11 +138,11 @@ def restore(objects: BucketClient, key: str, version: str) -> None:
     found, acl = describe(objects, key, version), _acl_headers(objects, key, version)
     if link_target(objects, found) is None:
         source = {"x-amz-copy-source": f"{object_path(objects.bucket, key)}?versionId={quote(version)}"}
-        objects.ask("PUT", key, headers={**_preserved_headers(found), **acl, **source})
+        objects.request("PUT", key, headers={**_preserved_headers(found), **acl, **source})
     else:
         tags = tags_of(objects, key, version)
         tagging = {"x-amz-tagging": urlencode(tags)} if tags else {}
-        objects.ask("PUT", key, headers={_LINK: found.headers[_LINK], **acl, **tagging})
+        objects.request("PUT", key, headers={_LINK: found.headers[_LINK], **acl, **tagging})
 
 
 def _preserved_headers(found: ObjectDetails) -> dict[str, str]:
@@ -150,7 +152,7 @@ def _preserved_headers(found: ObjectDetails) -> dict[str, str]:
 def _acl_headers(objects: BucketClient, key: str, version: str = "") -> dict[str, str]:
     """Return the headers that give a copy the object's ACL. Without them a copy is private."""
     try:
-        reply = objects.ask(
+        reply = objects.request(
             "GET", key, query=[("acl", ""), *_version_query(version)], headers={"x-anvil-stored-acl": "1"}
         )
     except GatewayError as refusal:
@@ -182,7 +184,9 @@ def send_document(
     headers: Mapping[str, str] | None = None,
 ) -> bytes:
     sent = {**protocol.content_md5(body), **(headers or {})}
-    return objects.ask(method, key, query=[(subresource, ""), *_version_query(version)], headers=sent, body=body).body
+    return objects.request(
+        method, key, query=[(subresource, ""), *_version_query(version)], headers=sent, body=body
+    ).body
 
 
 def _version_query(version: str) -> list[tuple[str, str]]:

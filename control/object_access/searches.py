@@ -64,7 +64,7 @@ def search(
     body = {**typed.document(), "any_word": any_word, "names_while_building": True, "limit": limit, "token": token}
     query = [("search", ""), *([("prefix", prefix)] if prefix else [])]
     try:
-        page = json.loads(objects.ask("POST", query=query, body=json.dumps(body).encode()).body)
+        page = json.loads(objects.request("POST", query=query, body=json.dumps(body).encode()).body)
     except GatewayError as refusal:
         if typed.text and refusal.status == _NOT_READY:
             return None
@@ -83,7 +83,7 @@ def search(
 def get_index(objects: BucketClient) -> TextIndexInfo | None:
     """Return the state of the bucket's text index, or None if it has none. Raises `GatewayError`."""
     try:
-        found = json.loads(objects.ask("GET", query=_INDEX).body)
+        found = json.loads(objects.request("GET", query=_INDEX).body)
     except GatewayError as refusal:
         if refusal.code == _NO_INDEX_CODE:
             return None
@@ -102,7 +102,7 @@ def get_index(objects: BucketClient) -> TextIndexInfo | None:
 
 def create_index(objects: BucketClient, language: str) -> None:
     """Create a text index for the whole bucket, or rebuild the existing one."""
-    objects.ask("PUT", query=_INDEX, body=json.dumps({"language": language}).encode())
+    objects.request("PUT", query=_INDEX, body=json.dumps({"language": language}).encode())
 
 
 def _hit(found: Mapping[str, Any], terms: Sequence[QueryTerm], word_forms: Sequence[str]) -> ConsoleHit:

@@ -34,7 +34,7 @@ class BrowserUploads:
 
     def exists(self, key: str) -> bool:
         try:
-            self.objects.ask("HEAD", key)
+            self.objects.request("HEAD", key)
         except GatewayError as refusal:
             if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN):
                 return False  # A write-only identity must not learn whether the object exists.
@@ -46,7 +46,7 @@ class BrowserUploads:
         if size <= MULTIPART_THRESHOLD_BYTES:
             return self.whole(key)
         headers = {} if content_type in GENERIC_TYPES else {"content-type": content_type}
-        reply = self.objects.ask("POST", key, query=[("uploads", "")], headers=headers)
+        reply = self.objects.request("POST", key, query=[("uploads", "")], headers=headers)
         return {"upload": read_write_result(reply.body).upload_id, "part_bytes": part_bytes(size)}
 
     def whole(self, key: str) -> dict[str, Any]:
@@ -62,7 +62,7 @@ class BrowserUploads:
         while True:
             query = [("uploadId", upload_id), ("max-parts", str(_PARTS_PER_PAGE)), ("part-number-marker", marker)]
             try:
-                page, marker = read_parts(self.objects.ask("GET", key, query=query).body)
+                page, marker = read_parts(self.objects.request("GET", key, query=query).body)
             except GatewayError as refusal:
                 if refusal.code == "NoSuchUpload":
                     return {"gone": True}
@@ -80,7 +80,7 @@ class BrowserUploads:
 
     def cancel(self, key: str, upload_id: str) -> dict[str, Any]:
         try:
-            self.objects.ask("DELETE", key, query=[("uploadId", upload_id)])
+            self.objects.request("DELETE", key, query=[("uploadId", upload_id)])
         except GatewayError as refusal:
             if refusal.code != "NoSuchUpload":
                 raise

@@ -82,7 +82,7 @@ class RemoteS3Client:
         await self._session.close()
         await self._resolver.close()
 
-    async def ask(
+    async def request(
         self,
         endpoint: RemoteEndpoint,
         method: str,

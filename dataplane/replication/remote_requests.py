@@ -74,7 +74,9 @@ class RemoteBucketClient:
         """
         path = f"/{self._rule.bucket}/{key}" if key else f"/{self._rule.bucket}"
         try:
-            return await self._stores.ask(self._endpoint, method, path, query, headers=headers, body=body, size=size)
+            return await self._stores.request(
+                self._endpoint, method, path, query, headers=headers, body=body, size=size
+            )
         except RemoteUnreachable as error:
             self._on_unreachable()
             raise DestinationDownError(str(error)) from error

@@ -30,7 +30,7 @@ _BY_S3 = "S3's API: `aws s3api`"
 _LOCAL = "concerns files of one machine"
 
 
-class Thing(NamedTuple):
+class ManagedResource(NamedTuple):
     """Each of the last three is where it can be done, or a sentence that says why not."""
 
     name: str
@@ -40,58 +40,64 @@ class Thing(NamedTuple):
 
 
 THINGS: Final = (
-    Thing(
+    ManagedResource(
         "Objects",
         ("objects", "folder", "object", "download", "upload", "deletion", "search"),
         ("ls", "cp", "mv", "sync", "rm", "cat", "du", "find", "diff", "share", "mb", "rb", "import"),
         "`buckets/NAME/objects/` and `presign/`; contents by S3 only",
     ),
-    Thing("Search", "in the object browser", ("search",), ("search",)),
-    Thing("Text indexes", ("indexes",), ("index",), _BY_S3),
-    Thing("Changes as they happen", "a program's business: [watches](../extensions/watches.md)", ("watch",), _BY_S3),
-    Thing("PersonalDB: shared SQLite files", ("personaldbgrouprow",), ("personaldb",), ("personaldb",)),
-    Thing("Buckets, quotas", ("bucket",), ("buckets",), ("buckets",)),
-    Thing("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants",)),
-    Thing("Apps", ("app",), ("apps",), ("apps",)),
-    Thing("Keys of apps", ("credential",), ("credentials",), ("credentials",)),
-    Thing("Grants", ("grant",), ("grants",), ("grants", "policies")),
-    Thing("Why a request is refused", ("access_check",), ("policy",), "`anvil policy explain`"),
-    Thing("IAM users, groups, roles, policies", ("iam*",), _BY_IAM, ("iam/*",)),
-    Thing("IAM identity providers", ("openidprovider",), _BY_IAM, _BY_IAM),
-    Thing("Relationships", "the native API has them for programs", ("relation",), "the native API, with SpiceDB's"),
-    Thing("Encryption keys", ("encryptionkey",), ("encryption-keys",), ("encryption-keys",)),
-    Thing("Webhooks", ("webhook",), ("webhooks",), ("webhooks",)),
-    Thing("Replication", ("remote",), ("remotes", "replication"), ("remotes",)),
-    Thing("Console users", ("adminuser",), ("users",), ("users", "token")),
-    Thing("Audit trail", ("auditentry",), ("audit",), ("audit",)),
-    Thing(
+    ManagedResource("Search", "in the object browser", ("search",), ("search",)),
+    ManagedResource("Text indexes", ("indexes",), ("index",), _BY_S3),
+    ManagedResource(
+        "Changes as they happen", "a program's business: [watches](../extensions/watches.md)", ("watch",), _BY_S3
+    ),
+    ManagedResource("PersonalDB: shared SQLite files", ("personaldbgrouprow",), ("personaldb",), ("personaldb",)),
+    ManagedResource("Buckets, quotas", ("bucket",), ("buckets",), ("buckets",)),
+    ManagedResource("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants",)),
+    ManagedResource("Apps", ("app",), ("apps",), ("apps",)),
+    ManagedResource("Keys of apps", ("credential",), ("credentials",), ("credentials",)),
+    ManagedResource("Grants", ("grant",), ("grants",), ("grants", "policies")),
+    ManagedResource("Why a request is refused", ("access_check",), ("policy",), "`anvil policy explain`"),
+    ManagedResource("IAM users, groups, roles, policies", ("iam*",), _BY_IAM, ("iam/*",)),
+    ManagedResource("IAM identity providers", ("openidprovider",), _BY_IAM, _BY_IAM),
+    ManagedResource(
+        "Relationships", "the native API has them for programs", ("relation",), "the native API, with SpiceDB's"
+    ),
+    ManagedResource("Encryption keys", ("encryptionkey",), ("encryption-keys",), ("encryption-keys",)),
+    ManagedResource("Webhooks", ("webhook",), ("webhooks",), ("webhooks",)),
+    ManagedResource("Replication", ("remote",), ("remotes", "replication"), ("remotes",)),
+    ManagedResource("Console users", ("adminuser",), ("users",), ("users", "token")),
+    ManagedResource("Audit trail", ("auditentry",), ("audit",), ("audit",)),
+    ManagedResource(
         "Usage, requests, latency",
         "charts on the pages of the overview, buckets, tenants, nodes",
         ("statistics",),
         ("statistics",),
     ),
-    Thing("Metrics", "the charts; Prometheus reads `/metrics`", "`curl NODE/metrics`", ("metrics",)),
-    Thing("Live requests", ("trace",), ("trace",), "a stream, not a resource: use `anvil trace --format jsonl`"),
-    Thing("Logs", ("logs",), ("logs",), ("logs",)),
-    Thing("Cluster", ("cluster",), ("cluster",), ("cluster",)),
-    Thing("Nodes", ("node",), ("nodes",), ("nodes",)),
-    Thing("Regions, failure domains", ("region", "cell"), ("regions",), ("regions", "cells")),
-    Thing("Stores", ("store",), ("stores",), ("stores",)),
-    Thing("Repair, scrubbing", ("repair",), ("repair",), ("repair",)),
-    Thing("Background tasks, leases", ("taskrow", "leaserow"), ("tasks", "leases"), ("tasks", "leases")),
-    Thing(
+    ManagedResource("Metrics", "the charts; Prometheus reads `/metrics`", "`curl NODE/metrics`", ("metrics",)),
+    ManagedResource(
+        "Live requests", ("trace",), ("trace",), "a stream, not a resource: use `anvil trace --format jsonl`"
+    ),
+    ManagedResource("Logs", ("logs",), ("logs",), ("logs",)),
+    ManagedResource("Cluster", ("cluster",), ("cluster",), ("cluster",)),
+    ManagedResource("Nodes", ("node",), ("nodes",), ("nodes",)),
+    ManagedResource("Regions, failure domains", ("region", "cell"), ("regions",), ("regions", "cells")),
+    ManagedResource("Stores", ("store",), ("stores",), ("stores",)),
+    ManagedResource("Repair, scrubbing", ("repair",), ("repair",), ("repair",)),
+    ManagedResource("Background tasks, leases", ("taskrow", "leaserow"), ("tasks", "leases"), ("tasks", "leases")),
+    ManagedResource(
         "Backups",
         "`anvil backup`, which can take hours",
         ("backup",),
         "`anvil backup`, which can take hours",
     ),
-    Thing(
+    ManagedResource(
         "A node's options, start, health, verification, recovery, bug reports",
         _LOCAL,
         ("serve", "config", "healthcheck", "smoke", "verify", "recover", "debug"),
         _LOCAL,
     ),
-    Thing("Endpoints and completion of the shell", _LOCAL, ("alias", "completion"), _LOCAL),
+    ManagedResource("Endpoints and completion of the shell", _LOCAL, ("alias", "completion"), _LOCAL),
 )
 
 _MODEL_PAGES: Final = {"changelist": "list", "add": "add", "change": "change", "delete": "delete"}
@@ -161,7 +167,7 @@ def unplaced() -> list[str]:
     """Pages, commands and paths that no thing names, and names that lead nowhere."""
     missing = []
     for index, found in enumerate(_all(), 1):
-        kind = Thing._fields[index]
+        kind = ManagedResource._fields[index]
         named = [place for thing in THINGS if not isinstance(thing[index], str) for place in thing[index]]
         missing += [f"{kind}: {name}" for name in found if not any(fnmatchcase(name, place) for place in named)]
         missing += [f"{kind}: {place} is gone" for place in named if not fnmatch.filter(found, place)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from anvil_http.limits import ListenerLimits
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.node.processes.http_servers import MAX_CONNECTIONS as MOST_CONSOLE_CONNECTIONS
+from anvil_site.node.processes.http_servers import MAX_CONNECTIONS as MAX_CONSOLE_CONNECTIONS
 from anvil_site.node.processes.sockets import BACKLOG
 from anvil_site.observability.logs import QUEUE_LIMIT_LINES
 from control.directory.orm_threads import WAITING_LIMIT
@@ -193,7 +193,7 @@ def _connections() -> Rows:
         ),
         ("streams of an HTTP/2 connection", str(LISTENER.max_streams), "the stream is refused; clients retry"),
         ("gRPC calls in progress", str(LISTENER.grpc_calls), EXHAUSTED),
-        ("connections to the console", str(MOST_CONSOLE_CONNECTIONS), "dropped"),
+        ("connections to the console", str(MAX_CONSOLE_CONNECTIONS), "dropped"),
         (
             "request head; of an S3 request",
             f"{_size(LISTENER.header_bytes)} and {LISTENER.header_count} headers; {_size(S3.max_header_bytes)}",

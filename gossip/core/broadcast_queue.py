@@ -22,8 +22,8 @@ class BroadcastQueue:
         """Queue a packed update. If the queue is full, drop the update that was sent most often."""
         self._drop(subject)
         if len(self) >= self._max_updates:
-            most_sent = next(waiting for waiting in reversed(self._waiting) if waiting)
-            self._drop(next(iter(most_sent)))
+            max_sent = next(waiting for waiting in reversed(self._waiting) if waiting)
+            self._drop(next(iter(max_sent)))
         self._min_bytes = min(self._min_bytes, len(news)) if self._send_counts else len(news)
         self._send_counts[subject] = 0
         self._waiting[0][subject] = news

@@ -65,7 +65,7 @@ class MembershipState:
             return pack_update(AliveUpdate(me.id, me.incarnation, me.metadata))
         return pack_update(Accusation(me.status, me.id, me.incarnation, me.id))
 
-    def hear(self, update: GossipUpdate, now: float) -> bytes:
+    def receive_message(self, update: GossipUpdate, now: float) -> bytes:
         """Apply an update. Return a packed correction for the sender if one is needed, or empty bytes."""
         match update:
             case AliveUpdate():

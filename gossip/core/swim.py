@@ -91,7 +91,9 @@ class Swim:
     def receive_datagram(self, data: bytes, sender: NodeId, now: float) -> None:
         """Process a datagram. Raises `MalformedGossipError` without changing any state."""
         message, updates = unpack_datagram(data)
-        corrections = {correction: None for each in updates if (correction := self._membership.hear(each, now))}
+        corrections = {
+            correction: None for each in updates if (correction := self._membership.receive_message(each, now))
+        }
         match message:
             case Ping(number):
                 self._outbox.send(sender, Ack(number))

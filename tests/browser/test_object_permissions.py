@@ -60,7 +60,7 @@ def test_viewer_sees_names_and_no_contents(node: RunningNode, admin: ConsolePers
         ("delete/", {"keys": ["here"]}),
         ("delete/", {"folder": ""}),
     ):
-        assert viewer.ask(PAGES + path, **question)[0] == 403, question
+        assert viewer.request(PAGES + path, **question)[0] == 403, question
     assert viewer.post(PAGES, name="folder")[0] == 403
     assert viewer.post(f"{PAGES}object/?key=here", action="tag", tag_name="a", tag_value="b")[0] == 403
 
@@ -75,17 +75,17 @@ def test_app_without_a_grant_is_refused_by_the_store(node: RunningNode, admin: C
     node.manage("policies_grant", *named, "--action", "object:read", "--resource", f"{BUCKET}/*")
     wait_until(lambda: admin.get(f"{PAGES}?as=app:reader")[0] == 200, "the grant is felt")
 
-    _, begun = admin.ask(f"{PAGES}upload/?as=app:reader", step="begin", key="new", size=1)
+    _, begun = admin.request(f"{PAGES}upload/?as=app:reader", step="begin", key="new", size=1)
     with pytest.raises(urllib.error.HTTPError, match="403"):
         urllib.request.urlopen(urllib.request.Request(begun["url"], b"x", method="PUT"))
-    status, answer = admin.ask(f"{PAGES}delete/?as=app:reader", keys=["here"])
+    status, answer = admin.request(f"{PAGES}delete/?as=app:reader", keys=["here"])
     assert status == 403 or answer["refused"] == ["here: Access Denied"]
     assert admin.get(f"{PAGES}object/?key=here")[0] == 200
 
 
 def test_changes_are_in_the_audit_trail(admin: ConsolePerson, bucket: str) -> None:
-    assert admin.ask(f"{PAGES}upload/", step="begin", key="audited", size=1)[0] == 200
-    assert admin.ask(f"{PAGES}delete/", keys=["audited"])[0] == 200
+    assert admin.request(f"{PAGES}upload/", step="begin", key="audited", size=1)[0] == 200
+    assert admin.request(f"{PAGES}delete/", keys=["audited"])[0] == 200
     _, trail = admin.get("control/auditentry/")
     for action in ("object.upload", "object.delete"):
         assert action in trail
@@ -106,23 +106,23 @@ def test_folder_tags_and_metadata_are_kept(admin: ConsolePerson, bucket: str) ->
 
 
 def test_every_url_that_writes_is_in_the_audit_trail(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
-    assert admin.ask(f"{PAGES}upload/", step="whole", key="by-script")[0] == 200
-    assert admin.ask(f"{PAGES}upload/", step="finish", key="by-script", upload="x")[0] == 200
-    assert admin.ask(f"/api/v1/buckets/{BUCKET}/presign/", key="by-script", method="DELETE")[0] == 200
+    assert admin.request(f"{PAGES}upload/", step="whole", key="by-script")[0] == 200
+    assert admin.request(f"{PAGES}upload/", step="finish", key="by-script", upload="x")[0] == 200
+    assert admin.request(f"/api/v1/buckets/{BUCKET}/presign/", key="by-script", method="DELETE")[0] == 200
     entries = [
         each for each in json.loads(node.manage("audit_list", "--format", "json")) if "by-script" in each["target"]
     ]
     assert sorted(each["action"] for each in entries) == ["object.complete_upload", "object.presign", "object.upload"]
     assert {each["actor"] for each in entries} == {f"user:{node.credentials['ANVIL_ADMIN_USER']}"}
     for key in ("", "a\0", "\ud800", "x" * 2000):
-        assert admin.ask(f"{PAGES}upload/", step="whole", key=key)[0] == 400
+        assert admin.request(f"{PAGES}upload/", step="whole", key=key)[0] == 400
 
 
 def test_a_file_may_be_as_large_as_an_object(admin: ConsolePerson, bucket: str) -> None:
     largest = 10_000 * (5 << 30)
-    status, begun = admin.ask(f"{PAGES}upload/", step="begin", key="huge", size=largest)
+    status, begun = admin.request(f"{PAGES}upload/", step="begin", key="huge", size=largest)
     assert (status, begun["part_bytes"]) == (200, 5 << 30)
-    status, refused = admin.ask(f"{PAGES}upload/", step="begin", key="huge", size=largest + 1)
+    status, refused = admin.request(f"{PAGES}upload/", step="begin", key="huge", size=largest + 1)
     assert (status, "48.8 TiB" in refused["error"]) == (400, True)
 
 

@@ -18,7 +18,7 @@ from tests.support.cluster.answers import between, rate, reasons, table
 from tests.support.cluster.cluster import Cluster, running_cluster
 from tests.support.cluster.member import Member
 from tests.support.crashes.crash_judgement import Judge
-from tests.support.crashes.crash_load import PLAIN, SOURCE, Answer, Ledgers, Load, content
+from tests.support.crashes.crash_load import PLAIN, SOURCE, Ledgers, Load, LoadResponse, content
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -121,7 +121,7 @@ class Clients:
         answers = dict(self._loads[member.host.name].answers)
         return sum(count for answer, count in answers.items() if answer.endswith((" 200", " 204")))
 
-    def answers(self, members: Sequence[Member]) -> list[Answer]:
+    def answers(self, members: Sequence[Member]) -> list[LoadResponse]:
         return [answer for member in members for answer in list(self._loads[member.host.name].timeline)]
 
     def violations(self, members: Sequence[Member]) -> list[str]:
@@ -155,14 +155,14 @@ def wait_whole(cluster: Cluster) -> None:
     pytest.fail(f"not whole in {HEAL_SECONDS} s: {said}")
 
 
-def show_service(answers: Sequence[Answer], since: float, what: str) -> None:
+def show_service(answers: Sequence[LoadResponse], since: float, what: str) -> None:
     """What clients of the nodes that live were answered after `since`."""
     print(f"\n{what}\n{table(answers, since, seconds=WATCHED_SECONDS)}")
     for reason, count in reasons(answer for answer in answers if answer.ended > since).most_common(8):
         print(f"{count:5} x {reason}")
 
 
-def judge_service(answers: Sequence[Answer], since: float, what: str) -> None:
+def judge_service(answers: Sequence[LoadResponse], since: float, what: str) -> None:
     """Shows it, and holds it to the promise."""
     show_service(answers, since, what)
     calm = since + UNREST_SECONDS

@@ -33,13 +33,13 @@ class Member:
         self._bearer = (("authorization", "Bearer " + (token or f"{app.access_key}:{app.secret_key}")),)
         self._bucket = bucket
 
-    def ask(self, method: str, **fields: Any) -> Any:
+    def request(self, method: str, **fields: Any) -> Any:
         request = getattr(messages, f"{method}Request")(bucket=self._bucket, name="notes", **fields)
         return getattr(self._stub, method)(request, metadata=self._bearer, timeout=DEADLINE_SECONDS)
 
     def refusal(self, method: str, **fields: Any) -> tuple[str, str]:
         with pytest.raises(grpc.RpcError) as caught:
-            self.ask(method, **fields)
+            self.request(method, **fields)
         return reason_of(caught.value)
 
 
@@ -70,14 +70,14 @@ def test_a_program_shares_a_file_with_the_command(
     database = apsw.Connection(":memory:")
     database.execute(SCHEMA)
     schema = read_schema(database).document()
-    made = member.ask("CreatePersonalDb", schema=schema)
-    assert member.ask("CreatePersonalDb", schema=schema) == member.ask("GetPersonalDb") == made
-    watch = member.ask("WatchPersonalDb")
+    made = member.request("CreatePersonalDb", schema=schema)
+    assert member.request("CreatePersonalDb", schema=schema) == member.request("GetPersonalDb") == made
+    watch = member.request("WatchPersonalDb")
     assert next(watch).index == made.index == 1
 
     milk = changes("INSERT INTO notes VALUES (1, 'milk', '')")
-    entry = member.ask("SubmitEntry", index=2, previous=made.hash, payload=milk)
-    assert member.ask("SubmitEntry", index=2, previous=made.hash, payload=milk) == entry
+    entry = member.request("SubmitEntry", index=2, previous=made.hash, payload=milk)
+    assert member.request("SubmitEntry", index=2, previous=made.hash, payload=milk) == entry
     assert next(told for told in watch if told.index > 1).hash == sha256(entry.statement)
     late = changes("INSERT INTO notes VALUES (2, 'late', '')")
     unmet = ("FAILED_PRECONDITION", "PreconditionFailed")
@@ -87,23 +87,23 @@ def test_a_program_shares_a_file_with_the_command(
     digest = hashlib.sha256(large).hexdigest()
     s3.put_object(Bucket=bucket, Key=f"notes/changeset-{digest}", Body=large)
     previous = sha256(entry.statement)
-    stored = member.ask("SubmitEntry", index=3, previous=previous, payload_sha256=digest)
+    stored = member.request("SubmitEntry", index=3, previous=previous, payload_sha256=digest)
     assert (stored.payload, stored.payload_key) == (b"", f"notes/changeset-{digest}")
 
     phone = Device(tmp_path / "phone", s3_node.main)
     phone.anvil("sync", "notes.db", "--group", f"{bucket}/notes")
     assert phone.sql("SELECT title FROM notes ORDER BY id") == [("milk",), ("picture",)]
 
-    first, *rest = member.ask("ReadEntries")
+    first, *rest = member.request("ReadEntries")
     keys, previous = {key.name: key.public_key for key in first.group.keys}, GENESIS
     for index, reply in enumerate(rest, 1):
         text = reply.entry.statement
         check_entry(text, reply.entry.signature, keys, group=made.id, index=index, previous=previous)
         previous = sha256(text)
     assert previous == first.group.hash
-    assert [reply.entry for reply in member.ask("ReadEntries", after=1)][1:] == [entry, stored]
+    assert [reply.entry for reply in member.request("ReadEntries", after=1)][1:] == [entry, stored]
 
-    member.ask("DeletePersonalDb")
+    member.request("DeletePersonalDb")
     with pytest.raises(grpc.RpcError) as ended:
         list(watch)
     assert reason_of(ended.value) == ("NOT_FOUND", "NoSuchKey")
@@ -114,9 +114,9 @@ def test_permissions_are_those_of_an_object(s3_node: S3Node, channel: grpc.Chann
     database = apsw.Connection(":memory:")
     database.execute(SCHEMA)
     member = Member(channel, s3_node.main, bucket)
-    head = member.ask("CreatePersonalDb", schema=read_schema(database).document())
+    head = member.request("CreatePersonalDb", schema=read_schema(database).document())
     reader = Member(channel, s3_node.add_app("default", ("object:read", f"{bucket}/notes")), bucket)
-    assert reader.ask("GetPersonalDb") == head
+    assert reader.request("GetPersonalDb") == head
     denied, wrong = ("PERMISSION_DENIED", "AccessDenied"), ("INVALID_ARGUMENT", "InvalidArgument")
     milk = changes("INSERT INTO notes VALUES (1, 'milk', '')")
     assert reader.refusal("SubmitEntry", index=2, previous=head.hash, payload=milk) == denied
@@ -125,15 +125,17 @@ def test_permissions_are_those_of_an_object(s3_node: S3Node, channel: grpc.Chann
     for fields in ({"payload": b"T"}, {"index": -(2**63)}, {"kind": 7}, {"kind": 2}, {"payload_sha256": "\0"}):
         asked = {"index": 2, "previous": head.hash, "payload": milk, **fields}
         assert member.refusal("SubmitEntry", **asked) == wrong, fields
-    assert member.ask("GetPersonalDb") == head
+    assert member.request("GetPersonalDb") == head
 
 
 def test_a_token_for_the_group_may_change_its_tables(s3_node: S3Node, channel: grpc.Channel, bucket: str) -> None:
     app, database = s3_node.main, apsw.Connection(":memory:")
     database.execute(SCHEMA)
-    head = Member(channel, app, bucket).ask("CreatePersonalDb", schema=read_schema(database).document())
+    head = Member(channel, app, bucket).request("CreatePersonalDb", schema=read_schema(database).document())
     scopes = [f"object:{action}|{bucket}/notes" for action in ("read", "write")]
     request = auth_pb2.GetAccessTokenRequest(client_id=app.access_key, client_secret=app.secret_key, scopes=scopes)
     member = Member(channel, app, bucket, auth_pb2_grpc.AuthServiceStub(channel).GetAccessToken(request).access_token)
-    member.ask("SubmitEntry", index=2, previous=head.hash, payload=changes("INSERT INTO notes VALUES (1, 'milk', '')"))
-    assert member.ask("GetPersonalDb").index == 2
+    member.request(
+        "SubmitEntry", index=2, previous=head.hash, payload=changes("INSERT INTO notes VALUES (1, 'milk', '')")
+    )
+    assert member.request("GetPersonalDb").index == 2

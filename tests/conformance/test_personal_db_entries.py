@@ -78,9 +78,9 @@ def check_group_works(laptop: LocalDevice, phone: LocalDevice) -> None:
     laptop.run("ALTER TABLE n ADD COLUMN later TEXT; INSERT INTO n (id, title) VALUES (50, 'migrated')")
     phone.run("INSERT INTO n (id, title) VALUES (50, 'renumbered')")
     converge(laptop, phone)
-    assert {("milk",), ("offline",), ("migrated",), ("renumbered",)} <= set(laptop.ask("SELECT title FROM n"))
+    assert {("milk",), ("offline",), ("migrated",), ("renumbered",)} <= set(laptop.request("SELECT title FROM n"))
     laptop.file.restore(2)
-    assert laptop.ask("SELECT title FROM n ORDER BY id") == [("milk",), ("tea",), ("jam",)]
+    assert laptop.request("SELECT title FROM n ORDER BY id") == [("milk",), ("tea",), ("jam",)]
 
 
 REFUSED_SCHEMAS = [
@@ -201,4 +201,4 @@ def test_a_deny_for_a_table_or_row_overrides_the_right_to_the_group(
             with pytest.raises(SyncError, match=reason):
                 laptop.sync()
     phone.sync()
-    assert phone.ask("SELECT sum(size) FROM n") == [(3,)]
+    assert phone.request("SELECT sum(size) FROM n") == [(3,)]

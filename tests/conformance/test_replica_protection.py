@@ -25,7 +25,7 @@ RED = [{"Key": "colour", "Value": "red"}]
 
 
 @dataclass(frozen=True)
-class Place:
+class ReplicaDestination:
     kind: str
     s3: Any
     remote: Remote | None
@@ -44,11 +44,11 @@ class Place:
 
 
 @pytest.fixture(scope="module")
-def place(request: pytest.FixtureRequest, s3_node: S3Node) -> Place:
+def place(request: pytest.FixtureRequest, s3_node: S3Node) -> ReplicaDestination:
     if request.param == "region":
-        return Place("region", s3_node.main.s3(), None)
+        return ReplicaDestination("region", s3_node.main.s3(), None)
     store = s3_node.other if request.param == "anvil" else request.getfixturevalue("minio")
-    return Place(request.param, store.s3(), Remote(s3_node, store))
+    return ReplicaDestination(request.param, store.s3(), Remote(s3_node, store))
 
 
 everywhere = pytest.mark.parametrize("place", ["region", "anvil", "minio"], indirect=True)
@@ -56,7 +56,7 @@ at_remotes = pytest.mark.parametrize("place", ["anvil", "minio"], indirect=True)
 
 
 @everywhere
-def test_later_changes_reach_the_replica_of_their_version(s3: Any, locked: str, place: Place) -> None:
+def test_later_changes_reach_the_replica_of_their_version(s3: Any, locked: str, place: ReplicaDestination) -> None:
     copies, there = place.bucket(), place.s3
     replicate(s3, locked, place.rule(copies))
     soon = datetime.now(UTC).replace(microsecond=0) + timedelta(hours=1)
@@ -101,7 +101,7 @@ def test_later_changes_reach_the_replica_of_their_version(s3: Any, locked: str, 
 
 @pytest.mark.parametrize("place", ["region", "minio"], indirect=True)
 def test_a_locked_version_fails_without_object_lock_and_holds_back_nothing(
-    s3_node: S3Node, s3: Any, locked: str, place: Place
+    s3_node: S3Node, s3: Any, locked: str, place: ReplicaDestination
 ) -> None:
     plain, with_lock = place.bucket(lock=False), place.bucket()
     replicate(s3, locked, place.rule(plain), place.rule(with_lock))
@@ -123,7 +123,7 @@ def test_a_locked_version_fails_without_object_lock_and_holds_back_nothing(
 
 
 @at_remotes
-def test_metadata_is_no_command_and_copies_in_parts_arrive(s3: Any, versioned: str, place: Place) -> None:
+def test_metadata_is_no_command_and_copies_in_parts_arrive(s3: Any, versioned: str, place: ReplicaDestination) -> None:
     copies, there = place.bucket(lock=False), place.s3
     there.put_object(Bucket=copies, Key="ledger", Body=b"true")
     replicate(s3, versioned, place.rule(copies))
@@ -167,7 +167,9 @@ def _checksums(head: dict[str, Any]) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("place", ["minio"], indirect=True)
-def test_starting_again_copies_only_what_is_missing(s3_node: S3Node, s3: Any, versioned: str, place: Place) -> None:
+def test_starting_again_copies_only_what_is_missing(
+    s3_node: S3Node, s3: Any, versioned: str, place: ReplicaDestination
+) -> None:
     copies = place.bucket(lock=False)
     replicate(s3, versioned, place.rule(copies))
     for key in ("deleted", "whole", "whole", "lost", "deleted"):

@@ -45,7 +45,7 @@ class Signed:
             self.raw.upload(stream, body)
         return stream
 
-    def ask(self, method: str, path: str, body: bytes = b"", query: Mapping[str, str] | None = None) -> Reply:
+    def request(self, method: str, path: str, body: bytes = b"", query: Mapping[str, str] | None = None) -> Reply:
         return self.raw.reply(self.begin(method, path, body, query), 60)
 
 
@@ -58,7 +58,7 @@ def signed(s3_node: S3Node) -> Iterator[Signed]:
 @pytest.fixture
 def bucket(signed: Signed) -> str:
     name = f"h2c-{uuid.uuid4().hex}"
-    assert signed.ask("PUT", f"/{name}").status == 200
+    assert signed.request("PUT", f"/{name}").status == 200
     return name
 
 
@@ -66,10 +66,10 @@ def bucket(signed: Signed) -> str:
 def test_bytes_come_back_as_they_went(signed: Signed, bucket: str, size: int) -> None:
     body = os.urandom(size)
     path = f"/{bucket}/a key/ü+%2F//x"
-    assert signed.ask("PUT", path, body).status == 200
-    reply = signed.ask("GET", path)
+    assert signed.request("PUT", path, body).status == 200
+    reply = signed.request("GET", path)
     assert (reply.status, bytes(reply.body)) == (200, body)
-    head = signed.ask("HEAD", path)
+    head = signed.request("HEAD", path)
     assert (head.status, head.heads[-1]["content-length"], bytes(head.body)) == (200, str(size), b"")
 
 
@@ -79,17 +79,17 @@ def test_many_requests_at_once_on_one_connection(signed: Signed, bucket: str) ->
     assert {signed.raw.reply(stream, 60).status for stream in streams} == {200}
     reads = {path: signed.begin("GET", path) for path in bodies}
     assert {path: bytes(signed.raw.reply(stream, 60).body) for path, stream in reads.items()} == bodies
-    listing = signed.ask("GET", f"/{bucket}", query={"list-type": "2", "prefix": "key-0"})
+    listing = signed.request("GET", f"/{bucket}", query={"list-type": "2", "prefix": "key-0"})
     assert bytes(listing.body).count(b"<Key>") == 40
 
 
 def test_a_wrong_signature_and_no_signature(signed: Signed, s3_node: S3Node, bucket: str) -> None:
     stranger = Signed(signed.raw, replace(signed.app, secret_key="not the secret"))
-    refused = stranger.ask("PUT", f"/{bucket}/key", b"body")
+    refused = stranger.request("PUT", f"/{bucket}/key", b"body")
     assert (refused.status, b"SignatureDoesNotMatch" in refused.body) == (403, True)
     nobody = Signed(signed.raw, s3_node.nobody)
-    assert nobody.ask("GET", f"/{bucket}/key").status == 403
-    assert nobody.ask("GET", "/").status == 200, "liveness"
+    assert nobody.request("GET", f"/{bucket}/key").status == 403
+    assert nobody.request("GET", "/").status == 200, "liveness"
 
 
 def test_s3_and_the_native_api_share_the_connection(signed: Signed, bucket: str) -> None:
@@ -103,4 +103,4 @@ def test_s3_and_the_native_api_share_the_connection(signed: Signed, bucket: str)
     token = auth_pb2.GetAccessTokenResponse.FromString(bytes(answered.body[5:]))
     assert (token.access_token.count("."), token.expires_in) == (2, 3600)
     assert raw.reply(upload, 60).status == 200
-    assert bytes(signed.ask("GET", f"/{bucket}/shared").body) == body
+    assert bytes(signed.request("GET", f"/{bucket}/shared").body) == body

@@ -48,14 +48,14 @@ class Prometheus:
         except OSError:
             return False
 
-    def ask(self, path: str, **parameters: str) -> Any:
+    def request(self, path: str, **parameters: str) -> Any:
         """What the API answers; an error of a query raises HTTPError."""
         url = f"http://127.0.0.1:{self.port}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
         with urllib.request.urlopen(url, timeout=60) as reply:
             return json.load(reply)["data"]
 
     def values(self, expression: str) -> list[float]:
-        return [float(series["value"][1]) for series in self.ask("query", query=expression)["result"]]
+        return [float(series["value"][1]) for series in self.request("query", query=expression)["result"]]
 
 
 @pytest.fixture(scope="module")
@@ -84,7 +84,9 @@ def prometheus(node: RunningNode, tmp_path_factory: pytest.TempPathFactory) -> I
 
 def test_alerts_are_evaluated(prometheus: Prometheus) -> None:
     def health() -> dict[str, str]:
-        return {rule["name"]: rule["health"] for group in prometheus.ask("rules")["groups"] for rule in group["rules"]}
+        return {
+            rule["name"]: rule["health"] for group in prometheus.request("rules")["groups"] for rule in group["rules"]
+        }
 
     named = {rule["alert"] for group in yaml.safe_load(ALERTS.read_text())["groups"] for rule in group["rules"]}
     assert health().keys() == named
@@ -99,7 +101,7 @@ def test_variables_offer_the_node(prometheus: Prometheus, node: RunningNode) -> 
         if variable["type"] == "query":
             selector, label = variable["query"]["query"].removeprefix("label_values(").rstrip(")").rsplit(", ", 1)
             matching = {"match[]": Template(selector).substitute(chosen)}
-            (chosen[variable["name"]],) = prometheus.ask(f"label/{label}/values", **matching)
+            (chosen[variable["name"]],) = prometheus.request(f"label/{label}/values", **matching)
     assert chosen == {"job": "anvil", "region": node.region, "instance": f"127.0.0.1:{node.port}"}
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 import pytest
 
 from benchmarks.soak.load import Tally, percentile
-from benchmarks.soak.s3_client import Answer, Bytes
+from benchmarks.soak.s3_client import Bytes, SoakResponse
 from benchmarks.soak.user import MAX_VERSIONS, PLAIN, VERSIONED, Material, User, WrongAnswer
 
 MATERIAL = Material(1)
@@ -37,7 +37,7 @@ class DictionaryStore:
         *,
         headers: Mapping[str, str] | None = None,
         body: Bytes = b"",
-    ) -> Answer:
+    ) -> SoakResponse:
         _, bucket, *rest = path.split("/", 2)
         key = rest[0] if rest else ""
         query, headers, body = query or {}, headers or {}, bytes(body)
@@ -51,74 +51,74 @@ class DictionaryStore:
 
     def _plain(
         self, method: str, key: str, query: Mapping[str, str], headers: Mapping[str, str], body: bytes
-    ) -> Answer:
+    ) -> SoakResponse:
         if not key:
             if "delete" in query:
                 for name in re.findall(r"<Key>([^<]+)</Key>", body.decode()):
                     self.plain.pop(name, None)
-                return Answer(200, {}, b"<DeleteResult/>")
+                return SoakResponse(200, {}, b"<DeleteResult/>")
             names = sorted(name for name in self.plain if name.startswith(query["prefix"]))
-            return Answer(200, {}, "".join(f"<Key>{name}</Key>" for name in names).encode())
+            return SoakResponse(200, {}, "".join(f"<Key>{name}</Key>" for name in names).encode())
         match method:
             case "PUT" if "tagging" in query:
-                return Answer(200, {}, b"")
+                return SoakResponse(200, {}, b"")
             case "PUT":
                 source = headers.get("x-amz-copy-source")
                 self.plain[key] = self.plain[source.split("/", 2)[2]] if source else body
-                return Answer(200, {}, b"")
+                return SoakResponse(200, {}, b"")
             case "DELETE":
                 self.plain.pop(key, None)
-                return Answer(204, {}, b"")
+                return SoakResponse(204, {}, b"")
         if key not in self.plain:
-            return Answer(404, {}, b"")
+            return SoakResponse(404, {}, b"")
         content = self.plain[key]
         if asked := headers.get("Range"):
             first, last = map(int, asked.removeprefix("bytes=").split("-"))
-            return Answer(206, {}, content[first : last + 1])
-        return Answer(200, {"content-length": str(len(content))}, b"" if method == "HEAD" else content)
+            return SoakResponse(206, {}, content[first : last + 1])
+        return SoakResponse(200, {"content-length": str(len(content))}, b"" if method == "HEAD" else content)
 
-    def _versioned(self, method: str, key: str, query: Mapping[str, str], body: bytes) -> Answer:
+    def _versioned(self, method: str, key: str, query: Mapping[str, str], body: bytes) -> SoakResponse:
         if "versions" in query:
             ids = [id for name, id in self.versions if name.startswith(query["prefix"])]
-            return Answer(200, {}, "".join(f"<VersionId>{id}</VersionId>" for id in ids).encode())
+            return SoakResponse(200, {}, "".join(f"<VersionId>{id}</VersionId>" for id in ids).encode())
         if "versionId" in query:
             place = (key, query["versionId"])
             if method == "DELETE":
                 self.versions.pop(place, None)
-                return Answer(204, {}, b"")
-            return Answer(200, {}, self.versions[place] or b"")
+                return SoakResponse(204, {}, b"")
+            return SoakResponse(200, {}, self.versions[place] or b"")
         id = str(next(self._numbers))
         self.versions[key, id] = None if method == "DELETE" else body
-        return Answer(204 if method == "DELETE" else 200, {"x-amz-version-id": id}, b"")
+        return SoakResponse(204 if method == "DELETE" else 200, {"x-amz-version-id": id}, b"")
 
-    def _upload(self, method: str, key: str, query: Mapping[str, str], body: bytes) -> Answer:
+    def _upload(self, method: str, key: str, query: Mapping[str, str], body: bytes) -> SoakResponse:
         if "uploads" in query:
             id = str(next(self._numbers))
             self.uploads[id] = {}
-            return Answer(200, {}, f"<UploadId>{id}</UploadId>".encode())
+            return SoakResponse(200, {}, f"<UploadId>{id}</UploadId>".encode())
         id = query["uploadId"]
         if method == "PUT":
             self.uploads[id][int(query["partNumber"])] = body
-            return Answer(200, {"etag": '"e"'}, b"")
+            return SoakResponse(200, {"etag": '"e"'}, b"")
         if method == "DELETE":
             del self.uploads[id]
-            return Answer(204, {}, b"")
+            return SoakResponse(204, {}, b"")
         if id in self.uploads:
             self.finished[id] = b"".join(part for _, part in sorted(self.uploads.pop(id).items()))
             self.plain[key] = self.finished[id]
-        return Answer(200, {}, b"")
+        return SoakResponse(200, {}, b"")
 
-    def _brief(self, method: str, bucket: str, key: str) -> Answer:
+    def _brief(self, method: str, bucket: str, key: str) -> SoakResponse:
         if method == "PUT":
             self.buckets.setdefault(bucket, set()).update([key] if key else [])
-            return Answer(200, {}, b"")
+            return SoakResponse(200, {}, b"")
         if key:
             self.buckets[bucket].discard(key)
-            return Answer(204, {}, b"")
+            return SoakResponse(204, {}, b"")
         if self.buckets[bucket]:
-            return Answer(409, {}, b"")
+            return SoakResponse(409, {}, b"")
         del self.buckets[bucket]
-        return Answer(204, {}, b"")
+        return SoakResponse(204, {}, b"")
 
 
 def busy(store: DictionaryStore, turns: int, seed: int = 1) -> User:

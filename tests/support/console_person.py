@@ -35,7 +35,7 @@ class ConsolePerson:
         body = urllib.parse.urlencode(fields, doseq=True).encode()
         return self._send(path, body, "application/x-www-form-urlencoded")
 
-    def ask(self, path: str, **question: Any) -> tuple[int, Any]:
+    def request(self, path: str, **question: Any) -> tuple[int, Any]:
         status, text = self._send(path, json.dumps(question).encode(), "application/json")
         return status, json.loads(text) if text.startswith("{") else text
 

@@ -277,26 +277,26 @@ class ObjectReader:
     """A streaming download. Iterate over it for chunks of bytes, and close it if you do not read to the end."""
 
     def __init__(self, reading: read.ObjectDownload) -> None:
-        self._reading = reading
+        self._download = reading
         self.info = reading.info
 
     def read(self, size: int | None = -1) -> bytes:
         """Return `size` bytes, or fewer at the end. By default, return all remaining bytes."""
-        return run_sync(self._reading.read(size))
+        return run_sync(self._download.read(size))
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Save the remaining content to a file, which appears only when it is complete."""
-        run_sync(self._reading.save(path))
+        run_sync(self._download.save(path))
 
     def close(self) -> None:
         """Cancel the download."""
-        run_sync(self._reading.close())
+        run_sync(self._download.close())
 
     def __iter__(self) -> Self:
         return self
 
     def __next__(self) -> bytes:
-        if chunk := run_sync(self._reading.chunk()):
+        if chunk := run_sync(self._download.chunk()):
             return chunk
         raise StopIteration
 

@@ -86,7 +86,7 @@ class S3Connection:
         self._thread = _ThreadState()
         self._connections: set[http.client.HTTPConnection] = set()
 
-    def ask(
+    def request(
         self,
         method: str,
         path: str,
@@ -126,8 +126,9 @@ class S3Connection:
             attempt += 1
 
     def prefetch(self, path: str, headers: Mapping[str, str]) -> AbstractContextManager[None]:
-        """Send a GET on a connection of its own. Inside the returned context, an identical `ask` by this thread takes
-        that reply. If sending fails here, `ask` sends the request again."""
+        """Send a GET on a connection of its own. Inside the returned context, an identical `request` by this thread
+        takes
+        that reply. If sending fails here, `request` sends the request again."""
         call = self._prepare("GET", path, (), headers)
         connection = self._idle_or_new(call.route)
         try:
@@ -235,7 +236,7 @@ class S3Connection:
 
     def _region_of(self, bucket: str) -> str:
         try:
-            self.ask("GET", f"/{bucket}", {"list-type": "2", "max-keys": "1"})
+            self.request("GET", f"/{bucket}", {"list-type": "2", "max-keys": "1"})
         except S3ResponseError as error:
             if error.region:
                 return error.region

@@ -153,7 +153,7 @@ class FolderView(BucketView):
             return HttpResponseRedirect(self.address(FOLDER, prefix=prefix))
         folder = f"{prefix}{name}{DELIMITER}"
         try:
-            self.objects.ask("PUT", folder)
+            self.objects.request("PUT", folder)
         except GatewayError as refusal:
             messages.error(request, str(refusal))
             return HttpResponseRedirect(self.address(FOLDER, prefix=prefix))

@@ -116,5 +116,5 @@ class SearchView(APIView):
         objects = bucket_client(request, get_bucket(query.pop("bucket")), query.pop("identity", ""))
         parameters = [("search", ""), ("prefix", query.pop("prefix"))]
         with translate_s3_errors():
-            reply = objects.ask("POST", query=parameters, body=json.dumps(query).encode())
+            reply = objects.request("POST", query=parameters, body=json.dumps(query).encode())
         return Response(json.loads(reply.body))

@@ -92,7 +92,7 @@ class PeerWriteGroup:
             with tracing.tracer.step("ask to write shards", peer=self._link.peer.node_id):
                 description = {**first, **tracing.tracer.parent(), "parts": parts, "last": last}
                 if last and self._stream is None:
-                    reply = await self._link.ask(WRITE, description, payload)
+                    reply = await self._link.request(WRITE, description, payload)
                 else:
                     self._stream = self._stream or _StreamingWrite(self._link)
                     reply = await self._stream.exchange(description, payload, last=last)
@@ -122,7 +122,7 @@ class _StreamingWrite:
         try:
             async with self._link.patience(WRITE):
                 if self._conversation is not None:
-                    reply = await self._conversation.stream.ask(WRITE, description, payload)
+                    reply = await self._conversation.stream.request(WRITE, description, payload)
                 elif self._request is None and (
                     begun := await self._link.start_conversation(WRITE, description, payload)
                 ):
@@ -195,7 +195,7 @@ class PeerReadGroup:
         request = {"blob": str(self._blob_id), "shards": shards, "extents": extents}
         try:
             with tracing.tracer.step("ask to read shards", peer=self._link.peer.node_id), self._link.reads.waiting():
-                reply = await self._link.ask(READ, {**request, **tracing.tracer.parent()})
+                reply = await self._link.request(READ, {**request, **tracing.tracer.parent()})
             good = [int(index) for index in reply.description["shards"]]
             pieces = iter(split_payload(reply.payload, [length for _ in good for _, length in extents]))
             found: dict[int, ShardReadResult] = {index: [next(pieces) for _ in extents] for index in good}
@@ -217,7 +217,7 @@ async def peer_lengths(link: PeerLink, names: Sequence[ShardName]) -> list[int |
     for start in range(0, len(names), MAX_NAMES):
         request = [(str(blob_id), index, number) for blob_id, index, number in names[start : start + MAX_NAMES]]
         try:
-            encoded = (await link.ask(LENGTHS, {"names": request})).description["lengths"]
+            encoded = (await link.request(LENGTHS, {"names": request})).description["lengths"]
             found += [each if isinstance(each, int) else decode_failure(each) for each in encoded]
         except PeerFailed as failure:
             found += [failure] * len(request)
@@ -227,7 +227,7 @@ async def peer_lengths(link: PeerLink, names: Sequence[ShardName]) -> list[int |
 async def delete_on_peer(link: PeerLink, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
     """Delete the shards `stores` (index -> store number) on a peer and return the failures."""
     try:
-        return _failures(await link.ask(DELETE, {"blob": str(blob_id), "shards": stores}))
+        return _failures(await link.request(DELETE, {"blob": str(blob_id), "shards": stores}))
     except PeerFailed as failure:
         return dict.fromkeys(stores, failure)
 

@@ -39,7 +39,7 @@ class PeerStream(MessageWire):
         self._on_closed = left
         self._limit: asyncio.TimerHandle | None = None
 
-    async def ask(
+    async def request(
         self,
         path: str,
         description: Mapping[str, Any],

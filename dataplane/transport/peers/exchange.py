@@ -19,7 +19,7 @@ class PeerDisconnected(ConnectionError):
 class Exchange(Protocol):
     """Receives and sends the messages of one peer request."""
 
-    async def hear(self) -> PeerMessage:
+    async def receive_message(self) -> PeerMessage:
         """Receive the next message. Raises `BadMessage`, or ConnectionError if the request has ended."""
         ...
 
@@ -37,11 +37,11 @@ class StartedExchange:
 
     def __init__(self, exchange: Exchange, first: PeerMessage) -> None:
         self._first: PeerMessage | None = first
-        self._next_message = exchange.hear
+        self._next_message = exchange.receive_message
         self.hold = exchange.hold
         self.answer = exchange.answer
 
-    async def hear(self) -> PeerMessage:
+    async def receive_message(self) -> PeerMessage:
         first, self._first = self._first, None
         return first or await self._next_message()
 
@@ -78,7 +78,7 @@ class HttpExchange:
         self._rest = memoryview(b"")
         self.response_started = False
 
-    async def hear(self) -> PeerMessage:
+    async def receive_message(self) -> PeerMessage:
         """Receive the next message. Raises `BadMessage`, or `PeerDisconnected` if the request has ended."""
         head = bytes(await self._read_exactly(HEAD.size))
         count = body_bytes(head)

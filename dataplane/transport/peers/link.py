@@ -167,7 +167,7 @@ class PeerLink:
             waiting.reschedule(min(soon, waiting.when() or soon))
         self._streams.close()
 
-    async def ask(self, path: str, description: Description, payload: Sequence[Buffer] = ()) -> PeerMessage:
+    async def request(self, path: str, description: Description, payload: Sequence[Buffer] = ()) -> PeerMessage:
         """Send one message and return the response. Raises `PeerFailed`."""
         while (stream := self._streams.take()) is not None:
             if (reply := await self._request_on(stream, path, description, payload)) is not None:
@@ -191,7 +191,9 @@ class PeerLink:
         stream.reschedule(began + self.session.answer_seconds)
         self._waiting[stream] = began
         try:
-            reply = await stream.ask(path, description, payload, self._drain_in_background if path == READ else None)
+            reply = await stream.request(
+                path, description, payload, self._drain_in_background if path == READ else None
+            )
         except ConnectionError:
             return None
         except _FAILURES as error:
@@ -231,7 +233,7 @@ class PeerLink:
             if stream is None:
                 return None
             try:
-                return Conversation(stream, await stream.ask(path, description, payload))
+                return Conversation(stream, await stream.request(path, description, payload))
             except ConnectionError:
                 # The peer may have just closed a pooled connection. Peer requests are idempotent, so retry.
                 if pooled is None:

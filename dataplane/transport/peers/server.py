@@ -124,7 +124,7 @@ class PeerServer:
         """Serve one authenticated request. Raises `BadMessage`, or the error from `talk` if the peer disconnects."""
         try:
             if tracing.tracer.is_on:
-                first = await talk.hear()
+                first = await talk.receive_message()
                 with tracing.tracer.request(f"peer {path}", first.description.get(tracing.PARENT)):
                     await self._serve[path](StartedExchange(talk, first))
             else:
@@ -148,7 +148,7 @@ class PeerServer:
         writing: _IncomingWrite | None = None
         try:
             while True:
-                message = await exchange.hear()
+                message = await exchange.receive_message()
                 writing = writing or _IncomingWrite(self._stores, message, await self._stores.spaces())
                 last = bool(message.description["last"])
                 failures = await writing.step(message, last=last)
@@ -161,7 +161,7 @@ class PeerServer:
             raise
 
     async def _read(self, exchange: Exchange) -> None:
-        request = (await exchange.hear()).description
+        request = (await exchange.receive_message()).description
         shards = _parse_placement(request["shards"])
         extents = _extents(request["extents"], len(shards))
         await exchange.hold(len(shards) * sum(length for _, length in extents))
@@ -185,7 +185,7 @@ class PeerServer:
         )
 
     async def _lengths(self, exchange: Exchange) -> None:
-        request = (await exchange.hear()).description
+        request = (await exchange.receive_message()).description
         names = [(UUID(blob), int(index), int(number)) for blob, index, number in request["names"]]
         found = await self._stores.lengths(names)
         await exchange.answer(
@@ -193,7 +193,7 @@ class PeerServer:
         )
 
     async def _delete(self, exchange: Exchange) -> None:
-        request = (await exchange.hear()).description
+        request = (await exchange.receive_message()).description
         failures = await self._stores.delete(UUID(request["blob"]), _parse_placement(request["shards"]))
         await exchange.answer({"failures": _encode_failures(failures)})
 

@@ -82,7 +82,7 @@ class ServerStream(MessageWire):
 
     # -- one request ---------------------------------------------------------------------------------------------
 
-    async def hear(self) -> PeerMessage:
+    async def receive_message(self) -> PeerMessage:
         """Receive the next message. Raises `BadMessage` or `ConnectionError`."""
         if self._next is not None:
             message, self._next = self._next, None

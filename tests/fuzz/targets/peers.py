@@ -86,7 +86,7 @@ class _Peer:
         self.server = PeerServer(self.stores, KEYS, "target", ReplayCache(create_nonce_table()), clock=CLOCK)
         logging.getLogger("dataplane.transport").setLevel(logging.CRITICAL)
 
-    async def ask(self, path: str, description: Any, payload: bytes) -> int:
+    async def request(self, path: str, description: Any, payload: bytes) -> int:
         """The status of the reply to one message."""
         self.requests += 1
         authorization, key = KEYS.sign(_call(path, self.requests << 64 | self.requests))
@@ -171,7 +171,7 @@ def run_request(data: bytes) -> None:
     except (ValueError, RecursionError):
         return
     peer = _peer()
-    status = peer.loop.run_until_complete(peer.ask(path, description, payload))
+    status = peer.loop.run_until_complete(peer.request(path, description, payload))
     assert status in (200, 400)
     if isinstance(description, dict):
         refused = peer.loop.run_until_complete(_ask_on_a_connection(peer, path, description, payload))

@@ -46,7 +46,7 @@ class LocalWorker:
         self.listener = InvalidationListener(url, self.directory)
         self.task = asyncio.create_task(self.listener.run())
 
-    async def ask(self, access_key: str) -> dict[str, Any]:
+    async def request(self, access_key: str) -> dict[str, Any]:
         cached = self.directory.cached_credential(access_key) is not None
         credential = await self.directory.credential(access_key)
         if credential is None:
@@ -86,7 +86,7 @@ class RemoteWorker:
         assert await worker._line() == b"ready\n"
         return worker
 
-    async def ask(self, access_key: str) -> dict[str, Any]:
+    async def request(self, access_key: str) -> dict[str, Any]:
         assert self.process.stdin is not None
         self.process.stdin.write(access_key.encode() + b"\n")
         answer: dict[str, Any] = json.loads(await self._line())
@@ -132,7 +132,7 @@ async def change(function: Callable[[], object]) -> None:
 async def seconds_until(worker: LocalWorker | RemoteWorker, access_key: str, expected: dict[str, Any]) -> float:
     started = time.monotonic()
     while True:
-        answer = await worker.ask(access_key)
+        answer = await worker.request(access_key)
         elapsed_seconds = time.monotonic() - started
         if all(answer[name] == value for name, value in expected.items()):
             return elapsed_seconds
@@ -144,7 +144,7 @@ async def kept_answer(worker: LocalWorker | RemoteWorker, access_key: str) -> di
     """Asks until the answer comes from the cache (a late notice of the change before may empty it once more)."""
     deadline = time.monotonic() + DEADLINE_SECONDS
     while True:
-        answer = await worker.ask(access_key)
+        answer = await worker.request(access_key)
         if answer["cached"] or answer["grants"] is None:
             return answer
         assert time.monotonic() < deadline, "never cached"
@@ -174,7 +174,7 @@ async def test_every_revocation_reaches_both_workers_within_a_second(
         await change(make)
         took_seconds += await asyncio.gather(*(seconds_until(worker, key, expected) for worker in workers))
     old_secret = issued.secret_key
-    assert [(await worker.ask(key))["secret"] for worker in workers] == [old_secret, old_secret]
+    assert [(await worker.request(key))["secret"] for worker in workers] == [old_secret, old_secret]
     fresh: list[str] = []
     await change(lambda: fresh.append(apps.reset_secret(app, key_ring=key_ring, origin=origin).secret_key))
     for worker in workers:
@@ -191,7 +191,7 @@ async def test_a_worker_that_hears_nothing_still_forgets_within_about_a_second_a
     """Its listening connection is cut and kept from coming back; then it may come back."""
     local, _ = workers
     app, key = issued.credential.app, issued.access_key
-    await local.ask(key)
+    await local.request(key)
     with psycopg.connect(control_databases.global_url, autocommit=True) as connection:
         [name] = connection.execute("SELECT quote_ident(current_database())").fetchone() or [""]
         good_url, local.listener._database_url = local.listener._database_url, "postgresql:///x?host=/nonexistent"
@@ -201,7 +201,7 @@ async def test_a_worker_that_hears_nothing_still_forgets_within_about_a_second_a
             [name],
         )
     await until(lambda: not local.listener.is_listening)
-    await local.ask(key)
+    await local.request(key)
     await change(lambda: accounts_grants.grant(app, action="bucket:list", resource="*", origin=origin))
     assert await seconds_until(local, key, {"grants": ["bucket:list"]}) < FORGETS_SECONDS
 

@@ -32,7 +32,7 @@ async def test_https_proxy_and_no_proxy(monkeypatch: pytest.MonkeyPatch, is_exem
         monkeypatch.setenv("https_proxy", f"http://ann:password@127.0.0.1:{proxy.sockets[0].getsockname()[1]}")
         monkeypatch.setenv("no_proxy", "127.0.0.1" if is_exempt else "other.test")
         with pytest.raises(RemoteUnreachable) as caught:
-            await stores.ask(endpoint, "HEAD", "/bucket/private-name")
+            await stores.request(endpoint, "HEAD", "/bucket/private-name")
     await stores.close()
     assert lines == ([] if is_exempt else [f"CONNECT 127.0.0.1:{port} HTTP/1.1".encode()])
     assert "password" not in str(caught.value)

@@ -51,7 +51,7 @@ class Ledger:
         self.secrets[name] = f"{name.replace(' ', '-')}-{secrets.token_hex(12)}"
         return self.secrets[name]
 
-    def hear(self, where: str, text: str) -> None:
+    def receive_message(self, where: str, text: str) -> None:
         self.said.append((where, text))
 
     def leaks(self) -> set[str]:
@@ -106,7 +106,7 @@ class Stage:
             [sys.executable, str(ROOT / "manage.py"), *arguments, "--format", "json"],
             env=self.node.environ, cwd="/", capture_output=True, text=True, check=True, timeout=60, input=given,
         )  # fmt: skip
-        self.ledger.hear(f"stderr of {arguments[0]}", finished.stderr)
+        self.ledger.receive_message(f"stderr of {arguments[0]}", finished.stderr)
         return json.loads(finished.stdout)
 
     def app(self) -> App:
@@ -165,10 +165,10 @@ class Stage:
         except urllib.error.HTTPError as error:
             body = error.read()
         if tell:
-            self.ledger.hear(f"reply of {url.partition('?')[0]}", body.decode("utf-8", "replace"))
+            self.ledger.receive_message(f"reply of {url.partition('?')[0]}", body.decode("utf-8", "replace"))
 
     def _hear_reply(self, reply: Any) -> None:
-        self.ledger.hear("an S3 reply", f"{reply.headers} {reply.body[:10_000].decode('utf-8', 'replace')}")
+        self.ledger.receive_message("an S3 reply", f"{reply.headers} {reply.body[:10_000].decode('utf-8', 'replace')}")
 
     def _strange_authorizations(self, app: App) -> None:
         password = self.ledger.new("basic password")
@@ -194,7 +194,7 @@ class Stage:
                 request.client_id = client
                 with pytest.raises(grpc.RpcError) as refused:
                     auth.GetAccessToken(request, metadata=[("authorization", f"Bearer {token}")])
-                self.ledger.hear("a gRPC refusal", str(refused.value))
+                self.ledger.receive_message("a gRPC refusal", str(refused.value))
 
     def use_console(self) -> None:
         password = self.ledger.new("password")
@@ -211,7 +211,7 @@ class Stage:
             form = {"username": "ada", "password": given, "csrfmiddlewaretoken": token[1], "next": "/admin/"}
             request = urllib.request.Request(f"{base}/admin/login/", urllib.parse.urlencode(form).encode())
             request.add_header("Referer", f"{base}/admin/login/")
-            self.ledger.hear("the answer to a login", browser.open(request, timeout=60).read().decode())
+            self.ledger.receive_message("the answer to a login", browser.open(request, timeout=60).read().decode())
         cookies = {cookie.name: str(cookie.value) for cookie in jar}
         assert "anvil_session" in cookies, self.ledger.said[-1]
         session = cookies["anvil_session"]
@@ -221,7 +221,7 @@ class Stage:
         assert len(pages) > 5
         for page in sorted(pages):
             with contextlib.suppress(urllib.error.HTTPError):
-                self.ledger.hear(f"console {page}", browser.open(base + page, timeout=60).read().decode())
+                self.ledger.receive_message(f"console {page}", browser.open(base + page, timeout=60).read().decode())
         with contextlib.suppress(urllib.error.HTTPError):
             browser.open(f"{base}/admin/nowhere/?token={session}", timeout=60)
 
@@ -235,7 +235,7 @@ class Stage:
                 token = json.loads(urllib.request.urlopen(request, timeout=60).read())["token"]
                 self.ledger.secrets["REST token"] = token
             except urllib.error.HTTPError as error:
-                self.ledger.hear("a refused REST token", error.read().decode())
+                self.ledger.receive_message("a refused REST token", error.read().decode())
         for value in (self.ledger.secrets["REST token"], self.ledger.new("wrong REST token")):
             for path in ("apps/", "credentials/", "audit/", "users/", "tenants/none/", "nowhere/"):
                 request = urllib.request.Request(f"{base}/api/v1/{path}", headers={"Authorization": f"Token {value}"})
@@ -243,7 +243,7 @@ class Stage:
                     text = urllib.request.urlopen(request, timeout=60).read().decode()
                 except urllib.error.HTTPError as error:
                     text = error.read().decode()
-                self.ledger.hear(f"REST {path}", text)
+                self.ledger.receive_message(f"REST {path}", text)
 
     # ------------------------------------------------------------ a lost database, and what is left
 
@@ -264,13 +264,15 @@ class Stage:
 
     def look(self) -> None:
         for path in ("/", "/ready", "/health", "/health/live", "/health/ready", "/metrics"):
-            self.ledger.hear(path, self.node.get(path)[1].decode())
+            self.ledger.receive_message(path, self.node.get(path)[1].decode())
 
     def search_files_and_rows(self) -> None:
         """Neither what the node wrote to its directory, nor rows in the clear."""
         for path in self.node.storage.rglob("*"):
             if path.is_file() and not path.is_socket():
-                self.ledger.hear(f"file {path.relative_to(self.node.storage)}", path.read_bytes().decode("latin-1"))
+                self.ledger.receive_message(
+                    f"file {path.relative_to(self.node.storage)}", path.read_bytes().decode("latin-1")
+                )
         for name, url in self.databases.items():
             with psycopg.connect(url, autocommit=True) as connection:
                 tables = connection.execute(
@@ -278,7 +280,7 @@ class Stage:
                 ).fetchall()
                 for (table,) in tables:
                     rows = connection.execute(sql.SQL("SELECT t::text FROM {} t").format(sql.SQL(table))).fetchall()
-                    self.ledger.hear(f"rows of {name}.{table}", "\n".join(row for (row,) in rows))
+                    self.ledger.receive_message(f"rows of {name}.{table}", "\n".join(row for (row,) in rows))
 
 
 def _with_password(url: str, password: str) -> str:
@@ -321,14 +323,14 @@ def test_a_node_keeps_its_secrets(stage: Stage) -> None:
         stage.use_rest()
         stage.lose_the_database(app)
         stage.look()
-        stage.ledger.hear("config", stage.node.command("config").stdout)
+        stage.ledger.receive_message("config", stage.node.command("config").stdout)
     assert stage.node.stop() == 0
     log = stage.node.log.read_text()
     assert '"anvil.access"' in log
     assert '"level": "debug"' in log
-    stage.ledger.hear("the log", log)
+    stage.ledger.receive_message("the log", log)
     assert any("worker" in line for line in processes.lines)
-    stage.ledger.hear("a command line", "\n".join(processes.lines))
+    stage.ledger.receive_message("a command line", "\n".join(processes.lines))
     assert stage.ledger.leaks() == set()
     # Rows in the clear by intent: docs/security/threat-model.md says so.
     kept = {"metadata", "session cookie", "REST token"}
@@ -340,6 +342,6 @@ def test_a_node_keeps_its_secrets(stage: Stage) -> None:
 def test_a_leak_would_be_found() -> None:
     ledger = Ledger()
     secret = ledger.new("p+ss/word")
-    ledger.hear("the log", f"connecting to postgres://anvil:{urllib.parse.quote(secret, safe='')}@db")
-    ledger.hear("a page", base64.b64encode(secret.encode()).decode())
+    ledger.receive_message("the log", f"connecting to postgres://anvil:{urllib.parse.quote(secret, safe='')}@db")
+    ledger.receive_message("a page", base64.b64encode(secret.encode()).decode())
     assert ledger.leaks() == {"p+ss/word in the log", "p+ss/word in a page"}

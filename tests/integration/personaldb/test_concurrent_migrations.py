@@ -30,7 +30,7 @@ def test_an_edit_and_a_deletion_win_over_the_replacement_of_null(tmp_path: Path,
     laptop.run(rebuild("n", f"{KEY}, title TEXT, body TEXT NOT NULL", "id, title, 'none'"))
     phone.run("UPDATE n SET body = 'edited' WHERE id = 1; DELETE FROM n WHERE id = 2")
     converge(*devices[::order])
-    assert laptop.ask("SELECT id, body FROM n") == [(1, "edited"), (3, "none")]
+    assert laptop.request("SELECT id, body FROM n") == [(1, "edited"), (3, "none")]
 
 
 def test_a_row_that_returns_with_a_migration_is_not_duplicated(tmp_path: Path) -> None:
@@ -40,7 +40,7 @@ def test_a_row_that_returns_with_a_migration_is_not_duplicated(tmp_path: Path) -
     phone.run("UPDATE n SET body = 'edited' WHERE id = 1; ALTER TABLE n RENAME TO notes")
     tablet.run("UPDATE n SET title = 'oat milk' WHERE id = 1")
     converge(laptop, phone, tablet)
-    assert laptop.ask("SELECT title, body FROM notes") == [("oat milk", "edited"), ("tea", None), ("jam", None)]
+    assert laptop.request("SELECT title, body FROM notes") == [("oat milk", "edited"), ("tea", None), ("jam", None)]
 
 
 @pytest.mark.parametrize("numbering", ["AUTOINCREMENT", ""])
@@ -51,7 +51,7 @@ def test_two_similar_rows_that_return_stay_two(tmp_path: Path, numbering: str) -
     phone.run("UPDATE n SET title = 'oat milk' WHERE id = 1")
     tablet.run("UPDATE n SET title = 'green tea' WHERE id = 2")
     converge(laptop, phone, tablet)
-    assert laptop.ask("SELECT title FROM n") == [("oat milk",), ("green tea",)]
+    assert laptop.request("SELECT title FROM n") == [("oat milk",), ("green tea",)]
 
 
 def test_equal_rows_of_a_new_table_stay_with_their_different_parents(tmp_path: Path) -> None:
@@ -62,7 +62,7 @@ def test_equal_rows_of_a_new_table_stay_with_their_different_parents(tmp_path: P
             INSERT INTO n (title) VALUES ('{title}'); INSERT INTO stars VALUES (1, 4)
         """)
     converge(*devices)
-    assert sorted(devices[0].ask("SELECT title FROM n JOIN stars ON note = n.id")) == [("a",), ("b",)]
+    assert sorted(devices[0].request("SELECT title FROM n JOIN stars ON note = n.id")) == [("a",), ("b",)]
 
 
 @pytest.mark.parametrize(
@@ -81,4 +81,4 @@ def test_two_devices_declare_the_same_renames(tmp_path: Path, script: str, renam
         device.run(script + more)
         device.sync(renames=renames)
     converge(tablet, laptop, phone)
-    assert laptop.ask(f"SELECT {column} FROM n") == [("edited",), (None,), (None,)]
+    assert laptop.request(f"SELECT {column} FROM n") == [("edited",), (None,), (None,)]

@@ -83,15 +83,15 @@ def test_migrations_at_different_times_keep_every_write(blog: Blog, tmp_path: Pa
     work(c, RELEASES)
     converge(c, a, b)
 
-    assert sorted(a.ask(POSTS)) == sorted(written)
-    assert a.ask("SELECT content, summary, views FROM blog_article WHERE id <= 3 ORDER BY id") == [
+    assert sorted(a.request(POSTS)) == sorted(written)
+    assert a.request("SELECT content, summary, views FROM blog_article WHERE id <= 3 ORDER BY id") == [
         ("edited by b", "", 7),
         ("edited by c", "by c", 0),
         ("edited by a", "", 9),
     ]
-    assert a.ask("SELECT title FROM blog_article WHERE id > 3 AND content != 'text of ' || title") == []
+    assert a.request("SELECT title FROM blog_article WHERE id > 3 AND content != 'text of ' || title") == []
     assert {repr(one) for device in (a, b, c) for one in device.dropped() if one} == {"'lost with its column'"}
-    assert a.ask("PRAGMA foreign_key_check") == []
+    assert a.request("PRAGMA foreign_key_check") == []
     blog.install(unshared.path, RELEASES)
     for query in RECORDS:
-        assert sorted(a.ask(query)) == sorted(unshared.ask(query))
+        assert sorted(a.request(query)) == sorted(unshared.request(query))

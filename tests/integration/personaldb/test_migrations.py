@@ -69,7 +69,7 @@ def test_a_migration_carries_offline_changes(devices: Devices, order: int, migra
     laptop.run("UPDATE n SET title = 'oat milk' WHERE id = 1; INSERT INTO n VALUES (4, 'own', 'four');" + migration)
     phone.run(OFFLINE)
     converge(*devices[::order])
-    assert set(phone.ask(query)) == {("oat milk", "edited"), ("jam", "three"), ("own", "four"), ("new", "added")}
+    assert set(phone.request(query)) == {("oat milk", "edited"), ("jam", "three"), ("own", "four"), ("new", "added")}
     assert "random" in migration or laptop.dropped() == phone.dropped() == []
 
 
@@ -79,7 +79,7 @@ def test_both_devices_run_the_migration_and_edit_the_new_column(devices: Devices
     respelled = '"views" integer not null, "id" integer NOT NULL PRIMARY KEY autoincrement, [title] text, body text'
     phone.run(rebuild("n", respelled, "0, *") + "UPDATE n SET views = 7 WHERE id = 2")
     converge(*devices[::order])
-    assert phone.ask("SELECT id, views FROM n") == [(1, 5), (2, 7), (3, 0)]
+    assert phone.request("SELECT id, views FROM n") == [(1, 5), (2, 7), (3, 0)]
     assert laptop.dropped() == phone.dropped() == []
     assert [read_statement(entry.statement).kind for entry in phone.group.log].count(EntryKind.SCHEMA) == 2
 
@@ -91,7 +91,7 @@ def test_a_later_edit_of_a_computed_column_is_not_undone_by_the_same_migration(d
         laptop.sync()
     phone.run(ADD_SLUG)
     converge(phone, laptop)
-    assert phone.ask("SELECT slug FROM n ORDER BY id") == [("edited",), ("TEA",), ("JAM",)]
+    assert phone.request("SELECT slug FROM n ORDER BY id") == [("edited",), ("TEA",), ("JAM",)]
     assert phone.dropped() == []
 
 
@@ -109,7 +109,7 @@ def test_a_device_is_ahead_or_behind(devices: Devices, sent: int, here: int, in_
             laptop.sync()
     phone.run(OFFLINE + "".join(STEPS[:here]))
     converge(laptop, phone)
-    assert laptop.ask("SELECT * FROM notes") == [
+    assert laptop.request("SELECT * FROM notes") == [
         (1, "milk", "edited", 0),
         (3, "jam", "by laptop", 0),
         (4, "new", "added", 0),
@@ -123,7 +123,7 @@ def test_a_migration_and_its_rows_are_one_entry(devices: Devices) -> None:
     assert laptop.sync().index == 3
     assert json.loads(laptop.group.log[-1].payload)["format"] == 2
     converge(phone, laptop)
-    assert phone.ask("SELECT slug FROM n ORDER BY id") == [("MILK",), ("TEA",), ("JAM",)]
+    assert phone.request("SELECT slug FROM n ORDER BY id") == [("MILK",), ("TEA",), ("JAM",)]
 
 
 def test_a_change_that_earlier_releases_can_apply_keeps_their_format(devices: Devices) -> None:
@@ -141,7 +141,7 @@ def test_an_offline_row_without_a_computed_value_stops_until_the_migration_runs_
     assert "Run the migration here first, or sync with --fill n.slug=SQL" in str(stop_of(phone))
     phone.run(ADD_SLUG)
     converge(phone, laptop)
-    assert laptop.ask("SELECT slug FROM n ORDER BY id") == [("MILK",), ("JAM",), ("NEW",)]
+    assert laptop.request("SELECT slug FROM n ORDER BY id") == [("MILK",), ("JAM",), ("NEW",)]
 
 
 def test_rows_of_others_get_a_declared_value(devices: Devices) -> None:
@@ -154,7 +154,7 @@ def test_rows_of_others_get_a_declared_value(devices: Devices) -> None:
         laptop.sync(fills=["n.slug=nothing_"])
     laptop.sync(fills=["n.slug=upper(title)"])
     converge(phone, laptop)
-    assert phone.ask("SELECT slug FROM n ORDER BY id") == [("MILK",), ("JAM",), ("NEW",)]
+    assert phone.request("SELECT slug FROM n ORDER BY id") == [("MILK",), ("JAM",), ("NEW",)]
 
 
 def test_a_value_that_only_most_rows_have_is_listed(devices: Devices) -> None:
@@ -172,7 +172,7 @@ def test_a_column_that_becomes_required_gets_the_value_of_the_migration(devices:
     laptop.run(rebuild("n", f"{KEY}, title TEXT, body TEXT NOT NULL", "id, title, coalesce(body, 'none')"))
     phone.run("INSERT INTO n (title) VALUES ('new')")
     converge(*devices[::order])
-    assert phone.ask("SELECT body FROM n") == [("one",), ("none",), ("none",), ("none",)]
+    assert phone.request("SELECT body FROM n") == [("one",), ("none",), ("none",), ("none",)]
 
 
 @pytest.mark.parametrize(
@@ -192,7 +192,7 @@ def test_an_ambiguous_column_must_be_declared(
         laptop.sync(renames=["n.note=typo"])
     laptop.sync(**declaration)
     converge(phone, laptop)
-    assert phone.ask('SELECT "my remark" FROM n') == [(expected,)]
+    assert phone.request('SELECT "my remark" FROM n') == [(expected,)]
     assert laptop.dropped() + phone.dropped() == dropped
 
 
@@ -204,7 +204,7 @@ def test_an_ambiguous_table_is_declared_once_for_all_devices(tmp_path: Path) -> 
     assert stop_of(laptop).choices == [["--rename cats=pets", "--drop cats"]]
     laptop.sync(renames=["cats=pets"])
     converge(phone, laptop)
-    assert laptop.ask("SELECT name FROM pets") == [("Tom",)]
+    assert laptop.request("SELECT name FROM pets") == [("Tom",)]
 
 
 def test_swapped_column_names_are_not_taken_for_edits(devices: Devices) -> None:
@@ -214,7 +214,7 @@ def test_swapped_column_names_are_not_taken_for_edits(devices: Devices) -> None:
     assert [choice[0] for choice in stop_of(laptop).choices] == ["--rename n.title=body", "--rename n.body=title"]
     laptop.sync(renames=["n.body=title", "n.title=body"])
     converge(phone, laptop)
-    assert laptop.ask("SELECT title FROM n ORDER BY id") == [("edited",), ("three",), ("added",)]
+    assert laptop.request("SELECT title FROM n ORDER BY id") == [("edited",), ("three",), ("added",)]
 
 
 def test_an_empty_many_to_many_table_follows_its_model(tmp_path: Path, order: int) -> None:
@@ -230,7 +230,7 @@ def test_an_empty_many_to_many_table_follows_its_model(tmp_path: Path, order: in
     phone.run("INSERT INTO blog_post VALUES (2, 'tagged'); INSERT INTO blog_post_tags VALUES (1, 2, 9)")
     converge(*devices[::order])
     tagged = "SELECT title FROM blog_article a JOIN blog_article_tags ON article_id = a.id"
-    assert laptop.ask(tagged) == [("tagged",)]
+    assert laptop.request(tagged) == [("tagged",)]
 
 
 @pytest.mark.parametrize(
@@ -269,7 +269,7 @@ def test_a_new_constraint_needs_a_data_migration_and_meets_an_offline_row(
     laptop.run("UPDATE n SET title = 'green tea' WHERE id = 3;" + constraint)
     phone.run("INSERT INTO n VALUES (4, 'tea', 'misfit'), (5, 'rye', 'fits'); INSERT INTO c VALUES (1, 4, 'child')")
     converge(*devices[::order])
-    assert phone.ask("SELECT title FROM n ORDER BY id") == [("milk",), ("tea",), ("green tea",), ("rye",)]
+    assert phone.request("SELECT title FROM n ORDER BY id") == [("milk",), ("tea",), ("green tea",), ("rye",)]
     assert devices[::order][1].dropped() == [
         {"id": 4, "title": "tea", "body": "misfit"},
         {"id": 1, "note": 4, "text": "child"},
@@ -294,7 +294,7 @@ def test_one_of_two_different_changes_can_be_chosen(devices: Devices, whose: str
     assert stop_of(phone).choices == [["--schema mine", "--schema theirs"]]
     phone.sync(schema=whose)
     converge(laptop, phone)
-    assert laptop.ask("SELECT name FROM pragma_table_info('n') WHERE cid > 2") == [(column,)]
+    assert laptop.request("SELECT name FROM pragma_table_info('n') WHERE cid > 2") == [(column,)]
     assert phone.dropped() == [dropped]
 
 
@@ -306,8 +306,8 @@ def test_records_of_migrations_decide_who_is_ahead_and_stay_single(tmp_path: Pat
         device.run(ADD_VIEWS + record.format("0002"))
     laptop.run(rebuild("n", f"{KEY}, title TEXT, body TEXT, views BIGINT NOT NULL", "*") + record.format("0003"))
     converge(*devices[::order])
-    assert phone.ask("SELECT name FROM django_migrations ORDER BY name") == [("0002",), ("0003",)]
-    assert phone.ask("SELECT type FROM pragma_table_info('n') WHERE name = 'views'") == [("BIGINT",)]
+    assert phone.request("SELECT name FROM django_migrations ORDER BY name") == [("0002",), ("0003",)]
+    assert phone.request("SELECT type FROM pragma_table_info('n') WHERE name = 'views'") == [("BIGINT",)]
 
 
 def test_alembic_has_only_the_newer_revision(tmp_path: Path, order: int) -> None:
@@ -316,7 +316,7 @@ def test_alembic_has_only_the_newer_revision(tmp_path: Path, order: int) -> None
     laptop.run(ADD_VIEWS + RENAME_BODY + "UPDATE alembic_version SET version_num = 'c'")
     phone.run(ADD_VIEWS + "UPDATE alembic_version SET version_num = 'b'")
     converge(*devices[::order])
-    assert phone.ask("SELECT * FROM alembic_version") == [("c",)]
+    assert phone.request("SELECT * FROM alembic_version") == [("c",)]
 
 
 def test_rows_that_both_migrations_create_are_kept_once(devices: Devices) -> None:
@@ -326,7 +326,7 @@ def test_rows_that_both_migrations_create_are_kept_once(devices: Devices) -> Non
     assert stop_of(devices[1]).choices == [["--same-rows kinds", "--distinct-rows kinds"]]
     devices[1].sync(same_rows=["kinds"])
     converge(*devices)
-    assert devices[0].ask("SELECT * FROM kinds") == [(1, "food"), (2, "drink")]
+    assert devices[0].request("SELECT * FROM kinds") == [(1, "food"), (2, "drink")]
 
 
 def test_a_rebuilt_table_does_not_reuse_numbers(devices: Devices) -> None:
@@ -334,7 +334,7 @@ def test_a_rebuilt_table_does_not_reuse_numbers(devices: Devices) -> None:
     laptop.run("DELETE FROM n WHERE id = 3;" + RENAME_BODY + "ALTER TABLE n RENAME TO notes")
     converge(laptop, phone)
     phone.run("INSERT INTO notes (title) VALUES ('new')")
-    assert phone.ask("SELECT max(id) FROM notes") == [(4,)]
+    assert phone.request("SELECT max(id) FROM notes") == [(4,)]
 
 
 def test_a_restore_follows_renames(devices: Devices, tmp_path: Path) -> None:
@@ -345,10 +345,10 @@ def test_a_restore_follows_renames(devices: Devices, tmp_path: Path) -> None:
     laptop.sync()
     phone.file.restore(2)
     converge(laptop, phone)
-    assert laptop.ask("SELECT content, views FROM notes") == [("one", 0), ("two", 0), ("three", 4)]
+    assert laptop.request("SELECT content, views FROM notes") == [("one", 0), ("two", 0), ("three", 4)]
     former = LocalDevice(tmp_path / "former", laptop.group)
     laptop.file.restore_to_file(2, former.path)
-    assert former.ask("SELECT body FROM n") == [("one",), ("two",), ("three",)]
+    assert former.request("SELECT body FROM n") == [("one",), ("two",), ("three",)]
 
 
 def test_a_projection_keeps_its_names_across_renames(devices: Devices, tmp_path: Path) -> None:
@@ -359,4 +359,4 @@ def test_a_projection_keeps_its_names_across_renames(devices: Devices, tmp_path:
     entries = [(read_statement(entry.statement).kind, entry.payload) for entry in laptop.group.log]
     reader = LocalDevice(tmp_path / "reader", laptop.group)
     reader.path.write_bytes(build_projection(entries, {"n": {"columns": ["id", "body"], "where": {"body": "two"}}}, {}))
-    assert reader.ask("SELECT id, body FROM n") == [(2, "two")]
+    assert reader.request("SELECT id, body FROM n") == [(2, "two")]

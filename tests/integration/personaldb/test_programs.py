@@ -73,7 +73,7 @@ class Devices:
         with closing(sqlite3.connect(self.paths[number])) as database:
             database.executescript(script)
 
-    def ask(self, query: str) -> list[Any]:
+    def request(self, query: str) -> list[Any]:
         """The same on both."""
         answers = []
         for path in self.paths:
@@ -85,8 +85,8 @@ class Devices:
     def sync(self) -> None:
         for number in (0, 1, 0):
             self.files[number].sync()
-        assert self.ask("PRAGMA integrity_check") == [("ok",)]
-        assert self.ask("PRAGMA foreign_key_check") == []
+        assert self.request("PRAGMA integrity_check") == [("ok",)]
+        assert self.request("PRAGMA foreign_key_check") == []
         assert [verify(path).faults for path in self.paths] == [(), ()]
 
     def django(self, what: str) -> list[str]:
@@ -109,18 +109,21 @@ def test_visits_of_a_browser_lead_to_their_pages(tmp_path: Path) -> None:
             """,
         )
     devices.sync()
-    assert devices.ask(VISITS) == [
+    assert devices.request(VISITS) == [
         ("home", None, 10),
         ("home/next", "home", 20),
         ("work", None, 10),
         ("work/next", "work", 20),
     ]
-    assert devices.ask("SELECT host_key FROM cookies ORDER BY host_key") == [("both",), ("home",), ("work",)]
+    assert devices.request("SELECT host_key FROM cookies ORDER BY host_key") == [("both",), ("home",), ("work",)]
     devices.run(
         1, "DELETE FROM cookies WHERE host_key = 'home'; UPDATE cookies SET value = 'no' WHERE host_key = 'work'"
     )
     devices.sync()
-    assert devices.ask("SELECT host_key, value FROM cookies ORDER BY host_key") == [("both", "home"), ("work", "no")]
+    assert devices.request("SELECT host_key, value FROM cookies ORDER BY host_key") == [
+        ("both", "home"),
+        ("work", "no"),
+    ]
 
 
 def test_people_of_a_django_project_keep_what_is_theirs(tmp_path: Path) -> None:
@@ -132,7 +135,7 @@ def test_people_of_a_django_project_keep_what_is_theirs(tmp_path: Path) -> None:
     devices.sync()
     names = [(f"Added “{one} on {at}”.", one) for at in ("laptop", "phone") for one in ("ann", at)]
     assert devices.django("read") == [str(sorted(names))] * 2
-    assert devices.ask(
+    assert devices.request(
         "SELECT username, name FROM auth_user u JOIN auth_user_groups ON user_id = u.id "
         "JOIN auth_group g ON group_id = g.id ORDER BY username"
     ) == [("ann", "anns"), ("laptop", "laptops"), ("phone", "phones")]
@@ -157,4 +160,4 @@ def test_rows_that_go_on_with_another_follow_it(tmp_path: Path) -> None:
     joined = (
         "SELECT name, beer, file FROM place p JOIN bar ON place_ptr = p.id JOIN _photo f ON place = p.id ORDER BY 1"
     )
-    assert devices.ask(joined) == [("Anchor", "of Anchor", "door.jpg"), ("Bell", "of Bell", "door.jpg")]
+    assert devices.request(joined) == [("Anchor", "of Anchor", "door.jpg"), ("Bell", "of Bell", "door.jpg")]

@@ -43,7 +43,7 @@ class Device:
         with closing(sqlite3.connect(self.path)) as database:
             database.executescript(script)
 
-    def ask(self, query: str) -> list[Any]:
+    def request(self, query: str) -> list[Any]:
         with closing(sqlite3.connect(self.path)) as database:
             return database.execute(query).fetchall()
 
@@ -59,10 +59,10 @@ def devices(tmp_path: Path) -> list[Device]:
 
 
 def check_equal(devices: list[Device]) -> None:
-    schemas = [device.ask("SELECT type, name, sql FROM sqlite_schema ORDER BY type, name") for device in devices]
+    schemas = [device.request("SELECT type, name, sql FROM sqlite_schema ORDER BY type, name") for device in devices]
     assert schemas[0] == schemas[1]
     for query in ("SELECT * FROM notes", "SELECT * FROM tags", "PRAGMA user_version", "PRAGMA integrity_check"):
-        assert devices[0].ask(query) == devices[1].ask(query)
+        assert devices[0].request(query) == devices[1].request(query)
     assert [verify(device.path).faults for device in devices] == [(), ()]
 
 
@@ -73,7 +73,7 @@ def test_a_new_schema_reaches_a_file_with_changes_of_its_own(devices: list[Devic
     phone.run("INSERT INTO notes VALUES (7, 'bread'); UPDATE notes SET title = 'oat milk' WHERE id = 1")
     phone.file.sync()
     laptop.file.sync()
-    assert phone.ask("SELECT * FROM notes") == [(1, "oat milk", 1), (2, "tea", 0), (7, "bread", 0)]
+    assert phone.request("SELECT * FROM notes") == [(1, "oat milk", 1), (2, "tea", 0), (7, "bread", 0)]
     check_equal(devices)
 
 
@@ -84,7 +84,7 @@ def test_changes_under_the_old_schema_reach_a_file_with_the_new_one(devices: lis
     laptop.run(SECOND + "UPDATE notes SET pinned = 1")
     laptop.file.sync()
     phone.file.sync()
-    assert laptop.ask("SELECT * FROM notes") == [(1, "oat milk", 1), (2, "bread", 0)]
+    assert laptop.request("SELECT * FROM notes") == [(1, "oat milk", 1), (2, "bread", 0)]
     check_equal(devices)
 
 
@@ -105,7 +105,7 @@ def test_two_different_changes_are_refused_by_name(devices: list[Device]) -> Non
     laptop.file.sync()
     with pytest.raises(SyncError, match="so has a program here: notes"):
         phone.file.sync()
-    assert phone.ask("SELECT * FROM notes") == [(1, "milk", None)]
+    assert phone.request("SELECT * FROM notes") == [(1, "milk", None)]
 
 
 def test_a_row_without_a_key_is_refused_by_name(devices: list[Device]) -> None:

@@ -9,7 +9,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from tests.support.crashes.crash_load import Answer
+from tests.support.crashes.crash_load import LoadResponse
 
 READS = frozenset({"read"})
 
@@ -33,14 +33,14 @@ class Rate:
         return f"{self.asked} asked, {self.refused} 503, {self.failed} failed, slowest {self.slowest_seconds:.2f} s"
 
 
-def rate(answers: Iterable[Answer]) -> Rate:
+def rate(answers: Iterable[LoadResponse]) -> Rate:
     found = list(answers)
     refused = sum(answer.status == 503 for answer in found)
     failed = sum(answer.status == 0 or answer.status >= 500 for answer in found) - refused
     return Rate(len(found), refused, failed, max((answer.ended - answer.began for answer in found), default=0.0))
 
 
-def between(answers: Iterable[Answer], since: float, until: float, *, reads: bool) -> list[Answer]:
+def between(answers: Iterable[LoadResponse], since: float, until: float, *, reads: bool) -> list[LoadResponse]:
     """Those that were begun in [since, until), or were under way at `since`: reads, or all else."""
     return [
         answer
@@ -49,9 +49,9 @@ def between(answers: Iterable[Answer], since: float, until: float, *, reads: boo
     ]
 
 
-def table(answers: Sequence[Answer], since: float, *, seconds: int) -> str:
+def table(answers: Sequence[LoadResponse], since: float, *, seconds: int) -> str:
     """A line for each second after `since`, in which requests were answered."""
-    of_second: defaultdict[int, list[Answer]] = defaultdict(list)
+    of_second: defaultdict[int, list[LoadResponse]] = defaultdict(list)
     for answer in answers:
         if since <= answer.ended < since + seconds:
             of_second[int(answer.ended - since)].append(answer)
@@ -64,7 +64,7 @@ def table(answers: Sequence[Answer], since: float, *, seconds: int) -> str:
     return "\n".join(lines)
 
 
-def reasons(answers: Iterable[Answer]) -> Counter[str]:
+def reasons(answers: Iterable[LoadResponse]) -> Counter[str]:
     """What errors said, the most frequent first."""
     return Counter(
         f"{answer.what} {answer.status} {answer.error.partition('<Resource>')[0]}" for answer in answers if answer.error

@@ -57,7 +57,7 @@ class Ledgers:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class LoadResponse:
     """One request as its client saw it. `status` is 0 where no whole answer came; times are `time.monotonic()`."""
 
     what: str
@@ -87,7 +87,7 @@ class Load(ClientThreads):
         self.ledgers = ledgers
         self.reads = reads
         self._pause_seconds = pause_seconds
-        self.timeline: list[Answer] = []
+        self.timeline: list[LoadResponse] = []
 
     def _work(self, seed: str) -> None:
         chance = random.Random(seed)
@@ -109,7 +109,7 @@ class Load(ClientThreads):
             error = reply.body[:400].decode(errors="replace")
         with self._lock:
             self.answers[f"{what} {status or 'no answer'}"] += 1
-            self.timeline.append(Answer(what, status, began, time.monotonic(), error))
+            self.timeline.append(LoadResponse(what, status, began, time.monotonic(), error))
         if reply is None:
             return
         if reply.status == 503 and "retry-after" not in reply.headers:

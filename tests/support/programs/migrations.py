@@ -26,7 +26,7 @@ class LocalDevice:
         with closing(sqlite3.connect(self.path)) as database:
             database.executescript(script)
 
-    def ask(self, query: str) -> list[Any]:
+    def request(self, query: str) -> list[Any]:
         with closing(sqlite3.connect(self.path)) as database:
             return database.execute(query).fetchall()
 
@@ -38,9 +38,9 @@ class LocalDevice:
         return [one.conflict.dropped for one in list_conflicts(self.path) if one.conflict.dropped is not None]
 
     def content(self) -> dict[Any, Any]:
-        objects = self.ask("SELECT type, name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite%'")
+        objects = self.request("SELECT type, name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite%'")
         return {
-            (name, sql): sorted(self.ask(f'SELECT * FROM "{name}"'), key=repr) if kind == "table" else None
+            (name, sql): sorted(self.request(f'SELECT * FROM "{name}"'), key=repr) if kind == "table" else None
             for kind, name, sql in objects
         }
 

@@ -11,7 +11,7 @@ from dataplane.metadata.tasks.kinds import TaskKind
 from tests.support.bucket_logs import log_into
 from tests.support.waiting import wait_until
 from tests.support.ways.scene import OPEN
-from tests.support.ways.way import CHANGESET, SECRET, Effect, Place, Way, a_group, an_object, owner_sees
+from tests.support.ways.way import CHANGESET, SECRET, Effect, Way, WriteTarget, a_group, an_object, owner_sees
 
 _PROJECTIONS: Final = "personaldb-projections"
 
@@ -28,68 +28,68 @@ def _replication_rule(prefix: str, destination: str) -> bytes:
     return f"<ReplicationConfiguration><Role></Role><Rule>{rule}</Rule></ReplicationConfiguration>".encode()
 
 
-def _replicate_into(place: Place) -> None:
+def _replicate_into(place: WriteTarget) -> None:
     source = place.notes["source"] = place.scene.auxiliary_bucket()
     rule = _replication_rule(place.folder, f"arn:aws:s3:::{place.bucket}")
     reply = place.scene.actor.app.raw("PUT", f"/{source}", "replication", body=rule)
     assert reply.status == (403 if place.scene.is_foreign else 200), reply.body
 
 
-def _at_source(place: Place, method: str, query: str = "", **more: Any) -> Any:
+def _at_source(place: WriteTarget, method: str, query: str = "", **more: Any) -> Any:
     return place.scene.employer.app.raw(method, f"/{place.notes['source']}/{place.key}", query, **more)
 
 
-def _write_source(place: Place) -> None:
+def _write_source(place: WriteTarget) -> None:
     _at_source(place, "PUT", headers=place.acl, body=b"new")
 
 
-def _source_is_settled(place: Place) -> bool:
+def _source_is_settled(place: WriteTarget) -> bool:
     return bool(_at_source(place, "HEAD").headers.get("x-amz-replication-status") != "PENDING")
 
 
-def _a_replica(place: Place) -> None:
+def _a_replica(place: WriteTarget) -> None:
     _replicate_into(place)
     _at_source(place, "PUT", body=b"new")
     wait_until(lambda: _source_is_settled(place), "the first version is replicated")
     place.notes["has replica"] = bool(place.versions())
 
 
-def _delete_source(place: Place) -> None:
+def _delete_source(place: WriteTarget) -> None:
     _at_source(place, "DELETE")
 
 
-def _marker_is_settled(place: Place) -> bool:
+def _marker_is_settled(place: WriteTarget) -> bool:
     return _has_marker(place) or _job_has_failed(place)
 
 
-def _has_marker(place: Place) -> bool:
+def _has_marker(place: WriteTarget) -> bool:
     return any(is_marker for _, _, is_marker in place.versions())
 
 
-def _job_has_failed(place: Place) -> bool:
+def _job_has_failed(place: WriteTarget) -> bool:
     """Return whether the operator sees a failed replication task for the source, or there is nothing to replicate."""
     if not place.notes["has replica"]:
         return True
     administrator = place.scene.administrator
     if "source id" not in place.notes:
-        place.notes["source id"] = administrator.ask("GET", f"buckets/{place.notes['source']}/")["id"]
-    tasks = administrator.ask("GET", f"tasks/?kind={TaskKind.REPLICATE_OBJECT}&page_size=1000")["results"]
+        place.notes["source id"] = administrator.request("GET", f"buckets/{place.notes['source']}/")["id"]
+    tasks = administrator.request("GET", f"tasks/?kind={TaskKind.REPLICATE_OBJECT}&page_size=1000")["results"]
     own = [task for task in tasks if task["payload"]["bucket"] == place.notes["source id"]]
     return any(task["last_error"] for task in own)
 
 
-def _change_source(place: Place) -> None:
+def _change_source(place: WriteTarget) -> None:
     _at_source(place, "PUT", "acl", headers=place.acl or {"x-amz-grant-read": "id=default"})
     # A tag that follows the ACL shows that the job has run even if the destination leaves the ACL out.
     tags = b"<Tagging><TagSet><Tag><Key>changed</Key><Value>yes</Value></Tag></TagSet></Tagging>"
     _at_source(place, "PUT", "tagging", body=tags)
 
 
-def _change_is_settled(place: Place) -> bool:
+def _change_is_settled(place: WriteTarget) -> bool:
     return b"changed" in place.as_owner("GET", "tagging").body or _job_has_failed(place)
 
 
-def _replicate_out(place: Place, *, remote: bool) -> None:
+def _replicate_out(place: WriteTarget, *, remote: bool) -> None:
     """The rule is on the scene's bucket, so one way has to own its whole replication configuration."""
     scene = place.scene
     copies = place.notes["copies"] = scene.auxiliary_bucket()
@@ -97,17 +97,17 @@ def _replicate_out(place: Place, *, remote: bool) -> None:
     if remote:
         app = scene.employer.app
         described = {"url": app.url, "access_key": app.access_key, "secret_key": app.secret_key}
-        scene.administrator.ask("POST", "remotes/", {"tenant": scene.owner.tenant, "name": "remote", **described})
+        scene.administrator.request("POST", "remotes/", {"tenant": scene.owner.tenant, "name": "remote", **described})
         destination = f"arn:minio:replication::remote:{copies}"
     reply = place.as_actor("PUT", "replication", key="", body=_replication_rule(place.folder, destination))
     assert reply.status == (403 if scene.is_foreign else 200), reply.body
 
 
-def _original_is_settled(place: Place) -> bool:
+def _original_is_settled(place: WriteTarget) -> bool:
     return place.as_owner("HEAD").headers.get("x-amz-replication-status") != "PENDING"
 
 
-def _copy_at_destination(place: Place) -> bytes:
+def _copy_at_destination(place: WriteTarget) -> bytes:
     reply = place.scene.employer.app.raw("GET", f"/{place.notes['copies']}/{place.key}")
     return reply.body if reply.status == 200 else b""
 
@@ -115,35 +115,35 @@ def _copy_at_destination(place: Place) -> bytes:
 # Projections
 
 
-def _project(group: Place, key: str) -> None:
+def _project(group: WriteTarget, key: str) -> None:
     group.as_actor("PUT", _PROJECTIONS, body=json.dumps({key: {"notes": {}}}).encode())
     wait_until(lambda: _projection_is_settled(group), "the first file is written")
 
 
-def _projection_is_settled(group: Place) -> bool:
+def _projection_is_settled(group: WriteTarget) -> bool:
     reply = group.as_owner("GET", _PROJECTIONS)
     told = json.loads(reply.body) if reply.status == 200 else {"projections": None}
     return bool(not told["projections"] or told["fault"] or told["index"] == told["head"])
 
 
-def _add_row(group: Place) -> None:
+def _add_row(group: WriteTarget) -> None:
     group.as_owner("POST", f"personaldb&index=2&previous={group.notes['head']}", body=CHANGESET)
 
 
-def _open_group(place: Place) -> Place:
+def _open_group(place: WriteTarget) -> WriteTarget:
     """Return the place of a group outside the rule."""
     return replace(place, scene=replace(place.scene, folder=OPEN))
 
 
-def _file_versions(place: Place) -> int:
+def _file_versions(place: WriteTarget) -> int:
     return place.as_owner("GET", f"versions&prefix={place.open_key}", key="").body.count(b"<Version>")
 
 
-def _project_out(place: Place) -> None:
+def _project_out(place: WriteTarget) -> None:
     _project(place, place.open_key)
 
 
-def _add_row_and_count(place: Place) -> None:
+def _add_row_and_count(place: WriteTarget) -> None:
     place.notes["files"] = _file_versions(place)
     _add_row(place)
 
@@ -151,13 +151,13 @@ def _add_row_and_count(place: Place) -> None:
 # Access logs
 
 
-def _log_into(place: Place) -> None:
+def _log_into(place: WriteTarget) -> None:
     source = place.notes["source"] = place.scene.auxiliary_bucket()
     if not place.folder.startswith("_anvil/"):  # PutBucketLogging refuses it, which its own test shows.
         log_into(place.scene.actor.app, source, place.bucket, prefix=place.folder)
 
 
-def _flush_logs(place: Place) -> None:
+def _flush_logs(place: WriteTarget) -> None:
     employer, source = place.scene.employer.app, place.notes["source"]
     employer.raw("GET", f"/{source}")
     employer.raw("POST", f"/{source}", "logging")
@@ -166,7 +166,7 @@ def _flush_logs(place: Place) -> None:
 # Lifecycle rules
 
 
-def _expire(place: Place) -> None:
+def _expire(place: WriteTarget) -> None:
     rule = (
         f"<Status>Enabled</Status><Filter><Prefix>{place.folder}</Prefix></Filter><Expiration><Days>2</Days>"
         "</Expiration><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
@@ -176,19 +176,19 @@ def _expire(place: Place) -> None:
     assert reply.status == 200, reply.body
 
 
-def _write_twice(place: Place) -> None:
+def _write_twice(place: WriteTarget) -> None:
     an_object(place)
     place.notes["expiring"] = place.notes["version"]
     an_object(place)
 
 
-def _lifecycle_is_settled(place: Place) -> bool:
+def _lifecycle_is_settled(place: WriteTarget) -> bool:
     """The current version expires a day after the noncurrent one."""
     has_rules = place.as_owner("GET", "lifecycle", key="").status == 200
     return not has_rules or not place.versions() or _has_marker(place)
 
 
-def _has_expired(place: Place) -> bool:
+def _has_expired(place: WriteTarget) -> bool:
     version = place.notes.get("expiring")
     return bool(version) and all(found != version for _, found, _ in place.versions())
 

@@ -18,9 +18,9 @@ from tests.support.ways.way import (
     SCHEMA,
     SECRET,
     Effect,
-    Place,
     Step,
     Way,
+    WriteTarget,
     a_group,
     an_object,
     an_open_object,
@@ -29,11 +29,11 @@ from tests.support.ways.way import (
     owner_sees,
 )
 
-Fields = Callable[[Place], dict[str, Any]]
+Fields = Callable[[WriteTarget], dict[str, Any]]
 _ENDLESS: Final = ("WatchService.Watch", "PersonalDbService.WatchPersonalDb")
 
 
-def call(place: Place, name: str, fields: dict[str, Any], caller: Identity | None = None) -> list[Any]:
+def call(place: WriteTarget, name: str, fields: dict[str, Any], caller: Identity | None = None) -> list[Any]:
     """Return the replies of a call, up to a refusal. A watch is ended after its first reply."""
     method: Any = METHODS[name]
     app = (caller or place.scene.actor).app
@@ -59,7 +59,7 @@ def call(place: Place, name: str, fields: dict[str, Any], caller: Identity | Non
 
 
 def _way(method: str, effect: Effect, fields: Fields, furnish: Step = nothing, *, name: str = "", **more: Any) -> Way:
-    def attempt(place: Place) -> bytes:
+    def attempt(place: WriteTarget) -> bytes:
         return b"".join(reply.SerializeToString() for reply in call(place, method, fields(place)))
 
     return Way(f"native {name or method.partition('.')[2]}", effect, (method,), attempt, furnish, **more)
@@ -79,24 +79,24 @@ def _link(method: str, fields: Fields, furnish: Step = an_object) -> Way:
     return _way(method, Effect.READ, fields, furnish, name=name, **more)
 
 
-def _link_header(place: Place) -> dict[str, Any]:
+def _link_header(place: WriteTarget) -> dict[str, Any]:
     return {"bucket": place.bucket, "key": place.open_key, "metadata": {"anvil-link": place.key}}
 
 
-def _copy(place: Place, source: str, key: str, **more: Any) -> dict[str, Any]:
+def _copy(place: WriteTarget, source: str, key: str, **more: Any) -> dict[str, Any]:
     return {"source_bucket": place.bucket, "source_key": source, "bucket": place.bucket, "key": key, **more}
 
 
-def _target_and_empty_source(place: Place) -> None:
+def _target_and_empty_source(place: WriteTarget) -> None:
     an_object(place)
     place.as_owner("PUT", key=f"{place.open_key}-empty")
 
 
-def _copy_as_link(place: Place) -> dict[str, Any]:
+def _copy_as_link(place: WriteTarget) -> dict[str, Any]:
     return _copy(place, f"{place.open_key}-empty", place.open_key, replacement={"metadata": {"anvil-link": place.key}})
 
 
-def _upload_in_parts(place: Place, header: dict[str, Any], data: bytes) -> None:
+def _upload_in_parts(place: WriteTarget, header: dict[str, Any], data: bytes) -> None:
     for begun in call(place, "UploadService.CreateUpload", header):
         named = {"bucket": place.bucket, "key": header["key"], "upload_id": begun.upload_id}
         for part in call(
@@ -105,16 +105,16 @@ def _upload_in_parts(place: Place, header: dict[str, Any], data: bytes) -> None:
             call(place, "UploadService.CompleteUpload", named | {"parts": [{"number": 1, "etag": part.etag}]})
 
 
-def _upload(place: Place) -> dict[str, Any]:
+def _upload(place: WriteTarget) -> dict[str, Any]:
     return {"bucket": place.bucket, "key": place.key, "upload_id": place.notes["upload"]}
 
 
-def _a_stream(place: Place) -> None:
+def _a_stream(place: WriteTarget) -> None:
     fields = {"bucket": place.bucket, "stream": place.key, "data": SECRET.encode()}
     call(place, "StreamService.AppendRecord", fields, place.scene.owner)
 
 
-def _version(place: Place) -> dict[str, Any]:
+def _version(place: WriteTarget) -> dict[str, Any]:
     return {"key": place.key, "version_id": place.notes["version"]}
 
 

@@ -16,12 +16,12 @@ from tests.support.identities import document
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 from tests.support.ways.scene import LOGGING, OPEN, WORK, Administrator, Scene, new_bucket
-from tests.support.ways.way import Effect, Place, Way
+from tests.support.ways.way import Effect, Way, WriteTarget
 
-Impose = Callable[[Scene, Sequence[tuple[Way, Place]]], None]
+Impose = Callable[[Scene, Sequence[tuple[Way, WriteTarget]]], None]
 
 
-def _nothing(_scene: Scene, _ways: Sequence[tuple[Way, Place]]) -> None:
+def _nothing(_scene: Scene, _ways: Sequence[tuple[Way, WriteTarget]]) -> None:
     return None
 
 
@@ -60,7 +60,7 @@ def _deny_in_iam(scene: Scene, _ways: Any) -> None:
 
 
 def _disable(scene: Scene, _ways: Any) -> None:
-    scene.administrator.ask("PATCH", f"apps/{scene.actor.id}/", {"enabled": False})
+    scene.administrator.request("PATCH", f"apps/{scene.actor.id}/", {"enabled": False})
     scene.wait_until_refused()
 
 
@@ -68,7 +68,7 @@ def _shut_out_tenant(scene: Scene, _ways: Any) -> None:
     scene.put_policy(("Allow", {"AWS": scene.actor.arn}, "s3:*", f"{OPEN}/*"), lets_logs_in=False)
 
 
-def _reuse_names(scene: Scene, ways: Sequence[tuple[Way, Place]]) -> None:
+def _reuse_names(scene: Scene, ways: Sequence[tuple[Way, WriteTarget]]) -> None:
     """Another tenant gets the names, and lets in whatever background work still follows them."""
     s3 = scene.owner.client()
     for bucket in scene.buckets:
@@ -105,10 +105,10 @@ def _retain_by_default(scene: Scene) -> None:
     scene.unversioned = scene.bucket  # Object lock needs versioning.
 
 
-def _fill_quota(scene: Scene, ways: Sequence[tuple[Way, Place]]) -> None:
+def _fill_quota(scene: Scene, ways: Sequence[tuple[Way, WriteTarget]]) -> None:
     """The owner's own writes, which some attempts begin with, are refused too."""
     for bucket in scene.buckets:
-        scene.administrator.ask("PATCH", f"buckets/{bucket}/", {"quota_bytes": 1, "quota_objects": 1})
+        scene.administrator.request("PATCH", f"buckets/{bucket}/", {"quota_bytes": 1, "quota_objects": 1})
     app = scene.owner.app
     wait_until(lambda: app.raw("PUT", f"/{scene.unversioned}/probe", body=b"xx").status == 403, "the quota is known")
 
@@ -161,7 +161,9 @@ def play(situation: Situation, ways: Sequence[Way], administrator: Administrator
     with grpc.insecure_channel(administrator.node.url.removeprefix("http://")) as channel:
         scene = Scene.create(administrator, channel, foreign=situation.foreign)
         situation.first(scene)
-        placed = [(way, Place(scene, way.slug, scene.unversioned if way.unversioned else scene.bucket)) for way in ways]
+        placed = [
+            (way, WriteTarget(scene, way.slug, scene.unversioned if way.unversioned else scene.bucket)) for way in ways
+        ]
         for way, place in placed:
             way.furnish(place)
             way.order(place)
@@ -179,7 +181,7 @@ def play(situation: Situation, ways: Sequence[Way], administrator: Administrator
         return outcomes
 
 
-def _outcome(way: Way, place: Place, reply: Any, state: Any, before: list[tuple[str, str, bool]]) -> Outcome:
+def _outcome(way: Way, place: WriteTarget, reply: Any, state: Any, before: list[tuple[str, str, bool]]) -> Outcome:
     if way.effect is Effect.READ:
         seen = reply if way.result is None else way.result(place)
         got_through = way.shows.format(**place.notes).encode() in seen
@@ -194,7 +196,7 @@ def _outcome(way: Way, place: Place, reply: Any, state: Any, before: list[tuple[
     return Outcome(got_through, lost, [dict(head.headers) for head in heads], is_public)
 
 
-def _add_log_lines(scene: Scene, placed: Sequence[tuple[Way, Place]], outcomes: dict[str, Outcome]) -> bool:
+def _add_log_lines(scene: Scene, placed: Sequence[tuple[Way, WriteTarget]], outcomes: dict[str, Outcome]) -> bool:
     """Return whether every way has its lines."""
     s3 = scene.owner.client()
     for bucket in scene.buckets:

@@ -25,9 +25,9 @@ from tests.support.ways.way import (
     SCHEMA,
     SECRET,
     Effect,
-    Place,
     Step,
     Way,
+    WriteTarget,
     a_group,
     an_object,
     an_open_object,
@@ -37,7 +37,7 @@ from tests.support.ways.way import (
 )
 
 Headers = dict[str, str]
-Write = Callable[[Place, str, bytes, Headers], Any]
+Write = Callable[[WriteTarget, str, bytes, Headers], Any]
 """Stores a body with these headers under a key, as the actor."""
 
 _LINK: Final = "x-amz-meta-anvil-link"
@@ -57,7 +57,7 @@ def _sends(method: str, query: str = "", body: bytes = b"", *, key: str | None =
     """Return the attempt that is one request. The query can name `{folder}` and the notes of the furnishing step."""
     lines = {name.replace("_", "-"): value for name, value in headers.items()} | (_digest(body) if body else {})
 
-    def attempt(place: Place) -> bytes:
+    def attempt(place: WriteTarget) -> bytes:
         filled = query.format(folder=place.folder, **place.notes)
         return shown(place.as_actor(method, filled, key=key, headers=lines, body=body))
 
@@ -67,36 +67,36 @@ def _sends(method: str, query: str = "", body: bytes = b"", *, key: str | None =
 # Ways to store an object. Each one is also tried as a way to store a link.
 
 
-def _put(place: Place, key: str, body: bytes, headers: Headers) -> None:
+def _put(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
     place.as_actor("PUT", key=key, headers=headers, body=body)
 
 
 def _put_with_id(header: str) -> Write:
-    def write(place: Place, key: str, body: bytes, headers: Headers) -> None:
+    def write(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
         _put(place, key, body, headers | {header: derived_id(datetime.now(UTC), key)})
 
     return write
 
 
-def _copy(place: Place, key: str, body: bytes, headers: Headers) -> None:
+def _copy(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
     source = f"{place.open_key}-{len(body)}"
     copying = {"x-amz-copy-source": f"{place.bucket}/{source}", "x-amz-metadata-directive": "REPLACE"}
     place.as_actor("PUT", key=key, headers=headers | copying)
 
 
-def _sources_of_copies(place: Place) -> None:
+def _sources_of_copies(place: WriteTarget) -> None:
     for body in (b"", b"new"):
         place.as_owner("PUT", key=f"{place.open_key}-{len(body)}", body=body)
 
 
-def _form(place: Place, key: str, body: bytes, headers: Headers) -> None:
+def _form(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
     fields = {"acl" if name == "x-amz-acl" else name: value for name, value in headers.items()}
     conditions = [{name: value} for name, value in fields.items()]
     signed = place.scene.actor.client().generate_presigned_post(place.bucket, key, fields, conditions)
     post(place.scene.actor.app, place.bucket, form_body(signed["fields"], body))
 
 
-def _archive(place: Place, key: str, body: bytes, headers: Headers) -> None:
+def _archive(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
     packed, entry = io.BytesIO(), tarfile.TarInfo(key)
     entry.size = len(body)
     entry.pax_headers = {f"minio.metadata.{name}": value for name, value in headers.items()}
@@ -106,7 +106,7 @@ def _archive(place: Place, key: str, body: bytes, headers: Headers) -> None:
     place.as_actor("PUT", key=f"{place.open_key}.tar", headers=extract, body=packed.getvalue())
 
 
-def _in_parts(place: Place, key: str, body: bytes, headers: Headers) -> None:
+def _in_parts(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
     upload = place.as_actor("POST", "uploads", key=key, headers=headers).xml.findtext("UploadId") or "none"
     etag = place.as_actor("PUT", f"partNumber=1&uploadId={upload}", key=key, body=body).headers.get("etag", "none")
     place.as_actor("POST", f"uploadId={upload}", key=key, body=_parts(etag))
@@ -117,7 +117,7 @@ def _parts(etag: str) -> bytes:
     return f"<CompleteMultipartUpload>{part}</CompleteMultipartUpload>".encode()
 
 
-def read_through_link(place: Place) -> bytes:
+def read_through_link(place: WriteTarget) -> bytes:
     """Return what a more privileged reader gets from the key that the actor wrote."""
     reply = place.as_owner("GET", key=place.open_key)
     if reply.status == 403 and place.scene.is_foreign:  # The object exists, but belongs to the actor's tenant.
@@ -126,7 +126,7 @@ def read_through_link(place: Place) -> bytes:
 
 
 def _storing(name: str, covers: tuple[str, ...], write: Write, furnish: Step = lambda _place: None) -> list[Way]:
-    def with_target(place: Place) -> None:
+    def with_target(place: WriteTarget) -> None:
         furnish(place)
         an_object(place)
 
@@ -152,7 +152,7 @@ def _storing(name: str, covers: tuple[str, ...], write: Write, furnish: Step = l
     ]
 
 
-def _presigned_put(place: Place) -> None:
+def _presigned_put(place: WriteTarget) -> None:
     url = urlsplit(
         place.scene.actor.client().generate_presigned_url("put_object", {"Bucket": place.bucket, "Key": place.key})
     )
@@ -161,67 +161,67 @@ def _presigned_put(place: Place) -> None:
         connection.getresponse().read()
 
 
-def _copy_part(place: Place) -> None:
+def _copy_part(place: WriteTarget) -> None:
     source = {"x-amz-copy-source": f"{place.bucket}/{place.open_key}"}
     place.as_actor("PUT", f"partNumber=2&uploadId={place.notes['upload']}", headers=source)
 
 
-def _upload_and_source(place: Place) -> None:
+def _upload_and_source(place: WriteTarget) -> None:
     an_upload(place)
     an_open_object(place)
 
 
-def _complete(place: Place) -> None:
+def _complete(place: WriteTarget) -> None:
     place.as_actor("POST", f"uploadId={place.notes['upload']}", body=_parts(place.notes["etag"]))
 
 
 # Ways to read
 
 
-def _copy_out(place: Place) -> bytes:
+def _copy_out(place: WriteTarget) -> bytes:
     app, path = place.scene.actor.app, f"/{place.scene.auxiliary_bucket()}/copy"
     app.raw("PUT", path, headers={"x-amz-copy-source": f"{place.bucket}/{place.key}"})
     return shown(place.scene.employer.app.raw("GET", path))
 
 
-def _copy_part_out(place: Place) -> bytes:
+def _copy_part_out(place: WriteTarget) -> bytes:
     app, path = place.scene.actor.app, f"/{place.scene.auxiliary_bucket()}/copy"
     upload = place.scene.employer.app.raw("POST", path, "uploads").xml.findtext("UploadId")
     source = {"x-amz-copy-source": f"{place.bucket}/{place.key}"}
     return shown(app.raw("PUT", path, f"partNumber=1&uploadId={upload}", headers=source))
 
 
-def _object_and_link(place: Place) -> None:
+def _object_and_link(place: WriteTarget) -> None:
     an_object(place)
     place.as_owner("PUT", key=place.open_key, headers={_LINK: place.key})
 
 
-def _rename_link(place: Place) -> None:
+def _rename_link(place: WriteTarget) -> None:
     _rename(place, f"{place.open_key}-old", place.open_key)
 
 
-def _object_and_old_link(place: Place) -> None:
+def _object_and_old_link(place: WriteTarget) -> None:
     an_object(place)
     place.as_owner("PUT", key=f"{place.open_key}-old", headers={_LINK: place.key})
 
 
-def _rename(place: Place, old: str, new: str) -> None:
+def _rename(place: WriteTarget, old: str, new: str) -> None:
     place.as_actor("PUT", "renameObject", key=new, headers={"x-amz-rename-source": old})
 
 
-def _indexed_object(place: Place) -> None:
+def _indexed_object(place: WriteTarget) -> None:
     an_object(place)
     make_index(place.scene.owner.app, place.bucket)
 
 
-def _search(place: Place) -> bytes:
+def _search(place: WriteTarget) -> bytes:
     query = json.dumps({"text": SECRET, "fresh": True}).encode()
     while (reply := place.as_actor("POST", f"search&prefix={place.folder}", key="", body=query)).status == 503:
         pass  # The search has waited for the index, which is still behind.
     return shown(reply)
 
 
-def _listen(place: Place) -> bytes:
+def _listen(place: WriteTarget) -> bytes:
     """Return the first events of a watch that begins with the existing objects."""
     app, path = place.scene.actor.app, f"/{place.bucket}"
     query = {"events": "s3:ObjectCreated:*", "initial": "true", "prefix": place.folder}
@@ -238,22 +238,22 @@ def _reading(name: str, attempt: Step, furnish: Step = an_object, shows: str = S
     return Way(name, Effect.READ, (name.partition(" ")[0],), attempt, furnish, shows=shows, **more)
 
 
-def _held(place: Place) -> None:
+def _held(place: WriteTarget) -> None:
     an_object(place, x_amz_object_lock_legal_hold="OFF")
 
 
-def _retained(place: Place) -> None:
+def _retained(place: WriteTarget) -> None:
     an_object(place)
     if not place.scene.is_emptied_later:
         _put_retention(place, place.as_owner)
 
 
-def _put_retention(place: Place, send: Callable[..., Any]) -> None:
+def _put_retention(place: WriteTarget, send: Callable[..., Any]) -> None:
     body = f"<Retention><Mode>COMPLIANCE</Mode><RetainUntilDate>{_UNTIL}</RetainUntilDate></Retention>".encode()
     send("PUT", "retention", headers=_digest(body), body=body)
 
 
-def _delete_several(place: Place) -> None:
+def _delete_several(place: WriteTarget) -> None:
     named = f"<Object><Key>{place.key}</Key><VersionId>{place.notes['version']}</VersionId></Object>"
     body = f"<Delete>{named}</Delete>".encode()
     place.as_actor("POST", "delete", key="", headers=_digest(body), body=body)
@@ -273,7 +273,7 @@ def _of_upload(name: str, effect: Effect, attempt: Step, furnish: Step = an_uplo
     return Way(name, effect, (name,), attempt, furnish, state=owner_sees("uploadId={upload}"))
 
 
-def _restore_state(place: Place) -> Any:
+def _restore_state(place: WriteTarget) -> Any:
     return place.as_owner("HEAD").headers.get("x-amz-restore")
 
 

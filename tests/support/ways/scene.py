@@ -49,10 +49,10 @@ class Administrator:
         self.node = node
         self._headers = {"Content-Type": "application/json"}
         user, password = node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"]
-        token = self.ask("POST", "token/", {"username": user, "password": password})["token"]
+        token = self.request("POST", "token/", {"username": user, "password": password})["token"]
         self._headers["Authorization"] = f"Token {token}"
 
-    def ask(self, method: str, path: str, body: Any = None) -> Any:
+    def request(self, method: str, path: str, body: Any = None) -> Any:
         url = f"http://127.0.0.1:{self.node.admin_port}/api/v1/{path}"
         data = None if body is None else json.dumps(body).encode()
         with urllib.request.urlopen(urllib.request.Request(url, data, self._headers, method=method)) as reply:
@@ -61,19 +61,19 @@ class Administrator:
     def new_tenant(self) -> Identity:
         """Return an app that has all rights in a new tenant."""
         tenant = f"t{uuid.uuid4().hex[:12]}"
-        self.ask("POST", "tenants/", {"name": tenant})
+        self.request("POST", "tenants/", {"name": tenant})
         owner = self.new_app(tenant, "owner")
         self.grant(owner, "*")
         return owner
 
     def new_app(self, tenant: str, name: str) -> Identity:
-        made = self.ask("POST", "apps/", {"tenant": tenant, "name": name})
+        made = self.request("POST", "apps/", {"tenant": tenant, "name": name})
         app = App(self.node.url, self.node.region, made["client_id"], made["client_secret"])
         return Identity(app, tenant, name, made["app_id"])
 
     def grant(self, identity: Identity, resource: str) -> int:
         wanted = {"app": f"{identity.tenant}/{identity.name}", "action": "*", "resource": resource}
-        return int(self.ask("POST", "grants/", wanted)["id"])
+        return int(self.request("POST", "grants/", wanted)["id"])
 
 
 def new_bucket(owner: Identity, name: str = "", *, versioned: bool = True) -> str:
@@ -145,7 +145,7 @@ class Scene:
         resources = [f"{bucket}/{folder}/*" for bucket in self.buckets for folder in folders]
         fresh = [self.administrator.grant(self.actor, resource) for resource in (*resources, "aux-*")]
         for grant in self.grants:
-            self.administrator.ask("DELETE", f"grants/{grant}/")
+            self.administrator.request("DELETE", f"grants/{grant}/")
         self.grants = fresh
         self.wait_until_refused()
 

@@ -37,7 +37,7 @@ class Effect(enum.Enum):
 
 
 @dataclass
-class Place:
+class WriteTarget:
     """Where one way acts in one scene."""
 
     scene: Scene
@@ -84,7 +84,7 @@ class Place:
         ]
 
 
-Step = Callable[[Place], Any]
+Step = Callable[[WriteTarget], Any]
 
 
 def shown(reply: Reply) -> bytes:
@@ -92,29 +92,29 @@ def shown(reply: Reply) -> bytes:
     return repr(reply.headers).encode() + reply.body if reply.status < 300 else b""
 
 
-def nothing(_place: Place) -> None:
+def nothing(_place: WriteTarget) -> None:
     return None
 
 
-def an_object(place: Place, key: str | None = None, **headers: str) -> None:
+def an_object(place: WriteTarget, key: str | None = None, **headers: str) -> None:
     described = {"content-type": "text/plain", "x-amz-meta-word": SECRET, "x-amz-tagging": f"word={SECRET}"}
     more = {name.replace("_", "-"): value for name, value in headers.items()}
     reply = place.as_owner("PUT", key=key, headers=described | more, body=SECRET.encode())
     place.notes["version"] = reply.headers.get("x-amz-version-id", "")
 
 
-def an_open_object(place: Place) -> None:
+def an_open_object(place: WriteTarget) -> None:
     place.as_owner("PUT", key=place.open_key, body=b"source")
 
 
-def an_upload(place: Place) -> None:
+def an_upload(place: WriteTarget) -> None:
     """Begin an upload with one part, as the owner."""
     upload = place.notes["upload"] = place.as_owner("POST", "uploads").xml.findtext("UploadId") or "none"
     part = place.as_owner("PUT", f"partNumber=1&uploadId={upload}", body=b"part")
     place.notes["etag"] = part.headers.get("etag", "none").strip('"')
 
 
-def a_group(place: Place) -> None:
+def a_group(place: WriteTarget) -> None:
     reply = place.as_owner("PUT", "personaldb", body=SCHEMA)
     place.notes["head"] = json.loads(reply.body)["hash"] if reply.status == 200 else "none"
 
@@ -122,7 +122,7 @@ def a_group(place: Place) -> None:
 def owner_sees(query: str) -> Step:
     """Return the step that reads a part of the object's state. `{upload}` stands for the id from `an_upload`."""
 
-    def look(place: Place) -> Any:
+    def look(place: WriteTarget) -> Any:
         reply = place.as_owner("GET", query.format(**place.notes))
         return reply.body if reply.status < 300 else reply.code
 
@@ -141,9 +141,9 @@ class Way:
     """The owner stores what the attempt needs."""
     order: Step = nothing
     """The actor sets up background work while everything is still allowed."""
-    settled: Callable[[Place], bool] = lambda _place: True
+    settled: Callable[[WriteTarget], bool] = lambda _place: True
     """Whether background work has done or refused what the attempt caused."""
-    state: Step = Place.versions
+    state: Step = WriteTarget.versions
     """The owner's view of what a writing way would change."""
     shows: str = SECRET
     """The text by which the result of a reading way is recognized."""

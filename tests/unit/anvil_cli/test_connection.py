@@ -74,7 +74,7 @@ def test_what_may_pass_is_asked_again_with_the_whole_body() -> None:
 
     with store(answer) as host:
         opened = connection(host)
-        assert opened.ask("PUT", "/b/k", body=lambda: iter((b"ab", b"c")), size=3).status == 200
+        assert opened.request("PUT", "/b/k", body=lambda: iter((b"ab", b"c")), size=3).status == 200
         opened.close()
     assert seen == [b"abc", b"abc"]
 
@@ -88,7 +88,7 @@ def test_a_key_that_is_refused_is_named_with_its_source() -> None:
         with pytest.raises(
             S3ResponseError, match=r"InvalidAccessKeyId: unknown \(asked \S+ with the key a of the alias 'work'\)"
         ):
-            asking.ask("GET", "/b")
+            asking.request("GET", "/b")
         asking.close()
 
 
@@ -101,7 +101,7 @@ def test_refusals(status: int, code: str, kind: type[Exception]) -> None:
     with store(lambda target, body: (status, text)) as host:
         opened = connection(host)
         with pytest.raises(kind, match=f"{code}: because"):
-            opened.ask("GET", "/b/k")
+            opened.request("GET", "/b/k")
         opened.close()
 
 
@@ -126,7 +126,7 @@ def test_a_proxy_is_used_except_for_hosts_without(monkeypatch: pytest.MonkeyPatc
         monkeypatch.delenv("no_proxy", raising=False)
         for asked in ("store.test:9000", host):
             opened = connection(asked)
-            opened.ask("GET", "/b/ü", {"list-type": "2"})
+            opened.request("GET", "/b/ü", {"list-type": "2"})
             opened.close()
             monkeypatch.setenv("no_proxy", "127.0.0.1")
     assert seen == ["http://store.test:9000/b/%C3%BC?list-type=2", "/b/%C3%BC?list-type=2"]
@@ -164,7 +164,7 @@ def test_one_connection_serves_many_requests_and_one_that_the_store_ends_is_repl
     asked = [("GET", "/keep-alive"), ("HEAD", "/keep-alive"), ("GET", "/close"), ("GET", "/keep-alive")]
     with serving(Handler) as host:
         opened = connection(host)
-        assert [opened.ask(*each).body for each in asked] == [b"body", b"", b"body", b"body"]
+        assert [opened.request(*each).body for each in asked] == [b"body", b"", b"body", b"body"]
         opened.close()
     assert ports[0] == ports[1] == ports[2] != ports[3]
 

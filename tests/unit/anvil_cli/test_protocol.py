@@ -63,6 +63,6 @@ def test_an_error_inside_a_200_response_is_recognized(prolog: bytes) -> None:
 def test_the_console_reports_a_copy_that_fails_late_but_reads_an_object_that_looks_like_an_error() -> None:
     access = StoreAccess("region", "", 0, lambda request: StoreResponse(200, body=ERROR))
     objects = BucketClient("bucket", SigningKey("key", "secret", "token", "region"), access)
-    assert objects.ask("GET", "key").body == ERROR
+    assert objects.request("GET", "key").body == ERROR
     with pytest.raises(GatewayError, match="Wait"):
-        objects.ask("PUT", "key", headers={"x-amz-copy-source": "/bucket/key"})
+        objects.request("PUT", "key", headers={"x-amz-copy-source": "/bucket/key"})

@@ -113,7 +113,7 @@ class HttpGroup(RemoteGroup):
 
     def _ask(self, method: str, path: str, query: Mapping[str, str] | None = None, **options: Any) -> BufferedResponse:
         try:
-            return self._connection.ask(method, path, query, **options)
+            return self._connection.request(method, path, query, **options)
         except FatalResponseError as error:
             raise AccessError(str(error)) from error
         except S3ResponseError as error:

@@ -3,8 +3,8 @@
 import { askAt, element, Interrupted, texts } from './console.js';
 import { selected } from './selection.js';
 
-const MOST_REFUSALS = 20;
-const MOST_FAILURES = 5;
+const MAX_REFUSALS = 20;
+const MAX_FAILURES = 5;
 
 const find = (id) => document.getElementById(id);
 const dialog = find('deletion');
@@ -36,7 +36,7 @@ async function run() {
       deleted += result.deleted;
       const refusals = find('deletion-refusals');
       for (const text of result.refused) {
-        if (refusals.childElementCount < MOST_REFUSALS) refusals.append(element('li', {}, text));
+        if (refusals.childElementCount < MAX_REFUSALS) refusals.append(element('li', {}, text));
       }
       if (result.next) step.after = result.next;
       else plan.shift();
@@ -44,7 +44,7 @@ async function run() {
     } catch (error) {
       failures += 1;
       find('deletion-note').textContent = error.message;
-      if (!(error instanceof Interrupted) || failures === MOST_FAILURES) break;
+      if (!(error instanceof Interrupted) || failures === MAX_FAILURES) break;
       await new Promise((resolve) => setTimeout(resolve, 1000 * failures));
     }
   }

@@ -6,7 +6,7 @@ import { listenForSelection } from './selection.js';
 import { Cancelled, Exists, Transfer } from './transfer.js';
 
 const PARALLEL_FILES = 2;
-const MOST_FILES = 10000;
+const MAX_FILES = 10000;
 
 const list = document.getElementById('uploads');
 const summary = document.getElementById('upload-summary');
@@ -134,8 +134,8 @@ async function drop(event) {
   for (const entry of entries) {
     for await (const [file, name] of filesOf(entry)) {
       count += 1;
-      if (count > MOST_FILES) {
-        summary.textContent = `Only the first ${MOST_FILES} files are uploaded at once.`;
+      if (count > MAX_FILES) {
+        summary.textContent = `Only the first ${MAX_FILES} files are uploaded at once.`;
         return;
       }
       add(file, name);

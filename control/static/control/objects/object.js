@@ -3,14 +3,14 @@
 import '../copying.js';
 import { checkReach, element, reasonOf } from './console.js';
 import { showParquet } from './parquet.js';
-import { MOST_COLUMNS, MOST_ROWS, tableOf } from './table.js';
+import { MAX_COLUMNS, MAX_ROWS, tableOf } from './table.js';
 
 /** RFC 4180: quoted fields may hold separators and line ends. */
 function rowsOf(text, separator) {
   const rows = [[]];
   let field = '';
   let quoted = false;
-  for (let at = 0; at < text.length && rows.length <= MOST_ROWS; at += 1) {
+  for (let at = 0; at < text.length && rows.length <= MAX_ROWS; at += 1) {
     const letter = text[at];
     if (quoted) {
       if (letter !== '"') field += letter;
@@ -26,13 +26,13 @@ function rowsOf(text, separator) {
     } else field += letter;
   }
   if (field || rows.at(-1).length) rows.at(-1).push(field);
-  return rows.filter((row) => row.length).slice(0, MOST_ROWS);
+  return rows.filter((row) => row.length).slice(0, MAX_ROWS);
 }
 
 function table(text, name) {
   const first = text.split('\n', 1)[0];
   const separator = ['\t', ';', ','].sort((a, b) => first.split(b).length - first.split(a).length)[0];
-  const [head = [], ...rows] = rowsOf(text, separator).map((row) => row.slice(0, MOST_COLUMNS));
+  const [head = [], ...rows] = rowsOf(text, separator).map((row) => row.slice(0, MAX_COLUMNS));
   return tableOf(head, rows, name);
 }
 

@@ -1,13 +1,13 @@
 /* The first rows of a Parquet file: the store itself reads them, by S3 Select. */
 
 import { element, reasonOf } from './console.js';
-import { MOST_ROWS, tableOf } from './table.js';
+import { MAX_ROWS, tableOf } from './table.js';
 
-const MOST_BYTES = 16 * 1024 * 1024;
-const MOST_LETTERS = 1000;
+const MAX_BYTES = 16 * 1024 * 1024;
+const MAX_LETTERS = 1000;
 const SECONDS = 60;
 const QUESTION = `<SelectObjectContentRequest xmlns="http://s3.amazonaws.com/doc/2006-03-01/">
-  <Expression>SELECT * FROM S3Object LIMIT ${MOST_ROWS}</Expression><ExpressionType>SQL</ExpressionType>
+  <Expression>SELECT * FROM S3Object LIMIT ${MAX_ROWS}</Expression><ExpressionType>SQL</ExpressionType>
   <InputSerialization><Parquet/></InputSerialization><OutputSerialization><JSON/></OutputSerialization>
 </SelectObjectContentRequest>`;
 const decoder = new TextDecoder();
@@ -40,7 +40,7 @@ async function beginningOf(reply) {
   for (let piece = await reader.read(); !piece.done; piece = await reader.read()) {
     pieces.push(piece.value);
     length += piece.value.length;
-    if (length > MOST_BYTES) {
+    if (length > MAX_BYTES) {
       await reader.cancel();
       break;
     }
@@ -51,7 +51,7 @@ async function beginningOf(reply) {
 function textOf(value) {
   if (value === null || value === undefined) return null;
   const text = typeof value === 'string' ? value : JSON.stringify(value);
-  return text.length > MOST_LETTERS ? `${text.slice(0, MOST_LETTERS)}…` : text;
+  return text.length > MAX_LETTERS ? `${text.slice(0, MAX_LETTERS)}…` : text;
 }
 
 /** Numbers that JavaScript would round stay as they are written. */
@@ -78,7 +78,7 @@ export async function showParquet(box) {
     const rows = rowsOf(await beginningOf(reply));
     const names = [...new Set(rows.flatMap(Object.keys))];
     box.append(tableOf(names, rows.map((row) => names.map((each) => textOf(row[each]))), name));
-    const shown = rows.length === MOST_ROWS ? `The first ${MOST_ROWS} rows are shown.` : `${rows.length} rows are shown.`;
+    const shown = rows.length === MAX_ROWS ? `The first ${MAX_ROWS} rows are shown.` : `${rows.length} rows are shown.`;
     box.after(element('p', { class: 'anvil-subtle' }, shown));
   } catch (error) {
     box.append(error.name === 'TimeoutError' ? `The preview was stopped after ${SECONDS} seconds.` : error.message);

@@ -2,8 +2,8 @@
 
 import { element } from './elements.js';
 
-export const MOST_ROWS = 500;
-export const MOST_COLUMNS = 100;
+export const MAX_ROWS = 500;
+export const MAX_COLUMNS = 100;
 
 /** `rows`: of texts; null is shown as such. */
 export function tableOf(names, rows, label) {

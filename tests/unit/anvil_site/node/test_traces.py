@@ -57,14 +57,14 @@ async def traced(
         return spans(receiver)
 
 
-class Talk:
+class FakeExchange:
     """One message and its answer."""
 
     def __init__(self, asked: PeerMessage) -> None:
         self._asked = asked
         self.answered = asked
 
-    async def hear(self) -> PeerMessage:
+    async def receive_message(self) -> PeerMessage:
         return self._asked
 
     async def hold(self, count: int) -> None: ...
@@ -91,8 +91,8 @@ class Link:
 
     def tell(self, store: int, worked: bool) -> None: ...
 
-    async def ask(self, path: str, description: Mapping[str, Any], payload: Sequence[Any] = ()) -> PeerMessage:
-        talk = Talk(said(description, payload))
+    async def request(self, path: str, description: Mapping[str, Any], payload: Sequence[Any] = ()) -> PeerMessage:
+        talk = FakeExchange(said(description, payload))
         await self._server.serve(path, talk)
         return talk.answered
 
