@@ -111,6 +111,11 @@ nav:
           - decisions/row-identity.md
           - decisions/schema-changes.md
           - decisions/text-passages.md
+          - decisions/http-server.md
+          - decisions/direct-statements.md
+          - decisions/native-modules.md
+          - decisions/cli-transport.md
+          - decisions/launcher.md
   - Reference:
       - reference/options.md
       - reference/commands.md
