@@ -321,6 +321,8 @@ class ChangeFeed(Generic[E]):
 
     def _dispatch(self, events: Sequence[E]) -> None:
         for event in events:
+            if event.bucket_id not in self._by_bucket:  # Its last watch ended while the events were read.
+                continue
             for watch in self._by_bucket[event.bucket_id].of(event.key):
                 if watch.behind:
                     continue
