@@ -88,6 +88,8 @@ class WriteGuards(WriteConditions):
     """The required version ID, in its stored form."""
     user_metadata: Mapping[str, str] = field(default_factory=dict)
     """The metadata entries that the object must have. It may have others."""
+    last_in_prefix: str | None = None
+    """A key prefix under which no object may sort after the one that is written."""
     token: PutToken | None = None
     fence: Fence | None = None
     replica_of: str | None = None
@@ -97,7 +99,7 @@ class WriteGuards(WriteConditions):
     imported: ImportedVersion | None = None
 
     def __bool__(self) -> bool:
-        extra = self.token or self.fence or self.replica_of or self.imported
+        extra = self.last_in_prefix or self.token or self.fence or self.replica_of or self.imported
         return self.needs_object or extra is not None or WriteConditions.__bool__(self)
 
     @property

@@ -301,7 +301,7 @@ async def complete_upload(
     cursor = await connection.execute(MISSING_PART, kept, binary=True)
     if (missing := await cursor.fetchone()) is not None:
         raise InvalidPart(missing[0], "it was never uploaded, or has been replaced since; list the parts and try again")
-    await require_guards(connection, locked.bucket_id, locked.current, conditions)
+    await require_guards(connection, locked, locked.current, conditions)
     require_preconditions(locked, conditions)
     await require_unreferenced(connection, locked, new)
     # A lease fence alone sets no condition on the object that is replaced.

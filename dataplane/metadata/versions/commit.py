@@ -229,7 +229,7 @@ async def commit_version(
 ) -> CommitResult:
     """Check the conditions of an unbatched put and write its version. Must be called inside a transaction."""
     locked = await lock_key(connection, bucket, new.key, original_version_id(conditions) or NULL_VERSION)
-    await require_guards(connection, locked.bucket_id, locked.current, conditions)
+    await require_guards(connection, locked, locked.current, conditions)
     require_preconditions(locked, conditions)
     await require_unreferenced(connection, locked, new)
     new = with_default_retention(new, locked.default_retention, locked.now, conditions)

@@ -11,11 +11,21 @@ from dataplane.contracts.objects import CommitResult, NewVersion, WriteCondition
 from dataplane.errors import PreconditionFailed, TokenReused
 from dataplane.metadata.database.pool import Connection, MetadataPool, WriteRaceError
 from dataplane.metadata.database.tables import OBJECT_VERSION, PUT_TOKEN, statement
+from dataplane.metadata.listings.keyspace import prefix_end
 from dataplane.metadata.tasks.user_lease_rows import require_fence
 from dataplane.metadata.versions.client_tokens import TOKEN_PRUNE_LIMIT, TOKEN_SECONDS, prune_statement
-from dataplane.metadata.versions.key_lock import LockedRow
+from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
 
 USER_METADATA = statement(f"SELECT user_metadata FROM {OBJECT_VERSION} WHERE id = %(row_id)s::bigint")
+
+LATER_KEY = statement(
+    f"""
+    SELECT key FROM {OBJECT_VERSION}
+    WHERE bucket_id = %(bucket_id)s::bigint AND is_current AND NOT delete_marker
+        AND key > %(key)s::text AND key < %(end)s::text
+    ORDER BY key LIMIT 1
+    """
+)
 
 PUT_OF_TOKEN = statement(
     f"""
@@ -43,7 +53,7 @@ async def previous_put(pool: MetadataPool, bucket: BucketRecord, token: PutToken
 
 
 async def require_guards(
-    connection: Connection, bucket_id: int, row: LockedRow | None, conditions: WriteConditions
+    connection: Connection, locked: LockedKey, row: LockedRow | None, conditions: WriteConditions
 ) -> None:
     """Check the native API's conditions against `row`, the version that is being overwritten or deleted.
 
@@ -52,12 +62,16 @@ async def require_guards(
     if not isinstance(conditions, WriteGuards):
         return
     if conditions.token is not None:
-        parameters = {"bucket_id": bucket_id, "token": conditions.token.token}
+        parameters = {"bucket_id": locked.bucket_id, "token": conditions.token.token}
         found = await (await connection.execute(PUT_OF_TOKEN, parameters, binary=True)).fetchone()
         if found is not None:
             raise PutBefore(_read_previous_put(conditions.token, found))
     if conditions.fence is not None:
-        await require_fence(connection, bucket_id, conditions.fence)
+        await require_fence(connection, locked.bucket_id, conditions.fence)
+    if conditions.last_in_prefix is not None:
+        bounds = {"bucket_id": locked.bucket_id, "key": locked.key, "end": prefix_end(conditions.last_in_prefix)}
+        if await (await connection.execute(LATER_KEY, bounds, binary=True)).fetchone() is not None:
+            raise PreconditionFailed("no later key has the prefix")
     if not conditions.needs_object:
         return
     if row is None or row.delete_marker:

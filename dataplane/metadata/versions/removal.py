@@ -158,7 +158,7 @@ async def delete_locked(
         )
     version_id = NULL_VERSION if item.version_id is None else item.version_id
     row = held.version(version_id)
-    await require_guards(connection, held.bucket_id, row, item.conditions)
+    await require_guards(connection, held, row, item.conditions)
     if row is None:
         if version_id != NULL_VERSION and (unversioned or not is_well_formed(version_id)):
             raise NoSuchVersion(item.key, version_id)
@@ -177,7 +177,7 @@ async def _add_delete_marker(
     """Create a delete marker. If versioning is suspended, it replaces the null version."""
     current = locked.current
     existed = current is not None and not current.delete_marker
-    await require_guards(connection, locked.bucket_id, current, item.conditions)
+    await require_guards(connection, locked, current, item.conditions)
     if item.conditions and original_version_id(item.conditions) is None:
         if current is None or not existed:
             return _nothing_to_delete(item)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
+from dataclasses import replace
 from typing import Any, Final
 
 from dataplane.contracts.buckets import BucketRecord
@@ -17,6 +18,7 @@ from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorize
 from dataplane.native.changes import change_number
 from dataplane.native.message_body import MessageBody
 from dataplane.native.stream_records import (
+    FOLDER,
     START,
     RecordLister,
     RecordPosition,
@@ -126,6 +128,8 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
 
         Empty `data` writes the end marker. Raises `StreamSealed` if the stream already has one.
         """
+        # If-None-Match is not enough: a seal deletes the records, which frees a position that another writer took.
+        guards = replace(guards, last_in_prefix=stream + FOLDER)
         for _ in range(MAX_ATTEMPTS):
             last = await self._records.last(bucket, stream)
             if last is not None and not last.size:

@@ -80,3 +80,17 @@ async def test_old_tokens_go_with_later_puts(
         await store.put(bucket, make_inline(bucket, "a"), WriteGuards(token=PutToken(str(number), b"")))
     [(kept,)] = rows(regional_url, "SELECT count(*) FROM put_token WHERE bucket_id = %s", [bucket.id])
     assert kept <= 2
+
+
+async def test_a_write_can_require_that_no_later_key_has_its_prefix(store: MetadataStore, regional_url: str) -> None:
+    bucket = make_bucket(regional_url)
+    await store.set_versioning(bucket.id, Versioning.ENABLED)
+    guard = WriteGuards(last_in_prefix="log/")
+    await store.put(bucket, make_inline(bucket, "log0"))
+    for key in ("log/1", "log/3"):
+        await store.put(bucket, make_inline(bucket, key), guard)
+    with pytest.raises(PreconditionFailed):
+        await store.put(bucket, make_inline(bucket, "log/2"), guard)
+    await store.delete(bucket, [DeleteItem("log/3")])
+    await store.put(bucket, make_inline(bucket, "log/2"), guard)
+    assert [each.key for each in (await store.list_objects(bucket)).objects] == ["log/1", "log/2", "log0"]

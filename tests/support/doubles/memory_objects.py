@@ -146,6 +146,10 @@ class MemoryObjects:
         if current is not None and current.delete_marker:
             current = None
         _require_guards(current, conditions)
+        if isinstance(conditions, WriteGuards) and (prefix := conditions.last_in_prefix):
+            for other, versions in self._bucket(bucket).versions.items():
+                if other > key and other.startswith(prefix) and versions and not versions[0].delete_marker:
+                    raise PreconditionFailed("no later key has the prefix")
         if conditions.if_none_match and current is not None:
             raise PreconditionFailed("If-None-Match")
         if current is not None and current.etag == conditions.if_none_match_etag:

@@ -187,3 +187,20 @@ async def test_a_seal_keeps_the_records_of_a_stream_that_lost_its_first_one(
     sealing = client.SealStream(messages.SealStreamRequest(bucket="photos", stream="log"))
     assert await refused(sealing) == (Code.INVALID_ARGUMENT, "InvalidArgument")
     assert (3, b"two") in await read(client)
+
+
+async def test_an_append_that_a_seal_overtakes_is_refused(api: NativeApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The seal deletes the other writer's record, so the position that the stalled append chose is free again."""
+    client = api.client()
+    await client.AppendRecord(record(b"one"))
+    real_put = api.objects.put
+
+    async def stalled_put(*arguments: Any) -> Any:
+        monkeypatch.setattr(api.objects, "put", real_put)
+        await client.AppendRecord(record(b"two"))
+        await client.SealStream(messages.SealStreamRequest(bucket="photos", stream="log"))
+        return await real_put(*arguments)
+
+    monkeypatch.setattr(api.objects, "put", stalled_put)
+    assert await refused(client.AppendRecord(record(b"late"))) == SEALED
+    assert await keys(client) == ["log", "log.records/0000000006-000002"]
