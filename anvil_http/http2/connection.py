@@ -432,7 +432,7 @@ class ServerConnection:
     def send_block(self, stream_id: int, headers: Sequence[tuple[bytes, bytes]] | bytes, *, end: bool) -> None:
         """Send headers or trailers, using CONTINUATION frames if they exceed the peer's frame size.
 
-        `headers` may be pre-encoded with `literals`.
+        `headers` may be pre-encoded with `encode_literals`.
         """
         stream = self._sendable(stream_id)
         block = self._encoder.encode(headers)
@@ -476,7 +476,7 @@ class ServerConnection:
     def write_reply(self, stream_id: int, headers: bytes, data: bytes, trailers: bytes) -> bool:
         """Append a complete short response to the output buffer, or return False if it does not fit.
 
-        `headers` and `trailers` must be encoded with `literals`.
+        `headers` and `trailers` must be encoded with `encode_literals`.
         """
         stream = self._sendable(stream_id)
         size = len(data)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from anvil_http.http2.protocol import Http2Protocol
 
 Headers = Sequence[tuple[bytes, bytes]] | bytes
-"""A header list, or a block already encoded with `literals`."""
+"""A header list, or a block already encoded with `encode_literals`."""
 _EMPTY = memoryview(b"")
 COPY_THRESHOLD_BYTES = 16 * 1024
 """The size below which copying a payload is cheaper than sending its prefix in a separate frame."""
@@ -261,8 +261,8 @@ class Http2Stream:
     def answer(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
         """Complete the response in one write: `headers` unless already sent, then `head`, `data` and `trailers`.
 
-        `data` is not copied, and the header blocks must be encoded with `literals`. Return False if other streams are
-        waiting or the peer cannot accept the data now.
+        `data` is not copied, and the header blocks must be encoded with `encode_literals`. Return False if other
+        streams are waiting or the peer cannot accept the data now.
         """
         if self.response_ended:
             return False

@@ -61,7 +61,7 @@ class RelationChange:
 
     @property
     def bucket_id(self) -> int:
-        """The tenant ID, under the name that `Feed` uses to route changes to watches."""
+        """The tenant ID, under the name that `ChangeFeed` uses to route changes to watches."""
         return self.tenant_id
 
     @property

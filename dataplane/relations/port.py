@@ -90,7 +90,7 @@ class RelationshipStore(Protocol):
         """Return the current change log position. Subsequent reads include at least all changes up to it."""
         ...
 
-    # These methods expose the changes of all tenants to a `Feed`.
+    # These methods expose the changes of all tenants to a `ChangeFeed`.
 
     async def look(self) -> tuple[TransactionSample, str]: ...
 

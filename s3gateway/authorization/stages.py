@@ -1,6 +1,6 @@
 """Authorizes a request in stages, as more information about it becomes available.
 
-    before_look_up   checks the URL against the caller's grants, the policies and the bucket's ACL
+    before_lookup   checks the URL against the caller's grants, the policies and the bucket's ACL
     with_object      also checks the owner, ACL and tags of the object that was found
     with_tags        also checks the tags in the request body
 

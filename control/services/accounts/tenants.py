@@ -83,12 +83,12 @@ def update(
 
 
 def set_quota(tenant: Tenant, changes: LimitChanges, *, origin: AuditOrigin) -> Tenant:
-    """Update the tenant's quota (`allowances.QUOTA_FIELDS`). The change takes effect within a second."""
+    """Update the tenant's quota (`limits.QUOTA_FIELDS`). The change takes effect within a second."""
     return _set_limits(tenant, changes, action="tenant.set_quota", origin=origin)
 
 
 def set_rates(tenant: Tenant, changes: LimitChanges, *, origin: AuditOrigin) -> Tenant:
-    """Update the tenant's rate limits (`allowances.RATE_FIELDS`). The change takes effect within a second."""
+    """Update the tenant's rate limits (`limits.RATE_FIELDS`). The change takes effect within a second."""
     return _set_limits(tenant, changes, action="tenant.set_rates", origin=origin)
 
 

@@ -107,7 +107,7 @@ def enable_object_lock(bucket: Bucket, *, origin: AuditOrigin) -> Bucket:
 
 
 def set_quota(bucket: Bucket, changes: LimitChanges, *, origin: AuditOrigin) -> Bucket:
-    """Update the bucket's quota (`allowances.QUOTA_FIELDS`). The change takes effect within a second."""
+    """Update the bucket's quota (`limits.QUOTA_FIELDS`). The change takes effect within a second."""
     limits.check(changes)
     return _set(bucket, changes, action="bucket.set_quota", origin=origin)
 

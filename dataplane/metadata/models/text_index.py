@@ -66,7 +66,7 @@ class IndexDocumentRow(models.Model):
     """Why a search may miss it: its `detail` unless the reason is an expected one, or why it has no embedding."""
     reason = models.TextField(null=True)
     detail = models.TextField(null=True)
-    """Why some or all of its text is missing, as a `Reason` and as a sentence."""
+    """Why some or all of its text is missing, as a `MissingTextReason` and as a sentence."""
     passages = models.IntegerField(db_default=0)
     has_overflow = models.BooleanField(db_default=False)
     """Whether its passages have words that did not fit into `words`."""

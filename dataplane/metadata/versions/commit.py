@@ -184,7 +184,7 @@ def plan_version(
 
 
 async def write_version(connection: Connection, held: LockedKey, plan: VersionPlan) -> int:
-    """Insert the new row, release what it replaces and return its id. Raises RacedError if a concurrent put won."""
+    """Insert the new row, release what it replaces and return its id. Raises WriteRaceError if a concurrent put won."""
     parameters = {
         **_NO_CONTENT,
         **plan.columns,

@@ -20,7 +20,7 @@ _ROOT: Final = Path(__file__).parents[3]
 
 
 class ForkServer:
-    """A handle on a fork server, which is started for the first task. `module` must run `forking.run_fork_server`."""
+    """A handle on a fork server, which is started for the first task. `module` must run `fork_loop.run_fork_server`."""
 
     def __init__(self, module: str) -> None:
         self._module = module

@@ -75,7 +75,7 @@ TENANTS = statement(
 DELETE_OF_TENANT = statement(
     f"""
     WITH bucket AS MATERIALIZED (SELECT id FROM {VECTOR_BUCKET} WHERE tenant_id = %(tenant_id)s::bigint FOR UPDATE)
-    , let_go AS (UPDATE {VECTOR_INDEX} SET bucket_id = NULL WHERE bucket_id IN (SELECT id FROM bucket))
+    , release AS (UPDATE {VECTOR_INDEX} SET bucket_id = NULL WHERE bucket_id IN (SELECT id FROM bucket))
     DELETE FROM {VECTOR_BUCKET} WHERE id IN (SELECT id FROM bucket)
     """
 )

@@ -1,7 +1,7 @@
 """Authenticates requests between the nodes of a cluster with their shared secret.
 
 A request names its sender, its target node, the time and a nonce, and carries an HMAC-SHA256 over these, the method and
-the path. The messages in both directions are then authenticated with a per-request key (`peer_messages`), so an
+the path. The messages in both directions are then authenticated with a per-request key (`messages`), so an
 attacker who controls the network can neither forge nor alter a request. The keys are derived from the secret with HKDF
 (RFC 5869) and a dedicated label.
 """

@@ -1,7 +1,7 @@
 """Reads and writes shards on other nodes, grouped by blob and peer.
 
 A small object takes one request and one response per peer. A larger one is written in steps, each of which is
-acknowledged before the next. `peer_server` implements the other side. Every transport error is reported as a store
+acknowledged before the next. `server` implements the other side. Every transport error is reported as a store
 failure.
 """
 

@@ -1,6 +1,6 @@
 """Manages the connections, authentication, timeouts and retries of requests to one peer.
 
-A connection starts with a no-op HTTP request that offers an upgrade to the message protocol (`message_wire`). A peer of
+A connection starts with a no-op HTTP request that offers an upgrade to the message protocol (`wire`). A peer of
 an older release responds without upgrading. All requests to it then use HTTP, and the offer is repeated later.
 """
 

@@ -31,7 +31,7 @@ from dataplane.transport.base import (
 )
 
 WRITE, READ, LENGTHS, DELETE = "/shards/write", "/shards/read", "/shards/lengths", "/shards/delete"
-"""The paths of the peer operations, which `peer_server` describes."""
+"""The paths of the peer operations, which `server` describes."""
 
 HEAD = struct.Struct(">16sII")
 MAX_DESCRIPTION_BYTES = 1 << 20

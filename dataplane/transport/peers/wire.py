@@ -1,6 +1,6 @@
 """The base class for both ends of a peer connection that was upgraded from HTTP to authenticated messages.
 
-`peer_messages` defines the message format.
+`messages` defines the message format.
 """
 
 from __future__ import annotations

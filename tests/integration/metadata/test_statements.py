@@ -12,15 +12,20 @@ import psycopg._queries
 import pytest
 from psycopg.adapt import Transformer
 
-import dataplane.metadata
 from dataplane.metadata.database.tables import Statement
 from tests.support.postgres import Databases
 
 PLACEHOLDER = re.compile(r"%\((\w+)\)s")
 
 
+PACKAGES_WITH_SQL = ("metadata", "notifications", "personaldb", "replication", "search.postgres", "search.vectors")
+
+
 def all_statements() -> Iterator[tuple[str, Statement]]:
-    for module_info in pkgutil.walk_packages(dataplane.metadata.__path__, "dataplane.metadata."):
+    packages = [importlib.import_module(f"dataplane.{name}") for name in PACKAGES_WITH_SQL]
+    for module_info in (
+        info for each in packages for info in pkgutil.walk_packages(each.__path__, f"{each.__name__}.")
+    ):
         module = importlib.import_module(module_info.name)
         for name, value in vars(module).items():
             if isinstance(value, Statement):
@@ -31,10 +36,10 @@ STATEMENTS = dict(all_statements())
 
 READS_A_WHOLE_TABLE = {
     "format_fence.REBUILD_ALL",  # all indexes by nature, once after an upgrade
-    "held_shards.HELD",  # adds up all shards by nature; when somebody looks at the cluster
+    "shard_counts.COUNT_SHARDS",  # adds up all shards by nature; when somebody looks at the cluster
     "index_rows.BUILD_AGAIN",  # all indexes by nature; a row for each bucket that has one
     "index_rows.UNFINISHED",  # likewise
-    "journal.DROP_OLD_REST",  # the partition of last resort, empty as a rule; in pieces, every hour
+    "journal.TRIM_DEFAULT_PARTITION",  # the partition of last resort, empty as a rule; in pieces, every hour
     "restored_journal.POSITION_IS_AHEAD",  # a handful of rows
     "task_rows.COUNTS",  # counts everything by nature; a few times a minute
 }
@@ -60,6 +65,8 @@ def connection(module_databases: Databases) -> Iterator[psycopg.Connection]:
 
 def test_there_are_statements() -> None:
     assert len(STATEMENTS) > 30
+    assert set(STATEMENTS.items()) == set(all_statements()), "two statements have the same name"
+    assert STATEMENTS.keys() >= READS_A_WHOLE_TABLE
 
 
 @pytest.mark.parametrize("name", sorted(STATEMENTS))
@@ -90,14 +97,14 @@ def test_statement_fits_the_schema(name: str, connection: psycopg.Connection) ->
     assert ("Seq Scan" in plan) == (name in READS_A_WHOLE_TABLE), plan
 
 
-@pytest.mark.parametrize("name", ["multipart.FORGET_FINISHED", "upload_upkeep.OLD_UPLOADS"])
+@pytest.mark.parametrize("name", ["multipart.PRUNE_COMPLETED", "upload_cleanup.OLD_UPLOADS"])
 def test_what_is_old_is_found_without_reading_what_is_young(name: str, connection: psycopg.Connection) -> None:
     aged = [line for line in plan_of(name, connection).splitlines() if "make_interval" in line]
     assert aged
     assert all("Index Cond" in line for line in aged), aged
 
 
-@pytest.mark.parametrize("name", ["key_lock.HOLD_ROWS", "lookup.NULL_VERSION_OF_KEY", "lookup.VERSION_BY_ID"])
+@pytest.mark.parametrize("name", ["key_lock.LOCK_ROWS", "lookup.NULL_VERSION_OF_KEY", "lookup.VERSION_BY_ID"])
 def test_one_version_is_found_without_reading_the_others(name: str, connection: psycopg.Connection) -> None:
     plan = plan_of(name, connection)
     assert "object_version_by_id" in plan
