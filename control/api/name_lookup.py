@@ -20,7 +20,7 @@ else:
 class NameLookupMixin(Base):
     """A view set mixin that finds a tenant's resource by ID or by `TENANT/NAME`.
 
-    Set `lookup_value_regex` to `number_or_name(...)`.
+    Set `lookup_value_regex` to `id_or_name_regex(...)`.
     """
 
     def get_object(self) -> Any:

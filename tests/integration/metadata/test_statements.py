@@ -37,7 +37,7 @@ STATEMENTS = dict(all_statements())
 READS_A_WHOLE_TABLE = {
     "format_fence.REBUILD_ALL",  # all indexes by nature, once after an upgrade
     "shard_counts.COUNT_SHARDS",  # adds up all shards by nature; when somebody looks at the cluster
-    "index_rows.BUILD_AGAIN",  # all indexes by nature; a row for each bucket that has one
+    "index_rows.START_REBUILD",  # all indexes by nature; a row for each bucket that has one
     "index_rows.UNFINISHED",  # likewise
     "journal.TRIM_DEFAULT_PARTITION",  # the partition of last resort, empty as a rule; in pieces, every hour
     "restored_journal.POSITION_IS_AHEAD",  # a handful of rows
