@@ -67,17 +67,19 @@ def commands_page() -> str:
         blocks.append(f"## {name}")
         blocks.append(f"`manage.py {name}` = `{cli_name(name)}`\n\n{command.help}")
         if name == "anvil_serve":
-            blocks.append("Takes every [option of the node](options.md) as a flag.")
+            blocks.append("This command accepts every [node option](options.md) as a flag.")
         rows = list(_arguments(command, name))
         if rows:
             blocks.append(table(("argument", "meaning"), rows))
     return page(
         "Commands",
-        "[Commands for users](../use/anvil-command.md) come first; the others exist in both spellings. Data "
-        "goes to standard output, errors to standard error. Exit code 0: done; 1: refused or failed; 2: the command "
-        "line is wrong. The others find the database through `STORAGE_PATH` (a running node's, else they start the "
-        "embedded one for as long as they run) or the database URLs; only "
-        "`anvil serve` and `anvil migrate` make a new one. What a command is about can stand first, without its "
-        "option: `anvil admin buckets show photos`.",
+        "This page lists every command and its arguments. The [client commands](../use/anvil-command.md) come first. "
+        "They are followed by the administration commands, which you can run through either `anvil` or "
+        "`manage.py`.\n\nCommands write data to standard output and errors to standard error. The exit status is 0 "
+        "on success, 1 if the operation was refused or failed, and 2 for a usage error.\n\nAdministration commands "
+        "find the database through the database URLs or `STORAGE_PATH`. If no node is running the embedded database, "
+        "the command starts it temporarily. Only `anvil serve` and `anvil migrate` create a new database. You can "
+        "give the name of the resource as the first argument instead of as an option, as in `anvil admin buckets "
+        "show photos`.",
         *blocks,
     )

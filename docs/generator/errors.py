@@ -101,17 +101,20 @@ def errors_page() -> str:
     return page(
         "Errors",
         "## What to look at",
-        "The reply's `x-amz-request-id` finds the request in the node's log.",
+        "This table suggests what to check for common errors. To find a request in the node's log, search for the "
+        "value of the response's `x-amz-request-id` header.",
         table(("S3 code", "status", "look at"), common),
         "## S3",
-        "Codes, statuses and messages are those of AWS, except where AWS has no such situation. A reply may carry a "
-        "more precise message, and always a request id.",
+        "Error codes, HTTP statuses and messages match those of AWS wherever AWS has an equivalent error. A response "
+        "always includes a request id, and its message may be more specific than the one listed here.",
         table(("code", "status", "usual message"), s3_rows),
         "## Malformed requests",
-        "They are refused and change nothing. [What else protects a node](../security/hostile-input.md).",
+        "Anvil rejects the following requests without changing any data. See also the other [protections against "
+        "hostile input](../security/hostile-input.md).",
         table(("request", "answer"), MALFORMED),
         "## Native API and REST",
-        "The same situation as a gRPC status and as the status of an `application/problem+json` document, whose "
-        "`detail` is a sentence that says what was wrong, with which value, and what to do.",
+        "This table maps each error to its gRPC status in the native API, its HTTP status in the REST API, and the "
+        "exception that the Python client raises. REST errors are `application/problem+json` documents whose "
+        "`detail` field explains the problem and how to correct it.",
         table(("error", "gRPC", "REST", "[Python client](../use/python-client.md)"), domain_rows),
     )

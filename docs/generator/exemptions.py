@@ -9,8 +9,8 @@ from docs.generator.markdown import page, table
 def exemptions_page() -> str:
     return page(
         "Exemptions from the rules of access",
-        "Every way to an object obeys the same rules, whether it is an S3 request, a native call or "
-        "[background work](../design/background-work.md#work-on-somebodys-behalf). This table lists all exceptions.",
+        "The same access rules apply to S3 requests, native API calls and [background "
+        "work](../design/background-work.md#work-on-somebodys-behalf). This table lists all exceptions.",
         table(
             ("work", "is exempt from", "reason"),
             [(row.work, ", ".join(row.rules), row.reason) for row in EXEMPTIONS],

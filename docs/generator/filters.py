@@ -10,38 +10,39 @@ from docs.generator.markdown import code, page, table
 
 MEANINGS: Final[Mapping[FilterOperator, str]] = {
     FilterOperator.EQ: 'is equal; `{"team": "blue"}` is the short form',
-    FilterOperator.NE: "is another, or there is none",
-    FilterOperator.GT: "is greater: as a number than a number, as text than a text",
+    FilterOperator.NE: "is different or missing",
+    FilterOperator.GT: "is greater; the comparison is numeric for a number and textual for a string",
     FilterOperator.GTE: "is greater or equal",
     FilterOperator.LT: "is less",
     FilterOperator.LTE: "is less or equal",
-    FilterOperator.IN: f"is in a list of up to {MAX_VALUES}",
-    FilterOperator.NIN: "is in none of a list",
-    FilterOperator.EXISTS: "is there (`true`) or not (`false`)",
-    FilterOperator.STARTS_WITH: "begins with a text",
+    FilterOperator.IN: f"is in a list of up to {MAX_VALUES} values",
+    FilterOperator.NIN: "is not in a list",
+    FilterOperator.EXISTS: "is present (`true`) or missing (`false`)",
+    FilterOperator.STARTS_WITH: "starts with a string",
 }
 FIELDS: Final = (
     (
         "`key`, `size`, `modified`, `etag`, `content_type`, `storage_class`",
-        "of the object. Dates are `2026-01-31` or `2026-01-31T12:00:00Z`",
+        "the object's attributes. Write dates as `2026-01-31` or `2026-01-31T12:00:00Z`",
     ),
     ("`tag:NAME`", "a tag"),
     ("`x-amz-meta-NAME`", "user metadata"),
-    ("any other name", "the tag of this name, or else the metadata"),
+    ("any other name", "the tag with this name or, if there is none, the user metadata"),
 )
 
 
 def filters_page() -> str:
     return page(
         "Search filters",
-        "For [searches of objects](../extensions/search.md) and [of vectors](../extensions/vectors.md): "
+        "A filter is a JSON object that restricts an [object search](../extensions/search.md) or a "
+        "[vector search](../extensions/vectors.md). For example: "
         '`{"team": "blue", "size": {"$gt": 1024}}`',
         table(
-            ("operator", "holds where the value"), [(code(operator), MEANINGS[operator]) for operator in FilterOperator]
+            ("operator", "matches if the value"), [(code(operator), MEANINGS[operator]) for operator in FilterOperator]
         ),
-        f"All members of an object must hold; `$and` and `$or` take lists of filters, {MAX_DEPTH} levels deep. Up to "
-        f"{MAX_CONDITIONS} conditions are compared. `--where` of `anvil search` takes `=`, `!=`, `<`, `<=`, `>`, "
-        "`>=` and `^=` (begins with).",
+        "All conditions in a JSON object must match. `$and` and `$or` take lists of filters and can be nested "
+        f"{MAX_DEPTH} levels deep. A filter can have up to {MAX_CONDITIONS} conditions. On the command line, `anvil "
+        "search --where` accepts `=`, `!=`, `<`, `<=`, `>`, `>=` and `^=` (starts with).",
         "## Fields of objects",
         table(("field", "meaning"), FIELDS),
         "A date without a time stands for the whole day with every operator: `modified<=2026-01-31` includes that day. "

@@ -21,34 +21,36 @@ from docs.generator.markdown import code, page, table
 def formats_page() -> str:
     return page(
         "File formats",
-        "Later versions read all of them. Numbers are big endian.",
+        "This page describes the files that Anvil writes to stores and backups. Later releases can read all of these "
+        "formats. Numbers are big-endian.",
         "## Segments",
         f"An object of more than {ObjectSettings().inline_bytes // 1024} KiB (`INLINE_OBJECT_BYTES`) is a **blob**. "
         f"It is cut into segments of {WriteSettings().segment_bytes >> 20} MiB (`SEGMENT_BYTES`); the last one may "
-        "be shorter, an empty body has none.",
+        "be shorter, and an empty body has none. Each segment goes through the following steps.",
         table(("step", "description"), _steps()),
         "## Shard file",
-        f"Version {frames.VERSION}. Shard *i* of a blob has fragment *i* of every segment: a header, and for each "
-        "segment a frame.",
+        f"The format version is {frames.VERSION}. Shard *i* of a blob holds fragment *i* of every segment. The file "
+        "consists of a header followed by one frame per segment.",
         table(("offset", "bytes", "header"), _header()),
         table(("property of a frame", "description"), _frame()),
         "## Paths in a store",
         table(("path", "contents"), _paths()),
-        "Blob ids are version 7 UUIDs; the levels below `shards` are part of their timestamp. A path without these "
-        "folders, or with another `store.json`, is an unmounted or swapped drive: nothing is written to it.",
+        "Blob ids are version 7 UUIDs, and the directory names below `shards` come from their timestamp. If a store "
+        "lacks these folders or has an unexpected `store.json`, Anvil treats the drive as unmounted or swapped and "
+        "does not write to it.",
         "## The node's state in its stores",
-        f"Version {record.FORMAT}. A node refuses to start on a record of a later version. "
+        f"The format version is {record.FORMAT}. A node refuses to start on a record of a later version. "
         "[Durability](../design/durability.md#mirrors-of-the-embedded-database) explains how these files are used.",
         table(("path", "content"), _node_state()),
         "## Files of a backup",
-        f"Version {manifest.FORMAT} of what [`anvil backup`](../operate/back-up.md) writes.",
+        f"[`anvil backup`](../operate/back-up.md) writes the following files, in format version {manifest.FORMAT}.",
         table(("file", "contents"), _backup()),
-        "The manifest has the `instant` of the state by the regional database's clock, the `migrations` of the "
-        "databases (a backup is restored by the same or a later version), `keys` with a text that each needed "
-        "server key has encrypted, the last numbers of `sequences`, and `unreadable` blobs, which had lost too "
-        "many shards.",
+        "In the manifest, `instant` is the time of the backup by the regional database's clock. `migrations` lists "
+        "the applied database migrations; a restore needs the same or a later release. `keys` holds a test value "
+        "encrypted with each required server key, and `sequences` holds the last value of each database sequence. "
+        "`unreadable` reports the blobs that had lost too many shards to be backed up.",
         "## Metadata snapshots",
-        f"Version {descriptor.FORMAT} of what [`anvil recover`](../operate/recover.md) reads. A snapshot consists of "
+        f"[`anvil recover`](../operate/recover.md) reads format version {descriptor.FORMAT}. A snapshot consists of "
         f"shard files in `{SHARDS_DIRECTORY}/{snapshot_ids.LEAF}`, whose segments are not encrypted again. Their blob "
         f"ids are version 8 UUIDs, `{snapshot_ids.MARKER}-TTTT-8TTT-8TTT-RRRRRRPPPPPP`: T is the Unix time in seconds, "
         "R is random, and P is the number of the piece.",
@@ -60,15 +62,16 @@ def _steps() -> list[tuple[str, str]]:
     return [
         (
             "encryption",
-            f"AES-256-GCM ({TAG_BYTES} bytes more), unless `ENCRYPT_AT_REST` is off. Key: the blob's own, in its "
-            "row, wrapped by the server key with the blob id as associated data. Nonce: the segment's number, 96 "
-            "bits. Associated data: the 16 bytes of the blob id, and a byte that is 1 for the last segment, else 0",
+            f"Unless `ENCRYPT_AT_REST` is off, the segment is encrypted with AES-256-GCM, which adds {TAG_BYTES} "
+            "bytes. Each blob has its own key, which is stored in its database row, wrapped by the server key with "
+            "the blob id as associated data. The nonce is the 96-bit segment number. A segment's associated data is "
+            "the 16-byte blob id, followed by a byte that is 1 for the last segment and 0 otherwise.",
         ),
         (
             "erasure coding",
-            "into k + m fragments of ceil(length / k) bytes, padded with zeros: Reed-Solomon with a Cauchy matrix. "
-            "The first k fragments joined are the segment. The coding library's own header of 80 bytes is left "
-            "out: it follows from profile, index and length",
+            "The segment is padded with zeros and encoded into k + m fragments of ceil(length / k) bytes, using "
+            "Reed-Solomon with a Cauchy matrix. The first k fragments contain the segment itself. The coding "
+            "library's 80-byte header is omitted, because it can be derived from the profile, index and length.",
         ),
     ]
 
@@ -103,11 +106,12 @@ def _paths() -> list[tuple[str, str]]:
         ("`store.json`", "the identity of the store"),
         (
             f"`{TEMPORARY_DIRECTORY}/XX/BLOB.INDEX.XXXXXXXX`",
-            f"being written; the first level is the blob id modulo {TEMPORARY_FAN_OUT}",
+            f"a shard that is being written; `XX` is the blob id modulo {TEMPORARY_FAN_OUT}",
         ),
         (
             f"`{SHARDS_DIRECTORY}/XX/XX/BLOB.INDEX`",
-            "complete, and durable before the write is acknowledged; hexadecimal digits 5-6 and 7-8 of the blob id",
+            "a complete shard, made durable before the write is acknowledged; `XX/XX` are hexadecimal digits 5-6 and "
+            "7-8 of the blob id",
         ),
     ]
 
@@ -149,7 +153,7 @@ def _backup() -> list[tuple[str, str]]:
         ),
         (f"`{one}/manifest.json`", "written last: without it the backup is incomplete. `ID` is its time in UTC"),
         (f"`{one}/deployment`", "the id of the deployment that made it; backups of older versions have none"),
-        (f"`{one}/manifest.sha256`", "`sha256sum -c` checks these two"),
+        (f"`{one}/manifest.sha256`", "checksums of the two files above, for `sha256sum -c`"),
         (
             f"`{one}/global/TABLE`, `.../regional/TABLE`",
             "rows as PostgreSQL's `COPY` writes them, with the `columns` of the manifest: compressed with gzip, "

@@ -32,19 +32,23 @@ def identity_page() -> str:
     sts.append((WEB_IDENTITY, _NOBODYS_RIGHT))
     return page(
         "IAM and STS",
-        f"{len(iam)} operations of IAM and {len(sts)} of STS are served, on the port of S3. Others answer 400 "
-        f"`InvalidAction`. [What they mean here](../security/identity.md).",
+        f"Anvil serves {len(iam)} IAM operations and {len(sts)} STS operations on the S3 port. Other operations "
+        "return 400 `InvalidAction`. In the tables, *right* is the permission that the caller needs, and *on* is the "
+        "type of resource that it applies to. The [identity guide](../security/identity.md) explains how to use "
+        "them.",
         table(("IAM", "right", "on"), iam),
         table(("STS", "right"), sorted(sts)),
-        "Of AWS's own managed policies these are known: " + ", ".join(map(code, AWS_POLICIES)) + ".",
+        "The following AWS managed policies are available: " + ", ".join(map(code, AWS_POLICIES)) + ".",
         "## Grants",
-        "Actions of [grants](../security/access.md#grants); `bucket:*`, `object:*` and `relation:*` are all of a kind, "
-        "`*` is everything. [Which operation needs which](s3-compatibility.md).",
+        "A [grant](../security/access.md#grants) allows one of the actions below. The wildcards `bucket:*`, "
+        "`object:*` and `relation:*` match all actions with that prefix, and `*` matches every action. [S3 "
+        "operations](s3-compatibility.md) lists the action that each operation needs.",
         table(("action", "allows to"), [(code(action), meaning) for action, meaning in DESCRIPTIONS.items()]),
         "## Condition keys",
-        "In policies, with all operators but `BinaryEquals`, also `...IfExists`, `ForAllValues:` and `ForAnyValue:`.",
+        "Policies can use the following condition keys. All operators except `BinaryEquals` are supported, as are "
+        "the modifiers `...IfExists`, `ForAllValues:` and `ForAnyValue:`.",
         table(("key", "in requests with"), _condition_keys()),
-        "These keys describe things that do not exist here. They are accepted, and no request has them: "
+        "The following keys refer to features that Anvil lacks. Policies may use them, but no request sets them: "
         + ", ".join(map(code, ABSENT_KEYS))
         + ". The same holds for the keys of other AWS services, such as `kms:ViaService`.",
         "A policy with [any other key](../security/access.md#conditions) is refused.",

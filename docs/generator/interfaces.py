@@ -25,9 +25,9 @@ from docs.generator.markdown import code, page, table
 Places = tuple[str, ...]
 """Nouns of commands, first parts of REST paths, or names of the console's pages without `control_`; with wildcards."""
 
-_BY_IAM = "IAM's API: `aws iam`"
-_BY_S3 = "S3's API: `aws s3api`"
-_LOCAL = "concerns files of one machine"
+_BY_IAM = "use the IAM API: `aws iam`"
+_BY_S3 = "use the S3 API: `aws s3api`"
+_LOCAL = "command line only, because it works on local files"
 
 
 class ManagedResource(NamedTuple):
@@ -44,24 +44,24 @@ THINGS: Final = (
         "Objects",
         ("objects", "folder", "object", "download", "upload", "deletion", "search"),
         ("ls", "cp", "mv", "sync", "rm", "cat", "du", "find", "diff", "share", "mb", "rb", "import"),
-        "`buckets/NAME/objects/` and `presign/`; contents by S3 only",
+        "use `buckets/NAME/objects/` and `presign/`; object data is transferred only through S3",
     ),
-    ManagedResource("Search", "in the object browser", ("search",), ("search",)),
+    ManagedResource("Search", "use the object browser", ("search",), ("search",)),
     ManagedResource("Text indexes", ("indexes",), ("index",), _BY_S3),
     ManagedResource(
-        "Changes as they happen", "a program's business: [watches](../extensions/watches.md)", ("watch",), _BY_S3
+        "Changes as they happen", "intended for programs; see [watches](../extensions/watches.md)", ("watch",), _BY_S3
     ),
     ManagedResource("PersonalDB: shared SQLite files", ("personaldbgrouprow",), ("personaldb",), ("personaldb",)),
     ManagedResource("Buckets, quotas", ("bucket",), ("buckets",), ("buckets",)),
     ManagedResource("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants",)),
     ManagedResource("Apps", ("app",), ("apps",), ("apps",)),
-    ManagedResource("Keys of apps", ("credential",), ("credentials",), ("credentials",)),
+    ManagedResource("Access keys of apps", ("credential",), ("credentials",), ("credentials",)),
     ManagedResource("Grants", ("grant",), ("grants",), ("grants", "policies")),
     ManagedResource("Why a request is refused", ("access_check",), ("policy",), "`anvil policy explain`"),
     ManagedResource("IAM users, groups, roles, policies", ("iam*",), _BY_IAM, ("iam/*",)),
     ManagedResource("IAM identity providers", ("openidprovider",), _BY_IAM, _BY_IAM),
     ManagedResource(
-        "Relationships", "the native API has them for programs", ("relation",), "the native API, with SpiceDB's"
+        "Relationships", "use the command or the native API", ("relation",), "use the SpiceDB-compatible gRPC API"
     ),
     ManagedResource("Encryption keys", ("encryptionkey",), ("encryption-keys",), ("encryption-keys",)),
     ManagedResource("Webhooks", ("webhook",), ("webhooks",), ("webhooks",)),
@@ -70,11 +70,11 @@ THINGS: Final = (
     ManagedResource("Audit trail", ("auditentry",), ("audit",), ("audit",)),
     ManagedResource(
         "Usage, requests, latency",
-        "charts on the pages of the overview, buckets, tenants, nodes",
+        "see the charts on the overview, bucket, tenant and node pages",
         ("statistics",),
         ("statistics",),
     ),
-    ManagedResource("Metrics", "the charts; Prometheus reads `/metrics`", "`curl NODE/metrics`", ("metrics",)),
+    ManagedResource("Metrics", "see the charts; Prometheus reads `/metrics`", "`curl NODE/metrics`", ("metrics",)),
     ManagedResource(
         "Live requests", ("trace",), ("trace",), "a stream, not a resource: use `anvil trace --format jsonl`"
     ),
@@ -87,9 +87,9 @@ THINGS: Final = (
     ManagedResource("Background tasks, leases", ("taskrow", "leaserow"), ("tasks", "leases"), ("tasks", "leases")),
     ManagedResource(
         "Backups",
-        "`anvil backup`, which can take hours",
+        "use `anvil backup`, because a backup can take hours",
         ("backup",),
-        "`anvil backup`, which can take hours",
+        "use `anvil backup`, because a backup can take hours",
     ),
     ManagedResource(
         "A node's options, start, health, verification, recovery, bug reports",
@@ -97,7 +97,7 @@ THINGS: Final = (
         ("serve", "config", "healthcheck", "smoke", "verify", "recover", "debug"),
         _LOCAL,
     ),
-    ManagedResource("Endpoints and completion of the shell", _LOCAL, ("alias", "completion"), _LOCAL),
+    ManagedResource("Endpoint aliases and shell completion", _LOCAL, ("alias", "completion"), _LOCAL),
 )
 
 _MODEL_PAGES: Final = {"changelist": "list", "add": "add", "change": "change", "delete": "delete"}
@@ -187,9 +187,13 @@ def interfaces_page() -> str:
     ]
     return page(
         "Console, commands, REST",
-        "Where each thing can be done, and if not there, how else. Commands: `anvil admin NOUN VERB`, or as the [list "
-        "of commands](commands.md) has them. REST: below [`/api/v1/`](openapi.yaml).",
-        table(("thing", "console", "command", "REST"), rows),
+        "This table shows what you can manage in the web console, on the command line and through the REST API. Each "
+        "cell names a console page, command or REST resource, followed by its actions. A cell that starts with a "
+        "dash has no dedicated page, command or resource, and gives an alternative or the reason instead.\n\nMost "
+        "administration commands have the form `anvil admin NOUN VERB`, such as `anvil admin buckets list`. The "
+        "[command reference](commands.md) gives the exact syntax. REST paths are relative to "
+        "[`/api/v1/`](openapi.yaml).",
+        table(("feature", "console", "command", "REST"), rows),
     )
 
 

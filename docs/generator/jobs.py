@@ -29,7 +29,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "a delete, overwrite or replaced part",
         "removes the shards after `DELETE_GRACE_SECONDS`, and not while a download or backup reads them",
     ),
-    TaskKind.DELETE_BUCKET: ("a bucket was deleted", "aborts its multipart uploads"),
+    TaskKind.DELETE_BUCKET: ("deleting a bucket", "aborts its multipart uploads"),
     TaskKind.NOTIFY_WEBHOOK: (
         "[event notifications](../use/notifications.md)",
         "posts up to 100 events to a webhook",
@@ -48,7 +48,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
     ),
     TaskKind.EMBED_DOCUMENTS: (
         "a [text index](../extensions/search.md#words), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",
-        "gets vectors of up to 256 documents",
+        "obtains embeddings for up to 256 documents",
     ),
 }
 
@@ -56,10 +56,10 @@ LEASES: Final = (
     ((BACKUP, RESTORE_LEASE), "[backups](../operate/back-up.md)"),
     ((DEPLOYMENT_LEASE,), "stores the [deployment's id](../operate/back-up.md#one-deployment-per-place)"),
     ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md#metadata-snapshots)"),
-    (("journal",), "drops old changes (`JOURNAL_RETENTION_SECONDS`)"),
+    (("journal",), "deletes old entries from the change journal (`JOURNAL_RETENTION_SECONDS`)"),
     ((USAGE,), "adds up the usage of buckets"),
-    (("forget-uploads",), "forgets completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
-    (("abandoned-uploads",), "aborts uploads (`ABANDONED_UPLOAD_SECONDS`)"),
+    (("forget-uploads",), "deletes the records of completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
+    (("abandoned-uploads",), "aborts abandoned multipart uploads (`ABANDONED_UPLOAD_SECONDS`)"),
     ((LIFECYCLE,), "[lifecycle rules](../use/versioning.md#expire-objects-and-old-versions), each hour"),
     (
         (NOTIFICATIONS, "access-logs", REPLICATION),
@@ -74,10 +74,10 @@ LEASES: Final = (
     ),
     ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, so that older versions do not index"),
     (("personaldb-projections",), "[projections](../extensions/personaldb.md) of shared files"),
-    ((SERVER_KEY,), "warns long before the server key was used too often"),
+    ((SERVER_KEY,), "warns well before the server key reaches its usage limit"),
     (
         (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY),
-        "figures for the [status](../operate/nodes.md#status), which nobody holds",
+        "store figures for the [cluster status](../operate/nodes.md#status); no process holds these leases",
     ),
 )
 
@@ -85,7 +85,9 @@ LEASES: Final = (
 def jobs_page() -> str:
     return page(
         "Tasks and leases",
-        "[How they work](../design/background-work.md).",
-        table(("task", "created by", "does"), [(code(kind), *TASKS[kind]) for kind in TaskKind]),
-        table(("lease", "for"), [(", ".join(map(code, names)), meaning) for names, meaning in LEASES]),
+        "A task is a queued unit of [background work](../design/background-work.md). A lease is a lock with an "
+        "expiry time, which lets one process at a time run a job. These tables explain the names that `anvil admin "
+        "tasks list` and `anvil admin leases list` show.",
+        table(("task", "created by", "purpose"), [(code(kind), *TASKS[kind]) for kind in TaskKind]),
+        table(("lease", "purpose"), [(", ".join(map(code, names)), meaning) for names, meaning in LEASES]),
     )

@@ -59,20 +59,23 @@ EXHAUSTED = 'gRPC status 8, "resource exhausted"'
 
 
 def limits_page() -> str:
-    header = ("limit", "value", "above it")
+    header = ("limit", "value", "when exceeded")
     return page(
         "Limits",
-        "What a node keeps to. Limits of a worker exist once for each of the `WORKERS`; `CAPITALS` are "
-        "[options](options.md) with their defaults. [How to work with them](../operate/limits.md).",
+        "This page lists the limits that a node enforces. Worker limits apply separately to each of its `WORKERS` "
+        "processes. A value followed by the name of an [option](options.md) is a default that you can change. Where "
+        "a row covers several limits, semicolons separate them. The [operations guide](../operate/limits.md) "
+        "explains how to monitor them.",
         "## S3",
-        "Those of AWS. The error has status 400 unless it says otherwise, and the request has changed nothing.",
+        "These limits follow those of AWS. Errors have HTTP status 400 unless another is shown, and a rejected "
+        "request changes nothing.",
         table(header, _s3()),
         "## Memory of a worker",
         table(header, _memory()),
         "## Connections and requests of a worker",
         table(header, _connections()),
         "## Timeouts",
-        "Only time in which the node waits for the client counts, not the node's own delays.",
+        "Client timeouts count only the time that the node spends waiting for the client, not its own delays.",
         table(header, _timeouts()),
         "## Database, drives and background work",
         table(header, _inside()),
@@ -136,21 +139,21 @@ def _s3() -> Rows:
 def _memory() -> Rows:
     select = QueryLimits()
     query = f"{_size(select.memory_bytes)} for the engine and {select.cpu_seconds} s of CPU time"
-    busy = f"waits, at most {S3.admission_timeout_seconds:g} s and among {S3.max_waiting_transfers}, then 503 SlowDown"
+    busy = f"waits up to {S3.admission_timeout_seconds:g} s in a queue of {S3.max_waiting_transfers}, then 503 SlowDown"
     return [
         (f"bodies in transfer, of more than {_size(S3.small_body_bytes)} each", _option("TRANSFER_MEMORY"), busy),
-        ("of these: transfers of up to a segment", f"one part in {SMALL_SHARE}", "the same"),
+        ("of these: transfers of up to a segment", f"1/{SMALL_SHARE} of that memory", "the same"),
         ("segments being written, with all their copies", _size(WriteSettings().max_bytes_in_flight), "uploads wait"),
         ("segments read ahead", _size(ReadSettings().max_bytes_in_flight), "no read-ahead"),
         (
-            "received of a body and not yet read",
-            f"{_size(LISTENER.initial_buffer_bytes)} before it is asked for, "
+            "receive buffer for a request body",
+            f"{_size(LISTENER.initial_buffer_bytes)} until the handler starts reading, "
             f"then {_size(LISTENER.request_buffer_bytes)};"
-            " always the latter for a gRPC client without a proxy, once a larger body of it was accepted",
-            "the client is not read (backpressure)",
+            " always the latter for a gRPC client without a proxy, once a larger body from it has been accepted",
+            "the node stops reading from the client (backpressure)",
         ),
         (
-            "sent of a reply and not yet taken",
+            "send buffer for a response",
             f"{_size(LISTENER.write_buffer_bytes)} and one piece, at most a segment",
             "the download waits",
         ),
@@ -167,7 +170,7 @@ def _memory() -> Rows:
         (
             "S3 Select queries",
             f"{select.parallel}, each with {query}",
-            f"waits, at most {select.wait_seconds:g} s and among {select.waiting}, then 503 SlowDown",
+            f"waits up to {select.wait_seconds:g} s in a queue of {select.waiting}, then 503 SlowDown",
         ),
         (
             "a record in S3 Select; a value in a JSON DOCUMENT",
@@ -185,41 +188,49 @@ def _connections() -> Rows:
             f"{LISTENER.max_refused} get 503 SlowDown and are closed, further ones dropped",
         ),
         ("connections waiting to be accepted", f"{BACKLOG:,}", "the kernel refuses"),
-        ("S3 requests in progress", f"{_option('MAX_REQUESTS')}; of one tenant seven eighths", "503 SlowDown"),
+        ("S3 requests in progress", f"{_option('MAX_REQUESTS')}; one tenant may use 7/8", "503 SlowDown"),
         (
             "open [watches](../extensions/watches.md)",
-            f"{_option('MAX_WATCHES')}; of one tenant {1 / TENANT_SHARE:.0%}",
+            f"{_option('MAX_WATCHES')}; one tenant may use {1 / TENANT_SHARE:.0%}",
             "503 SlowDown",
         ),
         ("streams of an HTTP/2 connection", str(LISTENER.max_streams), "the stream is refused; clients retry"),
         ("gRPC calls in progress", str(LISTENER.grpc_calls), EXHAUSTED),
         ("connections to the console", str(MAX_CONSOLE_CONNECTIONS), "dropped"),
         (
-            "request head; of an S3 request",
+            "request line and headers; headers of an S3 request",
             f"{_size(LISTENER.header_bytes)} and {LISTENER.header_count} headers; {_size(S3.max_header_bytes)}",
             "414, 431 (gRPC: RESOURCE_EXHAUSTED); 400 RequestHeaderSectionTooLarge",
         ),
         ("trailers of an HTTP/1.1 request, which are ignored", _size(LISTENER.header_bytes), "431"),
         ("HTTP/2 header block", _size(LISTENER.header_block_bytes), "the connection ends (GOAWAY, code 11)"),
         ("query parameters", str(S3.max_query_parameters), "400"),
-        ("resets, control frames and refused requests on HTTP/2", "a rate", "the connection ends (GOAWAY, code 11)"),
+        (
+            "resets, control frames and refused requests on HTTP/2",
+            "rate-limited",
+            "the connection ends (GOAWAY, code 11)",
+        ),
     ]
 
 
 def _timeouts() -> Rows:
-    ping = f"PING after {LISTENER.ping_seconds:g} s, as long for its answer"
+    ping = f"PING after {LISTENER.ping_seconds:g} s, then the same time for the reply"
     rest = f"{_size(S3.drain_after_reply_bytes)} or {S3.drain_seconds:g} s"
     return [
         ("request head, HTTP/2 frame", _option("HEADER_TIMEOUT_SECONDS"), "408, or the connection ends"),
         ("first byte on a new connection", f"{LISTENER.first_bytes_seconds:g} s", "the connection ends"),
-        ("stalled upload: no byte of the body", _option("STALL_TIMEOUT_SECONDS"), "400 RequestTimeout"),
-        ("stalled download: no byte taken", _option("STALL_TIMEOUT_SECONDS"), "connection reset, stream cancelled"),
+        ("stalled upload: the client sends nothing", _option("STALL_TIMEOUT_SECONDS"), "400 RequestTimeout"),
+        (
+            "stalled download: the client reads nothing",
+            _option("STALL_TIMEOUT_SECONDS"),
+            "connection reset, stream cancelled",
+        ),
         (f"slow upload, average over {S3.floor_grace_seconds:g} s", _option("MIN_TRANSFER_RATE"), "400 RequestTimeout"),
         ("slow download, average over a segment", _option("MIN_TRANSFER_RATE"), "the reply is cut off"),
         ("idle connection (keep-alive)", _option("IDLE_TIMEOUT_SECONDS"), "closed"),
         ("silent HTTP/2 peer with requests", ping, "reset"),
         ("processing after the body has arrived", f"{S3.work_timeout_seconds:g} s", "503 ServiceUnavailable"),
-        ("the rest of a refused body", rest, "closed"),
+        ("discarding the body of a rejected request", rest, "closed"),
         ("requests in progress at SIGTERM", _option("DRAIN_SECONDS"), "cancelled"),
     ]
 
@@ -231,7 +242,7 @@ def _inside() -> Rows:
         (
             "connections of a worker to the regional database",
             _option("DATABASE_POOL_SIZE"),
-            f"waits, at most {pool.WAIT_SECONDS:g} s and among {pool.MAX_WAITING:,}, then 503",
+            f"waits up to {pool.WAIT_SECONDS:g} s in a queue of {pool.MAX_WAITING:,}, then 503",
         ),
         (
             "queue for batched statements, of each kind",

@@ -26,14 +26,17 @@ QUESTIONS: Final = (
         "[database, CPU, drives](../operate/troubleshoot.md#requests-are-slow); "
         "[limits reached](../operate/limits.md#what-to-watch)",
     ),
-    ("memory", "`anvil_process_resident_memory_bytes` by `process`: it levels out"),
+    ("memory", "`anvil_process_resident_memory_bytes` by `process`, which should level off"),
     ("stored bytes", "`anvil_bucket_bytes`, `anvil_tenant_bytes`, up to half a minute old"),
     (
         "background work",
         "`anvil_task_oldest_seconds`, `anvil_task_queue_length` by `kind` and `state`; `anvil_job_runs_total` by "
         "`outcome`",
     ),
-    ("cluster members", "`anvil_gossip_members` by `state`: `dead` is a node that ended without being stopped"),
+    (
+        "cluster members",
+        "`anvil_gossip_members` by `state`: `dead` is a node that disappeared without a clean shutdown",
+    ),
 )
 
 
@@ -44,12 +47,12 @@ def metrics_page() -> str:
     ]
     return page(
         "Metrics",
-        "What `/metrics` on the API port shows, in Prometheus' text format, summed over the node's processes. "
-        "Labels come from small fixed sets, never from keys; names of buckets and tenants appear in a bounded "
-        "number.",
+        "Each node serves these metrics at `/metrics` on its API port, in the Prometheus text format. Values are "
+        "summed over the node's processes. Label cardinality is bounded: labels never contain object keys, and only "
+        "a limited number of bucket and tenant names appear.",
         "## What to look at first",
-        "Series of a region (degraded objects, buckets, tasks) are the same on every node: take the maximum, not "
-        "the sum.",
+        "Every node reports the same values for region-wide metrics, such as those of degraded objects, buckets and "
+        "tasks. Aggregate them with `max`, not `sum`.",
         table(("question", "metric"), QUESTIONS),
         "## All",
         table(("name", "kind", "labels", "meaning"), rows),

@@ -36,9 +36,9 @@ def options_page() -> str:
     ]
     return page(
         "Options",
-        "Every option of a node: an environment variable and a flag of `anvil serve` each. Flags take precedence "
-        "over the environment, and the environment over the file that `ENV_FILE` names. `NAME_FILE` names a file "
-        "that contains the value. A wrong or missing value stops the start with exit code 2 and one message that "
-        "names every bad option, before a port is opened.",
+        "You can set each option as an environment variable or as a flag of `anvil serve`. Flags take precedence "
+        "over the environment, which takes precedence over the file named by `ENV_FILE`. To read the option `NAME` "
+        "from a file, set `NAME_FILE` to its path. If a value is invalid or a required one is missing, the node "
+        "lists all such options and exits with status 2 before it opens a port.",
         table(("variable", "flag", "kind", "default", "meaning", "also accepted"), rows),
     )

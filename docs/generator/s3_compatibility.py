@@ -18,35 +18,38 @@ DIFFERENCES = (
     (
         "`If-None-Match` with an ETag, `If-Match: *`, or both headers in a write",
         "501 `NotImplemented`",
-        "served as HTTP defines them: the write happens where all conditions hold",
+        "The headers work as HTTP defines them: the write succeeds if all conditions hold.",
     ),
     (
         "CompleteMultipartUpload with `If-None-Match: *` for a key that was deleted since the upload began",
         "409 `ConditionalRequestConflict`",
-        "the same where a delete marker says so; without versioning no trace of the delete is left, and the upload is "
-        "completed",
+        "Anvil returns the same error if there is a delete marker. Without versioning, a delete leaves no record, so "
+        "the upload completes.",
     ),
     (
         "CopyObject of an object that was uploaded in several parts",
         "the ETag is the MD5 of all bytes",
-        "the ETag stays that of the parts: copies share their bytes and read none. `x-amz-checksum-algorithm` has "
-        "the copy read for a checksum of the whole",
+        "The copy keeps the multipart ETag, because it shares the source's data without reading it. Send "
+        "`x-amz-checksum-algorithm` to compute a checksum of the whole object.",
     ),
     (
         "GetObject from `GLACIER` or `DEEP_ARCHIVE` without a restore",
         "403 `InvalidObjectState`",
-        "200, since [classes are labels](../use/storage-classes.md); `ARCHIVES_NEED_RESTORE=true` answers as AWS",
+        "Anvil returns 200, because [storage classes are only labels](../use/storage-classes.md). Set "
+        "`ARCHIVES_NEED_RESTORE=true` to get the AWS behaviour.",
     ),
     (
         "a `+` in `x-amz-copy-source` or `x-amz-rename-source`",
         "not documented",
-        "a space, as Go's `url.QueryEscape` and Java's `URLEncoder` write it, or itself: the key that exists. If both "
-        "do, itself, unless the source has `%2F` or `%2B` in it. `%20` and `%2B` are unambiguous",
+        "Go's `url.QueryEscape` and Java's `URLEncoder` encode a space as `+`, so Anvil reads it as a space or a "
+        "plus sign, depending on which key exists. If both exist, it is a plus sign unless the source contains `%2F` "
+        "or `%2B`. Use `%20` and `%2B` to avoid the ambiguity.",
     ),
     (
-        "deleting a version that is gone",
+        "deleting a version that no longer exists",
         "not documented",
-        "success, so that a delete can be repeated. An id that this store cannot have made is refused",
+        "The request succeeds, so deletes can be retried. A version id that Anvil could not have generated is "
+        "rejected.",
     ),
 )
 """Where an answer is another one on purpose: the request, AWS's answer, ours and why."""
@@ -81,8 +84,9 @@ def s3_compatibility_page() -> str:
     ]
     return page(
         "S3 operations",
-        f"{served} of {len(by_name)} operations are served. One that is not answers 501 `NotImplemented` and names "
-        "itself. A right is an action that one of the app's grants must allow on the bucket or key.",
+        f"Anvil serves {served} of the {len(by_name)} operations below. The others return 501 `NotImplemented` with "
+        "the operation's name. The *right* column shows the action that an app's "
+        "[grants](../security/access.md#grants) must allow on the bucket or key.",
         table(("operation", "state", "request", "right"), rows),
         "## Where answers differ from AWS's",
         table(("request", "AWS", "here"), DIFFERENCES),
