@@ -276,7 +276,10 @@ class _Restore:
         return self._losses
 
     async def finish(self, aliases: Sequence[str], attempt: str) -> None:
-        """Run the steps that may be repeated while clients write."""
+        """Complete the restore: apply the data migrations that the backup lacks, and release the background tasks.
+
+        These steps are safe to repeat, even while clients write.
+        """
         if self._request.region_only:
             await in_thread(make_missing_bucket_states, self._options.region)
             await in_thread(self._finish_region, attempt)

@@ -1,4 +1,4 @@
-"""Tasks get a priority, and a key under which the same work is enqueued once."""
+"""Adds a priority and a deduplication key to tasks."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Stores get a state in their life, and the time at which they were last seen to work."""
+"""Adds each store's state (active, leaving or removed), its free space and the time it was last seen working."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Buckets get configuration documents: policies, CORS rules, tags and the like."""
+"""Creates the table of bucket configuration documents, such as policies, CORS rules and tags."""
 
 import django.db.models.deletion
 import django.db.models.functions.datetime

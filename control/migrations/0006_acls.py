@@ -1,5 +1,6 @@
-"""Tenants get an email address, by which ACLs may name them. Buckets that are there keep what was in force: until now
-every object was the bucket owner's, and GetBucketOwnershipControls said so.
+"""Adds an email address to tenants, so that ACLs can name a grantee by email.
+
+Existing buckets get the ownership setting `BucketOwnerEnforced`, which preserves their behaviour.
 """
 
 from django.db import migrations, models

@@ -1,4 +1,4 @@
-"""Tenants get webhooks, and buckets with a kind of document are found by it."""
+"""Creates the webhook table, and indexes bucket configuration documents by kind."""
 
 import django.db.models.deletion
 import django.db.models.functions.datetime

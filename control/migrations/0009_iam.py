@@ -1,4 +1,4 @@
-"""Users of IAM are apps with a path, policies and groups; roles and identity providers stand beside them."""
+"""Creates the tables of IAM groups, roles, policies and identity providers, and extends apps to act as IAM users."""
 
 import django.db.models.deletion
 import django.db.models.functions.datetime

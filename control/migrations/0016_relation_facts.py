@@ -1,7 +1,7 @@
-"""The statement that most checks send, kept planned by the server: planning took it longer than all the rest.
+"""Creates the SQL function that fetches the relationships for a permission check.
 
-As a function it stays planned behind a connection pooler too, and is never planned for the small table that it was
-before many relationships were loaded.
+Planning this query takes longer than running it. PostgreSQL caches a function's plan, even behind a connection pooler.
+The function's planner settings prevent a plan that is efficient only while the table is small.
 """
 
 from django.db import migrations

@@ -1,4 +1,4 @@
-"""Regions get scheduled backups."""
+"""Creates the table of each region's backup schedules."""
 
 import django.db.models.deletion
 import django.db.models.functions.datetime

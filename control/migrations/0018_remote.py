@@ -1,4 +1,4 @@
-"""S3 endpoints elsewhere, to which buckets can be replicated."""
+"""Creates the table of remotes, which are external S3 endpoints that buckets can be replicated to."""
 
 import django.db.models.deletion
 import django.db.models.functions.datetime

@@ -1,4 +1,7 @@
-"""Console users may look after one tenant. Undone, they are read-only viewers who cannot sign in."""
+"""Adds the `TenantAdmin` role for console users who administer a single tenant.
+
+Reversing the migration deactivates these users and changes their role to `ReadOnlyViewer`.
+"""
 
 import django.db.models.deletion
 from django.db import migrations, models

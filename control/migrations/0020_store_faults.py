@@ -1,4 +1,4 @@
-"""The path of each store, and the fault that its node reports."""
+"""Adds columns for each store's path and for the fault that its node reports."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Remotes and webhooks can be paused."""
+"""Adds a `paused` flag to replication remotes and webhooks."""
 
 from django.db import migrations, models
 

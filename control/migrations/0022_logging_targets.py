@@ -1,4 +1,4 @@
-"""Record the id of each access log target that belongs to another tenant. Earlier releases stored only its name."""
+"""Records the id of each access log target that belongs to another tenant. Earlier releases stored only its name."""
 
 import json
 
@@ -14,7 +14,7 @@ def record_targets(apps, schema_editor):
             name = json.loads(document.text)["target_bucket"]
         except (ValueError, KeyError, TypeError):
             continue  # No release acts on this document.
-        # A bucket that is younger than the configuration only has the name of the one that was chosen.
+        # A bucket created after the configuration is not the original target. It only reuses the name.
         chosen = buckets.filter(name=name, created_at__lte=document.changed_at)
         target = chosen.exclude(tenant_id=document.bucket.tenant_id).first()
         if target is not None:

@@ -1,4 +1,4 @@
-"""A cache that all workers share, for the limit on failed sign-ins."""
+"""Creates the cache table that all workers share to limit failed sign-ins."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""Backup schedules verify their backups, and a restore pauses them."""
+"""Adds periodic verification to backup schedules, and a `paused` flag that a restore sets."""
 
 from django.db import migrations, models
 

@@ -1,6 +1,6 @@
 """A credential of an app: the client id is the S3 access key, the client secret the S3 secret key.
 
-The secret is sealed with AES-256-GCM under the server key `key_id` and bound to its access key. It cannot be a
+The secret is AES-256-GCM encrypted under the server key `key_id` and bound to its access key. It cannot be a
 one-way hash: verifying a SigV4 signature needs the clear secret.
 """
 

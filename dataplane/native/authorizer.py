@@ -130,7 +130,7 @@ class AuthorizedCall(Protocol):
         ...
 
     async def open_upload(self, upload_id: str) -> tuple[UploadRecord | None, ObjectSeal | None]:
-        """Return a multipart upload of the requested key, and its unlocked encryption seal if it has one.
+        """Return a multipart upload of the requested key, and its unwrapped SSE key (`ObjectSeal`), if any.
 
         The upload is None if it is not in progress, for example because it was completed. Raises `CustomerKeyNeeded`.
         """

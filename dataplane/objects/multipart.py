@@ -93,8 +93,8 @@ class MultipartService:
     ) -> PartRecord:
         """Store a part, replacing any earlier one with the same number.
 
-        `seal` is the upload's opened seal. Raises `CustomerKeyNeeded` if the upload has a seal and none is given,
-        `NoSuchUpload`, or the body's errors.
+        `seal` holds the unwrapped object key of an SSE-C or SSE-KMS upload. Raises `CustomerKeyNeeded` if the upload
+        needs it and none is given, `NoSuchUpload`, or the body's errors.
         """
         self._check_number(number)
         upload = await self._metadata.upload(bucket, key, upload_id)
@@ -147,8 +147,9 @@ class MultipartService:
     ) -> PutResult:
         """Atomically create the object from the listed parts and release all other parts.
 
-        `seal` is the upload's opened seal. Without it, encrypted parts are matched only by ETag. Their checksums, which
-        were verified on upload, are then combined when the object is read with its key.
+        `seal` holds the unwrapped object key of an SSE-C or SSE-KMS upload. Without it, encrypted parts are matched
+        only by ETag. Their checksums, which were verified on upload, are then combined when the object is read with its
+        key.
 
         Repeating a successful completion returns the same result while the object exists. Raises `InvalidPartOrder`,
         `InvalidPart`, `EntityTooSmall`, `ChecksumMismatch`, `InvalidArgument`, `NoSuchUpload`, `PreconditionFailed` or

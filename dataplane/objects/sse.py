@@ -22,7 +22,7 @@ WrappingKey = CustomerKey | NamedKey
 
 
 def require_object_key(seal: ObjectSeal, key: str) -> ObjectCipher:
-    """Return the encryption key of the object `key`. Raises `CustomerKeyNeeded` if its seal has not been opened."""
+    """Return the encryption key of the object `key`. Raises `CustomerKeyNeeded` if it is still wrapped."""
     if not seal.object_key:
         raise CustomerKeyNeeded(key)
     return ObjectCipher(seal.object_key)
@@ -44,7 +44,7 @@ def is_unencrypted(source: ObjectVersion) -> bool:
 
 
 def encrypt_checksums(new: NewVersion) -> NewVersion:
-    """Return a sealed version with its checksums encrypted for storage, so that they reveal nothing of its data."""
+    """Return an SSE-C or SSE-KMS version with its checksums encrypted for storage, so that they reveal nothing."""
     if new.attributes.seal is None:
         return new
     key = require_object_key(new.attributes.seal, new.key)
@@ -92,7 +92,7 @@ class SealService:
         return replace(opened, customer_key_md5=_md5(holder))
 
     def unlock(self, version: ObjectVersion, holder: WrappingKey) -> ObjectVersion:
-        """Return the version with its seal opened and its checksums decrypted. Raises the same errors as `open`."""
+        """Return the version with its object key and checksums decrypted. Raises the same errors as `open`."""
         if version.seal is None:
             raise ValueError(f"the version of {version.key!r} is not sealed")
         seal = self.open(version.seal, holder, version.bucket_id, version.key)

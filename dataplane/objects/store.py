@@ -124,8 +124,8 @@ class ObjectStore(ObjectReader):
     ) -> PutResult:
         """Copy the opened version `source` to another key or the same one, sharing its data if possible.
 
-        A sealed source must be unlocked with `seals`. Its data is shared if the copy's seal was created `like` the
-        source's.
+        An SSE-C or SSE-KMS source must first be passed to `seals.unlock`. Its data is shared if the copy has the same
+        object key (see the `like` argument of `seals.make`).
         """
         if source.bucket_id != source_bucket.id:
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
@@ -223,7 +223,7 @@ class ObjectStore(ObjectReader):
         body: Body,
         seal: ObjectSeal | None = None,
     ) -> PartRecord:
-        """Store a part of an upload. In all upload methods, `seal` is the upload's seal, if any, opened by `seals`."""
+        """Store a part. In all upload methods, `seal` holds the unwrapped object key of an SSE-C or SSE-KMS upload."""
         await self._require_space()
         async with self.room(bucket, size=body.length or 0) as reservation:
             return await self._multipart.put_part(bucket, key, upload_id, number, reservation.bounded(body), seal=seal)

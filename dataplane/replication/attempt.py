@@ -43,7 +43,7 @@ def state_of(row: ReplicationVersion) -> ReplicaState:
 
 
 class ReplicaStateTracker:
-    """The state of one version during an attempt."""
+    """Tracks an object version's replica at each destination during a replication attempt, and saves the changes."""
 
     def __init__(self, rows: KeyReplicationRows, row: ReplicationVersion) -> None:
         self._rows = rows

@@ -1,7 +1,7 @@
-"""Runs blocking I/O in per-drive thread pools, called lanes, so that one drive cannot block the loop or another.
+"""Runs blocking I/O in one thread pool per drive, so that a drive cannot block the event loop or other drives.
 
-A lane accepts a bounded number of jobs, and callers wait for a bounded time, so a hanging drive results in failures. A
-job that has started runs to completion, even if its caller is cancelled.
+An executor accepts a bounded number of jobs, and callers wait for a bounded time, so a hanging drive results in
+failures. A job that has started runs to completion, even if its caller is cancelled.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class DriveExecutor:
     def share(self, parts: Sequence[Callable[[], Result]]) -> list[Result]:
         """Run the blocking `parts` of a job from within that job, and return their results.
 
-        They run in parallel if it is the lane's only job. Otherwise they run in sequence, since a busy drive would be
+        They run in parallel if it is the pool's only job. Otherwise they run in sequence, since a busy drive would be
         no faster.
         """
         if self._jobs > 1:
@@ -102,7 +102,7 @@ class DriveExecutor:
     def later(self, job: Callable[[], object]) -> None:
         """Queue a short cleanup job on a write thread. It is exempt from the queue limit, because it frees resources.
 
-        A closed lane drops the job. Any leftover temporary files expire later.
+        A closed executor drops the job. Any leftover temporary files expire later.
         """
         with contextlib.suppress(RuntimeError):
             self._write.submit(job)

@@ -1,7 +1,7 @@
-"""The shard transport for this node's own stores, with one lane of threads per drive.
+"""The shard transport for this node's own stores, with one thread pool per drive.
 
 All shards of a blob on one drive form a group and need one thread handoff per step. Small shards written to an idle
-drive each form their own group. Stores on the same device share a lane, so a hanging drive blocks only its own lane.
+drive each form their own group. Stores on the same device share a pool, so a hanging drive blocks only its own pool.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class LocalShards:
 
     paths: tuple[bytes, ...]
     lane: DriveExecutor
-    """The lane of the first shard's drive."""
+    """The executor of the first shard's drive."""
     one_drive: bool
 
 

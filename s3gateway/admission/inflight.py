@@ -235,7 +235,7 @@ class InflightRequests:
         return inflight
 
     def untracked(self) -> InflightRequest:
-        """Return a flight that occupies no slot and is not checked by the sweep."""
+        """Return an `InflightRequest` that occupies no request slot and is exempt from the periodic timeout check."""
         task = asyncio.current_task()
         assert task is not None, "requests run in tasks"
         return InflightRequest(task, self)

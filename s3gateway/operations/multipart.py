@@ -185,7 +185,10 @@ async def complete_multipart_upload(call: Call) -> Response:
 
 
 async def _completed_version(call: Call, version_id: str | None) -> ObjectVersion:
-    """Return the version that an earlier completion created, unsealed unless its SSE-C key was not sent."""
+    """Return the version that an earlier completion created, with its object key and checksums decrypted.
+
+    They stay encrypted if the version uses SSE-C and the request lacks the key.
+    """
     version = await call.objects.open(call.bucket, call.key, version_id or NULL_VERSION)
     if is_sse_c(version.seal) and CUSTOMER_ALGORITHM not in call.request.headers:
         return version

@@ -1,4 +1,4 @@
-"""Opens the destinations of replication rules at remotes."""
+"""Connects bucket replication to destination buckets on external S3 endpoints (remotes)."""
 
 from __future__ import annotations
 

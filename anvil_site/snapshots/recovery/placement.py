@@ -53,10 +53,10 @@ def recover_placement(
     region: Mapping[int, StoreRecord],
     unchecked: Collection[int],
 ) -> RecoveredPlacement:
-    """Return the placement that makes the most of the shards that were found.
+    """Choose a blob's erasure coding and the store of each shard, based on the shard files that recovery found.
 
-    `coding` and `stores` are what the snapshot says. They are kept unless the shards are elsewhere, or another coding
-    is readable and has more shards to spare.
+    `coding` and `stores` come from the metadata snapshot. They are kept unless the shards have moved, or the blob is
+    readable in another coding that has more redundant shards.
     """
     places: dict[ShardEncoding, dict[int, list[int]]] = defaultdict(lambda: defaultdict(list))
     for shard in shards:

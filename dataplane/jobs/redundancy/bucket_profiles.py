@@ -25,7 +25,10 @@ class ProfileMarker(Protocol):
 
 
 class BucketProfileTracker:
-    """The per-process tracker of bucket profiles. `read` returns the region's explicit profiles by bucket ID."""
+    """Marks a bucket's blobs for re-encoding when its erasure coding profile changes. Each process has one instance.
+
+    `read` returns the profiles of the region's buckets that set their own, by bucket ID.
+    """
 
     def __init__(self, read: Callable[[], Awaitable[Mapping[int, str]]], marks: ProfileMarker) -> None:
         self._read = read

@@ -1,7 +1,7 @@
 """Runs passes: long scans that resume from a checkpoint after an interruption or crash.
 
 A pass runs under a lease whose row stores its `PassState`: the checkpoint, the counters and the result of the previous
-run. Every write is fenced by the lease token, so a former holder cannot move the checkpoint back. Findings are made
+run. Every write is fenced by the lease token, so a former holder cannot move the checkpoint back. Results are made
 durable before the checkpoint that covers them.
 """
 
@@ -108,7 +108,7 @@ class PassProgress:
     def __init__(
         self, rows: PassRows, lease: HeldLease, state: PassState, settle: Callable[[], Awaitable[None]], clock: Clock
     ) -> None:
-        """Create the handle. `settle` makes the findings so far durable, and can block to apply backpressure."""
+        """Create the handle. `settle` makes the scan's results so far durable, and can block to apply backpressure."""
         self.state = state
         self.settle = settle
         self._rows = rows
@@ -131,7 +131,7 @@ class PassProgress:
         await self.save()
 
     async def save(self) -> None:
-        """Make the findings durable, then save the state. Raises `LeaseLostError`."""
+        """Make the scan's results durable, then save the state. Raises `LeaseLostError`."""
         await self.settle()
         saved = await self._rows.save_cursor(
             self.lease.name, self.lease.holder, self.lease.token, self.state.as_cursor()

@@ -1,4 +1,7 @@
-"""The regional schema. Columns of hot tables are in physical order: wide fixed ones first, so that no padding is stored."""
+"""Creates the schema of the regional database.
+
+In heavily used tables, the widest fixed-size columns come first to avoid alignment padding.
+"""
 
 import dataplane.metadata.models.fields
 from django.db import migrations, models

@@ -1,4 +1,4 @@
-"""Uploads in progress are found by their age."""
+"""Indexes incomplete multipart uploads by creation time."""
 
 from django.db import migrations, models
 

@@ -1,4 +1,4 @@
-"""What the console calls tasks and leases; nothing in the database changes."""
+"""Sets the display names of tasks and leases in the console. The database schema does not change."""
 
 from django.db import migrations
 

@@ -1,6 +1,6 @@
-"""Default retention of a bucket; a legal hold that was never named is told from one that is OFF.
+"""Adds default retention to buckets, and makes `legal_hold` nullable to distinguish "never set" from OFF.
 
-Until now no hold could be set, so the old column says nothing and is replaced: no row has to be rewritten.
+No legal hold could be set before this migration, so the column is dropped and added again, which rewrites no rows.
 """
 
 from django.db import migrations, models

@@ -2,7 +2,7 @@ from django.db import migrations
 
 
 class Migration(migrations.Migration):
-    """Sums were left wrong by a restore into another server; the steward counts them in the background."""
+    """Schedules a background recount of bucket usage, which a restore to another server could leave incorrect."""
 
     dependencies = [
         ("metadata", "0014_position_created"),

@@ -2,7 +2,7 @@ import dataplane.metadata.models.fields
 import django.db.models.deletion
 from django.db import migrations, models
 
-# The type is pgvector's. Where the role may not add it an administrator does, and until then there are no searches.
+# Vector searches need pgvector. If the database role may not create the extension, an administrator must do so.
 EXTENSION = """
     DO $$
     BEGIN

@@ -2,7 +2,7 @@ import dataplane.metadata.models.fields
 from django.db import migrations, models
 
 
-# Each change goes right into the index: else searches after many changes would read a list of them.
+# Disable the GIN pending list, which searches would have to scan after many changes.
 WORDS = "CREATE INDEX index_document_words ON index_document USING gin (words) WITH (fastupdate = off)"
 
 

@@ -1,6 +1,6 @@
 from django.db import migrations, models
 
-# Documents say by new words whose objects they are, so those that are there are made anew; searches read them meanwhile.
+# Rebuild the text indexes to add terms that identify each object's owner. Searches use the old index meanwhile.
 BUILD_AGAIN = "UPDATE text_index SET building = greatest(generation, building) + 1, reached = ''"
 
 

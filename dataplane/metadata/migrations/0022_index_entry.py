@@ -1,7 +1,7 @@
 import dataplane.metadata.models.fields
 from django.db import migrations, models
 
-# One for each field that an index can have, shared by all buckets: no bucket's definition changes the schema.
+# All buckets share one database index per sortable field position, so defining a search index needs no schema change.
 ORDERS = [
     (
         f"CREATE INDEX index_entry_order_{place} ON index_entry (index_id, generation, (sorted[{place}]), key)"

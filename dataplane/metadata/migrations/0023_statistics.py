@@ -2,7 +2,7 @@ import dataplane.metadata.models.fields
 from django.db import migrations, models
 
 
-# Each row is updated for ten minutes: with free space beside it that leaves the indexes alone.
+# Each row is updated for ten minutes. Free space in its page allows HOT updates, which do not touch the indexes.
 ROOM = "ALTER TABLE statistics SET (fillfactor = 70)"
 
 

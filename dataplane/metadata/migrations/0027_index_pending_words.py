@@ -1,7 +1,7 @@
 from django.db import migrations
 
-# The words of some hundred documents go into the index together, which takes a third of the time. Until then searches
-# read a list of them: 1 MiB costs half a millisecond.
+# The GIN pending list batches the inserts of a few hundred documents, which then take a third of the time. Searches
+# must scan that list, which takes half a millisecond for 1 MiB.
 TOGETHER = "ALTER INDEX index_document_words SET (fastupdate = on, gin_pending_list_limit = 1024)"
 
 

@@ -1,9 +1,10 @@
 """Switches a blob's row to re-encoded shards and releases the old shards in the same transaction.
 
-The row retains its id, so all references to it, including copies, stay valid. The old shards are recorded in a new row
-without references. A DeleteObject task removes it as usual, after the grace period and once all its stores have
-responded. The new row takes the id of the new shards, so if an orphan sweep has already barred that id, nothing is
-changed.
+The row retains its id, so all references to it, including copies, stay valid. The old shards are recorded in a second,
+unreferenced row. A DeleteObject task removes it after the grace period, once all its stores have responded.
+
+The second row uses the id of the new shards as its primary key. An orphan scan that treats the new shards as garbage
+inserts a row with the same key. The switch then fails, so a blob never points to shards that the scan deletes.
 """
 
 from __future__ import annotations

@@ -70,7 +70,7 @@ _FAILURES = (aiohttp.ClientError, OSError, EOFError, BadMessage, RejectedByPeerE
 
 
 class PeerRequest(NamedTuple):
-    """An HTTP request that the peer has accepted, and the seal that authenticates its messages."""
+    """An HTTP request that the peer has accepted, and the authenticator for its messages."""
 
     response: aiohttp.ClientResponse
     seal: MessageAuthenticator

@@ -69,7 +69,7 @@ class MessageAuthenticator:
     __slots__ = ("_is_client", "_received", "_sent", "key")
 
     def __init__(self, key: bytes, *, asks: bool) -> None:
-        """Create a seal with the request's key. `asks` is true on the side that sent the request."""
+        """Create an authenticator with the request's key. `asks` is true on the side that sent the request."""
         self.key = key
         self._is_client = asks
         self._sent = self._received = 0
@@ -113,7 +113,7 @@ class MessageAuthenticator:
 
 
 class ConnectionAuthenticator(MessageAuthenticator):
-    """A seal for an upgraded connection. Its key must be unique to it, because GMAC must never reuse a nonce."""
+    """Authenticates messages on an upgraded connection. It needs a unique key, as GMAC must never reuse a nonce."""
 
     __slots__ = ("_aes",)
 

@@ -1,4 +1,4 @@
-"""Lists the references that the merges of a file follow, without the network."""
+"""Lists the references between tables, such as foreign keys, that merges of a SQLite file follow. Works offline."""
 
 from __future__ import annotations
 
@@ -12,7 +12,11 @@ from anvil.personaldb.engine.merging.row_references import ReferenceBasis, find_
 
 
 def list_references(path: Path) -> list[dict[str, Any]]:
-    """Return the references as programs receive them in JSON, and the columns that only look like references."""
+    """Return a JSON-serializable entry for each column that refers to another row, or is declared not to.
+
+    An entry has the `table`, the `column`, the referenced table (`parent`) and how that is known (`basis`). Columns
+    that only look like references are included with the basis `unknown`.
+    """
     with closing(BaseCopy(base_copy_path(path))) as base:
         found = find_references(base.database, base.schema)
         rows = [

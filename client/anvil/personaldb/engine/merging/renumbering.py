@@ -1,4 +1,4 @@
-"""Gives local rows the numbers that they will have in the group, and updates the references to them."""
+"""Reassigns the integer primary keys of local rows to agree with other devices, and updates references to them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ _MAX_LISTED_ROWS: Final = 10
 
 
 def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[MergeConflict]:
-    """Change the live file so that a number means the same row there as in the incoming changes."""
+    """Reassign integer primary keys in the local file, so that each identifies the same row as in incoming changes.
+
+    Tables in `skipped` are not renumbered. Return the conflicts to report.
+    """
     names = [
         name
         for name in parents_first(context.tables, context.references)
