@@ -24,13 +24,13 @@ from anvil_site.observability.usage_table import BucketUsageEntry, TenantUsageEn
 from dataplane.telemetry.metrics import DEFINITIONS
 
 COUNT = """
-from dataplane import metrics
+from dataplane.telemetry import metrics
 metrics.S3_RECEIVED_BYTES.inc(5)
 metrics.S3_INFLIGHT.set(3)
 """
 COUNT_BUSILY = """
 import asyncio
-from dataplane import metrics
+from dataplane.telemetry import metrics
 from dataplane.telemetry.metric_values import flush_periodically
 async def count():
     writing = asyncio.create_task(flush_periodically())
