@@ -36,7 +36,7 @@ ROWS: Final = {
     for row in OPERATIONS
     if row.support is SupportLevel.SERVED
     and row.scope is ResourceScope.OBJECT
-    and not row.module.startswith("personaldb")  # it has groups at keys
+    and not row.module.startswith("extensions.personaldb")  # it has groups at keys
 }
 RETURNING: Final = {
     "CopyObject",
