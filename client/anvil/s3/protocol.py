@@ -13,8 +13,10 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 from urllib.parse import unquote_plus
-from xml.etree.ElementTree import Element, ParseError, fromstring
-from xml.parsers import expat
+from xml.etree.ElementTree import Element, ParseError
+
+from defusedxml import EntitiesForbidden
+from defusedxml.ElementTree import fromstring
 
 from anvil.s3.errors import MalformedResponse
 from anvil.s3.request_signing import Credential, signed_headers
@@ -207,20 +209,14 @@ def read_document(body: bytes) -> Element:
     """Parse untrusted XML and remove its namespaces, which some stores omit. Entity declarations are rejected."""
     body = body.lstrip()  # A store may send whitespace to keep the connection open during a slow operation.
     try:
-        if b"<!" in body or b"\0" in body:  # In UTF-16, zero bytes would hide a declaration.
-            checker = expat.ParserCreate()
-            checker.EntityDeclHandler = _reject_entity
-            checker.Parse(body, True)
-        root = fromstring(body)  # noqa: S314 - the document declares no entities
-    except (ParseError, expat.ExpatError, ValueError, LookupError) as error:  # LookupError: an unknown encoding
+        root = fromstring(body)
+    except EntitiesForbidden as error:
+        raise MalformedResponse("the document declares an entity") from error
+    except (ParseError, ValueError, LookupError) as error:  # LookupError: an unknown encoding
         raise MalformedResponse(str(error)) from error
     for element in root.iter():
         element.tag = element.tag.rpartition("}")[2]
     return root
-
-
-def _reject_entity(*_: object) -> None:
-    raise MalformedResponse("the document declares an entity")
 
 
 def is_error_document(body: bytes) -> bool:

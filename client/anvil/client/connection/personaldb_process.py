@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from anvil.client import errors
 
-_EXTRA: Final = ("apsw", "botocore", "cryptography")
+_EXTRA: Final = ("apsw", "botocore", "cryptography", "defusedxml")
 _BOOTSTRAP: Final = "import sys; sys.path[:] = sys.argv[1:]; from anvil.personaldb.worker import main; main()"
 """The child's startup code. It uses the parent's import path, so both run the same version of this package."""
 
