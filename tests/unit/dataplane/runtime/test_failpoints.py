@@ -71,6 +71,9 @@ def test_malformed_actions_are_refused(text: str) -> None:
 
 
 def test_kill_is_sigkill() -> None:
-    code = "import os; from dataplane.runtime import failpoints; failpoints.arm_from(os.environ); failpoints.hit('shards.synced')"
+    code = (
+        "import os; from dataplane.runtime import failpoints; failpoints.arm_from(os.environ); "
+        "failpoints.hit('shards.synced')"
+    )
     environment = {**os.environ, "ANVIL_FAILPOINTS": "shards.synced=kill"}
     assert subprocess.run([sys.executable, "-c", code], env=environment, check=False).returncode == -signal.SIGKILL
