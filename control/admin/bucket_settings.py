@@ -218,7 +218,7 @@ class SettingsView(BucketView):
 class QuotaView(SettingsView):
     """The quota tab. S3 has no quotas, so it edits the bucket's own fields, in the format of the REST API."""
 
-    def _act_as(self, request: HttpRequest) -> None:
+    def _select_identity(self, request: HttpRequest) -> None:
         """Do nothing, because the console user changes quotas directly and needs no app identity."""
 
     def stored(self) -> str:
