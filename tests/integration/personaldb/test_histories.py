@@ -27,7 +27,7 @@ def test_no_value_is_lost_or_misplaced_across_migrations(seed: int, tmp_path: Pa
     ("disabled", "finding"),
     [
         ("base_copy.add_conflicts", "neither in the file nor in a conflict list"),
-        ("renumbering.redirect_references", "parent"),
+        ("merging.renumbering.redirect_references", "parent"),
         pytest.param("rebase.dropped_changes", "neither in the file nor in a conflict list", marks=pytest.mark.long),
     ],
 )

@@ -44,8 +44,8 @@ def children(of: int) -> list[int]:
     return [int(pid) for pid in Path(f"/proc/{of}/task/{of}/children").read_text().split()]
 
 
-def nursery() -> int:
-    (found,) = [pid for pid in children(os.getpid()) if "nursery" in Path(f"/proc/{pid}/cmdline").read_text()]
+def fork_server() -> int:
+    (found,) = [pid for pid in children(os.getpid()) if "fork_server" in Path(f"/proc/{pid}/cmdline").read_text()]
     return found
 
 
@@ -57,7 +57,7 @@ async def test_a_query_ends_with_its_request(queries: QueryRunner) -> None:
     async with aclosing(queries.run(selection("SELECT * FROM S3Object"), ENDLESS, read)) as frames:
         while (await anext(frames))[0] is not FrameKind.RECORDS:
             pass
-        home = nursery()
+        home = fork_server()
         assert len(children(home)) == 1
         assert environment(home) == {"PYTHONPATH", "PATH", "LANG"}, "no secret of the node"
         with pytest.raises(Overloaded):
@@ -69,8 +69,8 @@ async def test_a_lost_query_takes_nobody_along(queries: QueryRunner) -> None:
     counting = selection("SELECT COUNT(*) FROM S3Object")
     with pytest.raises(QueryProcessError):
         async for _frame in queries.run(counting, ENDLESS, read):
-            os.kill(children(nursery())[0], signal.SIGKILL)
-    first = nursery()
+            os.kill(children(fork_server())[0], signal.SIGKILL)
+    first = fork_server()
     os.kill(first, signal.SIGKILL)
     await until(lambda: Path(f"/proc/{first}/stat").read_text().split()[2] == "Z", "it is dead")
     told = [frame async for frame in queries.run(counting, 1 << 16, read)]
