@@ -6,15 +6,11 @@ FROM python:3.11-slim AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/anvil
 RUN python -m venv .venv
-COPY requirements/build.txt requirements/base.txt requirements/embedded.txt requirements/relations.txt \
-    requirements/select.txt requirements/extract.txt requirements/base.in requirements/embedded.in \
-    requirements/redis.in requirements/relations.in requirements/select.in requirements/extract.in \
-    requirements/personaldb.txt requirements/personaldb.in requirements/tracing.txt requirements/tracing.in \
-    requirements/redis.txt requirements/embeddings.in requirements/
+COPY requirements requirements
 RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
     -r requirements/build.txt -r requirements/base.txt -r requirements/embedded.txt \
     -r requirements/relations.txt -r requirements/select.txt -r requirements/extract.txt \
-    -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt
+    -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt
 COPY pyproject.toml README.md LICENSE manage.py setup.py ./
 COPY anvil anvil
 COPY anvil_cli anvil_cli

@@ -120,21 +120,21 @@ system-packages:
 	@.ci/system-packages
 
 # MinIO, its client mc, SeaweedFS and Garage: tests/support/programs/other_stores.py starts them.
-OTHER_STORES := minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 seaweedfs=4.18 garage=2.2.0
+OTHER_STORES := minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 seaweedfs=4.18 garage=2.2.0 vault=2.0.1
 OTHER_STORES_STAMP := .cache/other-stores/.made-$(firstword $(shell echo $(OTHER_STORES) | cksum))
 
 $(OTHER_STORES_STAMP):
 	@if command -v micromamba >/dev/null; then \
-		echo "Installing MinIO, SeaweedFS and Garage into $(@D) (once) ..."; \
+		echo "Installing MinIO, SeaweedFS, Garage and Vault into $(@D) (once) ..."; \
 		rm -rf $(@D); \
 		micromamba create --quiet --yes --prefix $(CURDIR)/$(@D) --override-channels --channel conda-forge $(OTHER_STORES); \
 		touch $@; \
 	else \
-		echo "micromamba is not installed: tests skip MinIO, SeaweedFS and Garage unless they are on PATH." >&2; \
+		echo "micromamba is not installed: tests skip MinIO, SeaweedFS, Garage and Vault unless they are on PATH." >&2; \
 	fi
 
 .PHONY: other-stores
-other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS and Garage from conda-forge for the tests (needs micromamba)
+other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vault from conda-forge for the tests (needs micromamba)
 
 # Two at a time: half of the time goes by in waiting for nodes that start, die and heal. A file's tests stay together, and
 # the files in their order: both suites end with short files, so that neither process waits long for the other.
@@ -383,8 +383,10 @@ requirements: $(DEV_STAMP) ## Compile requirements/*.in and npm's lock file; ARG
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/relations.txt -o requirements/embeddings.txt requirements/embeddings.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/personaldb.txt requirements/personaldb.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/redis.txt requirements/redis.in
+	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/ldap.txt requirements/ldap.in
+	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/vault.txt requirements/vault.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/relations.txt -o requirements/tracing.txt requirements/tracing.in
-	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/embeddings.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -o requirements/dev.txt requirements/dev.in
+	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/embeddings.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -c requirements/vault.txt -o requirements/dev.txt requirements/dev.in
 	$(UV_COMPILE) $(ARGS) -o requirements/interop.txt requirements/interop.in
 	$(UV_COMPILE) $(ARGS) -o requirements/fuzz.txt requirements/fuzz.in
 	$(UV_COMPILE) $(ARGS) -o requirements/rest-fuzz.txt requirements/rest-fuzz.in
