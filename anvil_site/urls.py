@@ -6,7 +6,7 @@ from django.contrib import admin
 from django.urls import include, path
 from django.views.generic import RedirectView
 
-from control.sign_in_page import sign_in_page
+from control.sign_in.page import sign_in_page
 
 # Autodiscover here, so that only processes that serve the console load it.
 admin.autodiscover()

@@ -1,4 +1,4 @@
-"""Defines every option of a node as a field of `Options`, which extends `DataOptions`.
+"""Defines every option of a node as a field of `Options`, which inherits groups of them from other modules.
 
 The reference page, the flags of `anvil_serve`, `anvil config` and the validation messages are all generated from these
 fields. `option_sources` loads the values.
@@ -12,17 +12,17 @@ import dataclasses
 from pathlib import Path
 
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.data_options import DataOptions
 from anvil_site.configuration.option_checks import ADVICE_FOR_SECRETS
 from anvil_site.configuration.option_definition import InvalidOptions, Option
 from anvil_site.configuration.option_definition import option as _option
 from anvil_site.configuration.option_kinds import ListenAddress, Network
+from anvil_site.configuration.sign_in_options import SignInOptions
 from dataplane.contracts.storage import ErasureProfile
 from gossip.addresses import ClusterAddress
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
-class Options(DataOptions):
+class Options(SignInOptions):
     """The parsed options of a node. An unset option is None, "" or ()."""
 
     api_listen: ListenAddress = _option(

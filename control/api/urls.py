@@ -34,7 +34,7 @@ from control.api.v1.tasks import LeaseViewSet, TaskViewSet
 from control.api.v1.tenants import TenantViewSet
 from control.api.v1.users import UserViewSet
 from control.api.v1.webhooks import WebhookViewSet
-from control.sign_in import TooManyAttempts, sign_in_attempt
+from control.sign_in.attempts import TooManyAttempts, sign_in_attempt
 
 router = SimpleRouter()
 router.register("regions", RegionViewSet)

@@ -10,7 +10,7 @@ from django.core.exceptions import ValidationError
 from django.http import HttpRequest, HttpResponse
 from unfold.forms import AuthenticationForm
 
-from control.sign_in import TooManyAttempts, sign_in_attempt
+from control.sign_in.attempts import TooManyAttempts, sign_in_attempt
 
 
 class SignInForm(AuthenticationForm):  # type: ignore[misc]
