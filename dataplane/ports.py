@@ -84,7 +84,7 @@ class AccountCall:
 class Accounts(Protocol):
     """The IAM and STS actions. `control/iam/` implements them, and `s3gateway/iam/` handles their wire protocol."""
 
-    async def answer(self, call: AccountCall) -> Mapping[str, Any] | None:
+    async def handle(self, call: AccountCall) -> Mapping[str, Any] | None:
         """Perform an action and return the elements of its result by name, or None if it has no result.
 
         Values are strings, numbers, booleans, datetimes, and lists and mappings of those. Raises `UnknownAction` or the

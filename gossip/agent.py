@@ -93,7 +93,9 @@ class GossipAgent:
         self._on_broadcast = on_broadcast
         self._must_join = terms.must_join
         self._swim = Swim(self._me, metadata, random.SystemRandom(), self._loop.time())
-        self._port = QuicEndpoint(terms.key, terms.secrets, heard=self._on_datagram, asked=self._on_exchange)
+        self._port = QuicEndpoint(
+            terms.key, terms.secrets, on_datagram=self._on_datagram, on_exchange=self._on_exchange
+        )
         self._dialer = Dialer(self._port, udp.family, self._addresses_of, self._spawn)
         self._join_loop = JoinLoop(terms.sources, self._contact, self._is_alone, self._start_publishing)
         self._tasks = asyncio.TaskGroup()

@@ -99,9 +99,9 @@ class Pipeline:
             if method == "OPTIONS":
                 return await self._serve_preflight(context)
             if self._accounts is not None and (service := self._service(context.request)):
-                return await self._accounts.answer(service, context, stream, now_seconds, flight)
+                return await self._accounts.handle(service, context, stream, now_seconds, flight)
             if self._vectors is not None and (name := vector_operation(context.request)):
-                return await self._vectors.answer(name, context, stream, now_seconds, flight)
+                return await self._vectors.handle(name, context, stream, now_seconds, flight)
             operation = self._route(context)
             request = context.request
             headers = request.headers

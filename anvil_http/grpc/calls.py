@@ -290,7 +290,7 @@ class DirectCall:
         if self._last is not None and code in (None, grpc.StatusCode.OK):
             if not self._method.proxied:
                 stream.served()
-            if not context.details() and stream.answer(
+            if not context.details() and stream.try_send_response(
                 _ENCODED_HEADERS, *self._last, _OK_TRAILERS + encode_literals(trailing)
             ):
                 return

@@ -42,7 +42,7 @@ class Http1Cycle(RequestResponseCycle):
     def __init__(self, **arguments: Any) -> None:
         super().__init__(**arguments)
         self.buffered_bytes = 0
-        self.asked = False
+        self.body_requested = False
         """Whether the application has started to read the body."""
         self.awaiting_since: float | None = None
         self._pieces: list[bytes] = []
@@ -61,7 +61,7 @@ class Http1Cycle(RequestResponseCycle):
     async def receive(self) -> ASGIReceiveEvent:
         if self.waiting_for_100_continue and not self.transport.is_closing():
             self._continue()
-        self.asked = True
+        self.body_requested = True
         while not self.disconnected and not self.response_complete:
             if self._pieces or not (self.more_body or self._end_delivered):
                 return self._next_message()

@@ -421,7 +421,7 @@ class Http1Protocol(HttpToolsProtocol):
             return
         cycle.feed(body)
         if cycle.buffered_bytes > (
-            self.limits.request_buffer_bytes if cycle.asked else self.limits.initial_buffer_bytes
+            self.limits.request_buffer_bytes if cycle.body_requested else self.limits.initial_buffer_bytes
         ):
             self.flow.pause_reading()
 

@@ -258,7 +258,7 @@ class Http2Stream:
             return False
         return self._owner.write_scheduler.takes(self, len(head), len(data))
 
-    def answer(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
+    def try_send_response(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
         """Complete the response in one write: `headers` unless already sent, then `head`, `data` and `trailers`.
 
         `data` is not copied, and the header blocks must be encoded with `encode_literals`. Return False if other

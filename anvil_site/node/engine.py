@@ -105,7 +105,7 @@ async def open_engine(
             encrypt_at_rest=options.encrypt_at_rest,
             class_profiles=dict(options.storage_class_profiles),
         ),
-        require_room=database_space_check(own_stores, _database_store_number(options, node)),
+        require_space=database_space_check(own_stores, _database_store_number(options, node)),
         quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )
     try:

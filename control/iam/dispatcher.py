@@ -48,7 +48,7 @@ class DjangoAccounts:
         self._threads.close()
         self._issuers.close()
 
-    async def answer(self, call: AccountCall) -> Mapping[str, Any] | None:
+    async def handle(self, call: AccountCall) -> Mapping[str, Any] | None:
         action = call.parameters.get("Action", "")
         if call.service == "sts":
             reject_unsupported(call.parameters)

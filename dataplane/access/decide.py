@@ -157,7 +157,7 @@ def _policy_effect(rules: BucketRules, request: PolicyRequest, *, below: bool) -
     policy = rules.policy
     if policy is None:
         return None
-    effect = policy.evaluate_any(request) if below else policy.judge(request)
+    effect = policy.evaluate_any(request) if below else policy.evaluate(request)
     if effect is Effect.DENY and _cannot_be_locked_out(request):
         return None
     if effect is Effect.ALLOW and policy.is_public and rules.block.restrict_public_buckets and not request.own_tenant:
@@ -275,7 +275,7 @@ def decide_resource(
     """
     own = decide_administration(principal, action, arn, values)
     request = PolicyRequest(principal, True, (action,), arn, values)
-    effect = None if policy is None else policy.judge(request)
+    effect = None if policy is None else policy.evaluate(request)
     if effect is Effect.DENY and not _cannot_be_locked_out(request):
         return _POLICY_DENIES
     return _POLICY_ALLOWS if effect is Effect.ALLOW and not own.allowed and not own.reason.is_denial else own
@@ -291,7 +291,7 @@ def decide_assume_role(question: PolicyRequest, trust: Policy | None) -> Decisio
     principal = question.principal
     assert principal is not None, "anonymous callers assume no role"
     is_web_identity = principal.kind is PrincipalKind.WEB_IDENTITY
-    if trust is None or trust.judge(replace(question, own_tenant=is_web_identity)) is not Effect.ALLOW:
+    if trust is None or trust.evaluate(replace(question, own_tenant=is_web_identity)) is not Effect.ALLOW:
         return _UNTRUSTED
     if is_web_identity:
         return _TRUSTED
@@ -300,7 +300,7 @@ def decide_assume_role(question: PolicyRequest, trust: Policy | None) -> Decisio
     own = decide_administration(principal, question.actions[0], question.resource, question.values)
     if own.allowed or own.reason.is_denial:
         return own
-    return _TRUSTED if question.own_tenant and trust.judge(question) is Effect.ALLOW else own
+    return _TRUSTED if question.own_tenant and trust.evaluate(question) is Effect.ALLOW else own
 
 
 def decide_log_delivery(
@@ -313,7 +313,7 @@ def decide_log_delivery(
     """
     policy = rules.policy
     requests = (PolicyRequest(None, False, ("s3:PutObject",), resource, values, LOG_SERVICE) for resource in resources)
-    effects = set() if policy is None else {policy.judge(request) for request in requests}
+    effects = set() if policy is None else {policy.evaluate(request) for request in requests}
     if Effect.DENY in effects:
         return _POLICY_DENIES
     if Effect.ALLOW in effects:

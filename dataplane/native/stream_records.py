@@ -43,13 +43,13 @@ START: Final = RecordPosition()
 class StoredRecord:
     """A record as it appears in a listing. A size of 0 denotes the end marker."""
 
-    place: RecordPosition
+    position: RecordPosition
     key: str
     size: int
 
 
-def record_key(stream: str, place: RecordPosition) -> str:
-    return f"{stream}{FOLDER}{place.offset:010d}-{place.number:06d}"
+def record_key(stream: str, position: RecordPosition) -> str:
+    return f"{stream}{FOLDER}{position.offset:010d}-{position.number:06d}"
 
 
 def parse_position(key: str) -> RecordPosition | None:
@@ -58,11 +58,11 @@ def parse_position(key: str) -> RecordPosition | None:
     return RecordPosition(int(found[1]), int(found[2])) if found else None
 
 
-def require_space(stream: str, place: RecordPosition, size: int) -> None:
-    """Raise `QuotaExceeded` if a record of `size` bytes at `place` would exceed the limits of a stream."""
-    if place.offset + size > MAX_STREAM_BYTES:
+def require_space(stream: str, position: RecordPosition, size: int) -> None:
+    """Raise `QuotaExceeded` if a record of `size` bytes at `position` would exceed the limits of a stream."""
+    if position.offset + size > MAX_STREAM_BYTES:
         raise QuotaExceeded(f"The size in bytes of the stream {stream!r}, which can be sealed,", MAX_STREAM_BYTES)
-    if place.number >= MAX_RECORDS:
+    if position.number >= MAX_RECORDS:
         raise QuotaExceeded(f"The number of records of the stream {stream!r}, which can be sealed,", MAX_RECORDS)
 
 
@@ -83,13 +83,13 @@ class RecordLister:
         name = bucket.id, stream
         known = self._ends.pop(name, START)
         found = await self.page(bucket, stream, known.offset, _PAGE_SIZE)
-        if not found or found[0].place != known:
+        if not found or found[0].position != known:
             found = await self.page(bucket, stream, 0, _PAGE_SIZE)
         if len(found) == _PAGE_SIZE:
             found = await self._search(bucket, stream, found)
         if not found:
             return None
-        self._ends[name] = found[-1].place
+        self._ends[name] = found[-1].position
         while len(self._ends) > _CACHE_SIZE:
             self._ends.popitem(last=False)
         return found[-1]
@@ -98,13 +98,13 @@ class RecordLister:
         """Find the last page of records by binary search on the offset, starting from the known records `found`."""
         upper_bound = MAX_STREAM_BYTES + 1
         while True:
-            start = found[-1].place.offset
+            start = found[-1].position.offset
             middle = max(start, (start + upper_bound) // 2)  # Concurrent appends can pass the upper bound.
             page = await self.page(bucket, stream, middle, _PAGE_SIZE)
             if 0 < len(page) < _PAGE_SIZE:
                 return page
             if page:
-                if page[-1].place.offset == start:
+                if page[-1].position.offset == start:
                     raise InvalidKey(page[-1].key, f"another record of the stream {stream!r} has the same offset")
                 found = page
             elif middle > start:

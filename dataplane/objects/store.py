@@ -58,13 +58,13 @@ class ObjectStore(ObjectReader):
         envelope: Envelope,
         settings: ObjectSettings | None = None,
         *,
-        require_room: Callable[[], Awaitable[None]] | None = None,
+        require_space: Callable[[], Awaitable[None]] | None = None,
         quotas: QuotaEnforcer | None = None,
     ) -> None:
-        """Create the engine. `require_room` raises `StorageFull` if the database is full. Deletes do not call it."""
+        """Create the engine. `require_space` raises `StorageFull` if the database is full. Deletes do not call it."""
         settings = settings or ObjectSettings()
         super().__init__(metadata, GetService(metadata, reader, envelope))
-        self._require_space = require_room or _skip_space_check
+        self._require_space = require_space or _skip_space_check
         self._quotas = quotas
         self._writer = writer
         self._digest_pool = ThreadPoolExecutor(settings.digest_threads, thread_name_prefix="digest")
@@ -100,7 +100,7 @@ class ObjectStore(ObjectReader):
         `QuorumNotReached` or `StorageQuotaExceeded`.
         """
         await self._require_space()
-        async with self.room(bucket, objects=1, size=body.length or 0) as reservation:
+        async with self.reserve_quota(bucket, objects=1, size=body.length or 0) as reservation:
             body = reservation.bounded(body)
             return await self._put_service.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
 
@@ -130,7 +130,7 @@ class ObjectStore(ObjectReader):
         if source.bucket_id != source_bucket.id:
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
         await self._require_space()
-        async with self.room(bucket, objects=1, size=source.size):
+        async with self.reserve_quota(bucket, objects=1, size=source.size):
             return await self._put_service.copy(
                 source, bucket, key, attributes, conditions=conditions, checksum_algorithm=checksum_algorithm
             )
@@ -205,7 +205,7 @@ class ObjectStore(ObjectReader):
         to find out.
         """
         await self._require_space()
-        async with self.room(bucket, objects=1, size=1) as reservation:
+        async with self.reserve_quota(bucket, objects=1, size=1) as reservation:
             upload = await self._multipart.create(bucket, key, attributes, checksum_algorithm, checksum_type)
             reservation.release()
             return upload
@@ -225,7 +225,7 @@ class ObjectStore(ObjectReader):
     ) -> PartRecord:
         """Store a part. In all upload methods, `seal` holds the unwrapped object key of an SSE-C or SSE-KMS upload."""
         await self._require_space()
-        async with self.room(bucket, size=body.length or 0) as reservation:
+        async with self.reserve_quota(bucket, size=body.length or 0) as reservation:
             return await self._multipart.put_part(bucket, key, upload_id, number, reservation.bounded(body), seal=seal)
 
     async def upload_part_copy(  # noqa: PLR0917
@@ -241,7 +241,7 @@ class ObjectStore(ObjectReader):
     ) -> PartRecord:
         """Store the bytes [start, stop) of the opened version `source` as a part, sharing a whole blob if possible."""
         await self._require_space()
-        async with self.room(bucket, size=stop - start):
+        async with self.reserve_quota(bucket, size=stop - start):
             return await self._multipart.copy_part(
                 bucket, key, upload_id, number, source=source, start=start, stop=stop, seal=seal
             )
@@ -263,7 +263,7 @@ class ObjectStore(ObjectReader):
         The parts' bytes were counted against the quota when they were uploaded.
         """
         is_new = bucket.quotas is not None and await self._multipart.is_open(bucket, key, upload_id)
-        async with self.room(bucket, objects=int(is_new)):
+        async with self.reserve_quota(bucket, objects=int(is_new)):
             return await self._multipart.complete(
                 bucket,
                 key,
@@ -313,11 +313,11 @@ class ObjectStore(ObjectReader):
         """Enable Object Lock permanently and replace the default retention. Versioning must be enabled."""
         await self._metadata.set_object_lock(bucket.id, default)
 
-    def room(self, bucket: BucketRecord, *, objects: int = 0, size: int = 0) -> QuotaReservation:
+    def reserve_quota(self, bucket: BucketRecord, *, objects: int = 0, size: int = 0) -> QuotaReservation:
         """Return a context manager that reserves quota in the bucket for the duration of a write."""
         if bucket.quotas is None or self._quotas is None:
             return NO_RESERVATION
-        return self._quotas.room(bucket, objects=objects, size=size)
+        return self._quotas.reserve_quota(bucket, objects=objects, size=size)
 
 
 def writable(objects: ObjectReader) -> ObjectStore:

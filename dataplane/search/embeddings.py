@@ -124,12 +124,12 @@ def _parse_response(response: bytes, count: int) -> list[list[float]]:
     try:
         # Some servers omit `index`, and those that are generated from protobuf omit it where it is 0.
         items = json.loads(response)["data"]
-        unnumbered = (place for place in range(count) if all(each.get("index") != place for each in items))
+        unnumbered = (position for position in range(count) if all(each.get("index") != position for each in items))
         found = {
             each["index"] if "index" in each else next(unnumbered, None): list(map(float, each["embedding"]))
             for each in items
         }
-        vectors = [found[place] for place in range(count)]
+        vectors = [found[position] for position in range(count)]
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError, OverflowError) as error:
         reason = f"its answer is not that of OpenAI's interface for {count} texts: {response[:100]!r}"
         raise EmbeddingsUnavailable(reason) from error

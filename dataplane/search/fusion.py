@@ -17,6 +17,6 @@ def fuse_rankings(*rankings: Iterable[str]) -> list[str]:
     """Return all keys, best first, with ties ordered by key. A key may occur only once in each ranking."""
     scores: defaultdict[str, float] = defaultdict(float)
     for ranking in rankings:
-        for place, key in enumerate(ranking, 1):
-            scores[key] += 1 / (SMOOTHING + place)
+        for position, key in enumerate(ranking, 1):
+            scores[key] += 1 / (SMOOTHING + position)
     return sorted(scores, key=lambda key: (-scores[key], key))

@@ -51,28 +51,28 @@ class NameSearchPlan:
 
     def notices(self, found: HitPage) -> list[SearchNotice]:
         own_notices = [] if self.notice is None else [self.notice]
-        return [*own_notices, notices.names_truncated()] if found.incomplete and found.place is None else own_notices
+        return [*own_notices, notices.names_truncated()] if found.incomplete and found.position is None else own_notices
 
-    async def walk(self, walk: HitPager, matches: Sequence[DocumentMatch], place: str) -> HitPage:
+    async def walk(self, walk: HitPager, matches: Sequence[DocumentMatch], position: str) -> HitPage:
         """Return a page of the ranked `matches`, followed by the hits by name."""
         ranked = HitPage([], None)
-        if self.indexed is not None and not place.startswith(_REST):
+        if self.indexed is not None and not position.startswith(_REST):
             # While an index is rebuilt with a narrower definition, its old generation has keys outside the new one.
             covered = [match for match in matches if self.indexed.holds(match.key)]
-            ranked = await walk.by_rank(covered, place)
-        if ranked.place is not None or not self.ranges:
+            ranked = await walk.by_rank(covered, position)
+        if ranked.position is not None or not self.ranges:
             return ranked
         mark = _ALL if self.only else _REST
         if len(ranked.hits) == walk.limit:
             return HitPage(ranked.hits, mark)
-        if self.only and place and not place.startswith(_ALL):
+        if self.only and position and not position.startswith(_ALL):
             raise InvalidArgument("token", "...", "the index has changed since the last page; begin without a token")
         rest = replace(walk, reader=replace(walk.reader, listed=self.ranges), limit=walk.limit - len(ranked.hits))
         search = NameSearch(self.reads, self.bucket_id, walk.rows, self.tree, self.indexed)
-        found = await rest.by_key(place.removeprefix(mark) if place.startswith(mark) else "", search)
+        found = await rest.by_key(position.removeprefix(mark) if position.startswith(mark) else "", search)
         # Clients follow tokens to the end. With an index they expect a quick answer, not a scan of the whole bucket.
-        is_last = found.place is None or (found.incomplete and not self.only)
-        return HitPage([*ranked.hits, *found.hits], None if is_last else f"{mark}{found.place}", found.incomplete)
+        is_last = found.position is None or (found.incomplete and not self.only)
+        return HitPage([*ranked.hits, *found.hits], None if is_last else f"{mark}{found.position}", found.incomplete)
 
 
 def plan_name_search(
@@ -82,9 +82,9 @@ def plan_name_search(
     query: SearchQuery,
     *,
     listed: KeyRanges,
-    place: str,
+    position: str,
 ) -> NameSearchPlan:
-    """Decide which of the `listed` keys are searched by name. `place` is where the page starts."""
+    """Decide which of the `listed` keys are searched by name. `position` is where the page starts."""
     assert query.text is not None, "only a text is searched in names"
     names = NameSearchPlan(reads, bucket.id, query.text.tree, listed)
     if query.names_only:
@@ -98,7 +98,7 @@ def plan_name_search(
     outside = notices.outside_index(bucket.name)
     if listed and not intersection(listed, covered):
         return replace(names, notice=outside)
-    if place.startswith(_ALL) or (query.names_while_building and not index.generation):
+    if position.startswith(_ALL) or (query.names_while_building and not index.generation):
         return replace(names, notice=notices.building(bucket.name))
     ranges = difference(listed, covered) if query.suffix.endswith(definition.suffix) else listed
     return replace(names, ranges=ranges, indexed=definition, notice=outside if ranges else None)

@@ -40,7 +40,7 @@ class SearchCaller:
 
 class HitPage(NamedTuple):
     hits: list[ObjectVersion]
-    place: str | None
+    position: str | None
     """The position at which the next page starts, or None if this is the last page."""
     incomplete: bool = False
     """Whether the page ended at a search limit, so that it may be short."""
@@ -82,21 +82,21 @@ class HitPager:
         ranges = intersection(self.reader.listed, self.reader.scope.sure)
         hits: list[ObjectVersion] = []
         compared = 0
-        place: str | None = start
-        while place is not None:
+        position: str | None = start
+        while position is not None:
             left = self.limit - len(hits)
             if not left or compared >= self.max_compared:
-                return HitPage(hits, place, left > 0)
+                return HitPage(hits, position, left > 0)
             max_scanned = min(OBJECTS_PER_SCAN, self.max_compared - compared)
-            scanned = await search.stretch(ranges, place, limit=left, most=max_scanned)
+            scanned = await search.stretch(ranges, position, limit=left, most=max_scanned)
             compared += scanned.compared
             hits += await self._readable(scanned.found)
-            place = scanned.next_start
+            position = scanned.next_start
         return HitPage(hits, None, bool(intersection(self.reader.listed, self.reader.scope.perhaps)))
 
-    async def by_rank(self, matches: Sequence[DocumentMatch], place: str) -> HitPage:
-        """Return a page of the readable matches that follow `place`, the position of the previous page's last hit."""
-        rest = [match for match in matches if not place or rank_sort_key(match.place) > rank_sort_key(place)]
+    async def by_rank(self, matches: Sequence[DocumentMatch], position: str) -> HitPage:
+        """Return a page of the readable matches that follow `position`, the position of the previous page's last hit."""
+        rest = [match for match in matches if not position or rank_sort_key(match.position) > rank_sort_key(position)]
         hits: list[ObjectVersion] = []
         start, batch_size = 0, min(2 * self.limit, MAX_BATCH_SIZE)
         while start < len(rest):
@@ -104,7 +104,7 @@ class HitPager:
             if len(hits) > self.limit:
                 del hits[self.limit :]
                 last = next(match for match in rest if match.key == hits[-1].key)
-                return HitPage(hits, last.place)
+                return HitPage(hits, last.position)
             start += batch_size
             batch_size = min(4 * batch_size, MAX_BATCH_SIZE)  # Few of the matches may be readable.
         return HitPage(hits, None)

@@ -100,65 +100,67 @@ class SearchService:
     async def page(self, bucket: BucketRecord, query: SearchQuery, reader: SearchCaller) -> SearchPage:
         """Return one page of hits. Raises `InvalidArgument`, `NoTextIndex` or `IndexNotReady`."""
         bound_to = [reader.name, bucket.id, *query.asked]
-        place = self._tokens.read(query.token, bound_to) if query.token else ""
+        position = self._tokens.read(query.token, bound_to) if query.token else ""
         rows = RowSearch(self._reads, bucket.id, query.filter, suffix=query.suffix)
         walk = HitPager(rows, reader, query.limit, query.uses_tags, self._bounds.compared)
         if query.text is not None:
-            page = await self._text_page(bucket, query, query.text, walk, place)
+            page = await self._text_page(bucket, query, query.text, walk, position)
         else:
-            page = await self._filtered_page(bucket, query, walk, place)
+            page = await self._filtered_page(bucket, query, walk, position)
         if page.next_token is None:
             return page
         return replace(page, next_token=self._tokens.write(page.next_token, bound_to))
 
-    async def _filtered_page(self, bucket: BucketRecord, query: SearchQuery, walk: HitPager, place: str) -> SearchPage:
+    async def _filtered_page(
+        self, bucket: BucketRecord, query: SearchQuery, walk: HitPager, position: str
+    ) -> SearchPage:
         """Return a page of a search without text. Its `next_token` is still the unsigned position."""
         if query.order_by:
             index = await self._ready_index(bucket, query)
             order = _order(index, query.order_by, descending=query.descending)
-            found = await walk.by_field(OrderedSearch(self._reads, index, order, query.filter, query.suffix), place)
+            found = await walk.by_field(OrderedSearch(self._reads, index, order, query.filter, query.suffix), position)
         else:
-            found = await walk.by_key(place)
+            found = await walk.by_key(position)
         facets = None
         if query.facets and not query.token:
             counted = await replace(walk, limit=MAX_COUNTED + 1).by_key("")
-            facets = facets_document(counted.hits, query.facets, complete=counted.place is None)
-        return SearchPage(found.hits, found.place, found.incomplete, walk.with_tags, facets=facets)
+            facets = facets_document(counted.hits, query.facets, complete=counted.position is None)
+        return SearchPage(found.hits, found.position, found.incomplete, walk.with_tags, facets=facets)
 
     async def _text_page(
-        self, bucket: BucketRecord, query: SearchQuery, text: TextQuery, walk: HitPager, place: str
+        self, bucket: BucketRecord, query: SearchQuery, text: TextQuery, walk: HitPager, position: str
     ) -> SearchPage:
         """Return a page of a text search. Its `next_token` is still the unsigned position."""
         index = await self.indexes.of_bucket(bucket.id)
-        names = plan_name_search(self._reads, bucket, index, query, listed=walk.reader.listed, place=place)
+        names = plan_name_search(self._reads, bucket, index, query, listed=walk.reader.listed, position=position)
         texts = HitTexts({}, {}, set())
         matches: list[DocumentMatch] = []
         truncated = False
         page_notices: list[SearchNotice] = []
         if names.only:
-            found = await names.walk(walk, matches, place)
+            found = await names.walk(walk, matches, position)
         else:
             index = await self._ready_index(bucket, query)
-            place = _strip_ranking(index, place)
+            position = _strip_ranking(index, position)
             bounds = self._bounds._replace(ranked=MAX_COUNTED) if query.facets else self._bounds
             compiled = await self.texts.compile(index, text)
             search = self._words.search(self._reads, index, compiled, bounds, wanted=query.filter, suffix=query.suffix)
             matches, truncated = await _matches(search, walk.reader)
-            found = await names.walk(walk, matches, place)
-            if _is_ranked(found.place):
-                found = found._replace(place=f"{_ranking(index)}{found.place}")
+            found = await names.walk(walk, matches, position)
+            if _is_ranked(found.position):
+                found = found._replace(position=f"{_ranking(index)}{found.position}")
             texts = await self.texts.read_hit_texts(index, text, search.shown, found.hits)
             if index.format == 1:
                 truncated, page_notices = True, [notices.outdated_index(bucket.name)]
         facets = None
         if query.facets and not query.token:
             counted = await names.walk(replace(walk, limit=MAX_COUNTED + 1), matches, "")
-            complete = counted.place is None and not counted.incomplete and not truncated
+            complete = counted.position is None and not counted.incomplete and not truncated
             facets = facets_document(counted.hits, query.facets, complete=complete)
-        incomplete = found.incomplete or (truncated and found.place is None)
+        incomplete = found.incomplete or (truncated and found.position is None)
         page_notices += names.notices(found)
         page = SearchPage(
-            found.hits, found.place, incomplete, walk.with_tags, texts.snippets, facets, names.only, page_notices
+            found.hits, found.position, incomplete, walk.with_tags, texts.snippets, facets, names.only, page_notices
         )
         return replace(page, partial=texts.partial, word_forms=texts.word_forms)
 
@@ -203,24 +205,24 @@ async def _matches(search: TextSearch, reader: SearchCaller) -> tuple[list[Docum
         await search.search_unchecked(difference(listed, scope.possible), WITH_ACL),
     ]
     found = {match.key: match for part in parts for match in part.found}
-    return sorted(found.values(), key=lambda match: rank_sort_key(match.place)), any(part.cut for part in parts)
+    return sorted(found.values(), key=lambda match: rank_sort_key(match.position)), any(part.cut for part in parts)
 
 
 def _ranking(index: TextIndex) -> str:
     return "" if index.format == 1 else f"{index.language}|"
 
 
-def _is_ranked(place: str | None) -> bool:
-    return bool(place and place[0].isdigit())
+def _is_ranked(position: str | None) -> bool:
+    return bool(position and position[0].isdigit())
 
 
-def _strip_ranking(index: TextIndex, place: str) -> str:
+def _strip_ranking(index: TextIndex, position: str) -> str:
     """Return the place without its ranking. Raises `InvalidArgument` if the index now ranks in another way."""
-    ranking = match[0] if (match := _RANKING.match(place)) else ""
-    place = place.removeprefix(ranking)
-    if _is_ranked(place) and ranking != _ranking(index):
+    ranking = match[0] if (match := _RANKING.match(position)) else ""
+    position = position.removeprefix(ranking)
+    if _is_ranked(position) and ranking != _ranking(index):
         raise InvalidArgument("token", "...", "the index has been rebuilt since the last page; begin without a token")
-    return place
+    return position
 
 
 def _order(index: TextIndex, name: str, *, descending: bool) -> FieldOrder:

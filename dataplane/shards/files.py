@@ -142,7 +142,7 @@ class StoreDirectory:
     ) -> PendingFile:
         with self._translate_errors("create", f"{blob_id}.{index}"):
             if expected_bytes > UNCHECKED_BYTES:
-                self.require_room(expected_bytes)
+                self.require_space(expected_bytes)
             pending = PendingFile(self, blob_id, index, replacing=replacing)
             if not whole:
                 pending.open()
@@ -152,7 +152,7 @@ class StoreDirectory:
         usable = self._native and native_publish() is not None and not any_armed(_PUBLISH_FAILPOINTS)
         return publish_batch if usable else None
 
-    def require_room(self, needed_bytes: int) -> None:
+    def require_space(self, needed_bytes: int) -> None:
         """Raise `StoreFull` if `needed_bytes` would use up the reserve. It can also raise OSError."""
         found = os.statvfs(self._path)
         if found.f_bavail * found.f_frsize - self._reserve_bytes < needed_bytes:
@@ -372,7 +372,7 @@ class PendingFile:
     def _write_back(self) -> None:
         if self._position - self._written_back >= WRITEBACK_BYTES:
             # Concurrent writers each had enough space when they began, but together they may run out.
-            self._store.require_room(0)
+            self._store.require_space(0)
             _start_writeback(self._descriptor, self._written_back, self._position - self._written_back)
             self._written_back = self._position
 

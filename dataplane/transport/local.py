@@ -86,12 +86,12 @@ class LocalTransport:
         self._records = {record.number: record for record, _ in stores}
         self._files = {record.number: files for record, files in stores}
         self._removed: set[int] = set()
-        self._lanes: dict[int, DriveExecutor] = {}
+        self._executors: dict[int, DriveExecutor] = {}
         executor_of_device: dict[int, DriveExecutor] = {}
         for number, device in _devices(self._files, self._limits.probe_wait_seconds).items():
             if device not in executor_of_device:
                 executor_of_device[device] = self._new_executor(number)
-            self._lanes[number] = executor_of_device[device]
+            self._executors[number] = executor_of_device[device]
         self._probes = StoreProbes(
             {number: self._space_probe(number) for number in self._files},
             fresh_seconds=self._limits.probe_seconds,
@@ -116,11 +116,11 @@ class LocalTransport:
     def close(self) -> None:
         """Stop the threads, blocking until their submitted jobs have finished."""
         self._probes.close()
-        for executor in set(self._lanes.values()):
+        for executor in set(self._executors.values()):
             executor.close()
 
     def _space_probe(self, number: int) -> SpaceProbe:
-        return lambda: self._lanes[number].read(self._files[number].space)
+        return lambda: self._executors[number].read(self._files[number].space)
 
     async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
         if fresh:
@@ -134,7 +134,7 @@ class LocalTransport:
             and space.free_bytes >= needed_bytes
         ]
         # If all drives stall together, waiting for them is better than rejecting the write.
-        return [record for record in working if not self._lanes[record.number].writes_hang] or working
+        return [record for record in working if not self._executors[record.number].writes_hang] or working
 
     def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None:
         """Apply the store states from the control plane. Failed deletes on removed stores are then ignored."""
@@ -186,11 +186,11 @@ class LocalTransport:
         """Return the files of shards 0, 1, ... on `stores`, or None unless all are on responsive local drives."""
         if any(number not in self._files for number in stores):
             return None
-        executors = {self._lanes[number] for number in stores}
+        executors = {self._executors[number] for number in stores}
         if any(executor.hangs for executor in executors):
             return None
         paths = tuple([os.fsencode(self._files[number].path_of(blob_id, index)) for index, number in enumerate(stores)])
-        return LocalShards(paths, self._lanes[stores[0]], len(executors) == 1)
+        return LocalShards(paths, self._executors[stores[0]], len(executors) == 1)
 
     def cached(self, blob_id: UUID, stores: Mapping[int, int], extents: Sequence[Extent]) -> dict[int, bytes] | None:
         """Return the joined extents of each shard in `stores` (index -> store number) without blocking.
@@ -202,7 +202,7 @@ class LocalTransport:
         found: dict[int, bytes] = {}
         for index, number in stores.items():
             files = self._files.get(number)
-            data = None if files is None or self._lanes[number].hangs else files.cached(blob_id, index, extents)
+            data = None if files is None or self._executors[number].hangs else files.cached(blob_id, index, extents)
             if data is None:
                 return None
             found[index] = data
@@ -213,7 +213,7 @@ class LocalTransport:
         executors: dict[DriveExecutor, list[ShardName]] = defaultdict(list)
         for name in names:
             if name[2] in self._files:
-                executors[self._lanes[name[2]]].append(name)
+                executors[self._executors[name[2]]].append(name)
             else:
                 found[name] = StoreFailed(f"store {name[2]} is not known to this node")
 
@@ -257,7 +257,7 @@ class LocalTransport:
     def _by_executor(self, stores: Mapping[int, int]) -> list[tuple[DriveExecutor, list[int]]]:
         executors: dict[DriveExecutor, list[int]] = defaultdict(list)
         for index, number in stores.items():
-            executors[self._lanes[number]].append(index)
+            executors[self._executors[number]].append(index)
         return list(executors.items())
 
 

@@ -183,7 +183,7 @@ class QuotaEnforcer:
         self._clock = clock
         self._accounts: dict[tuple[str, int], _Account] = {}
 
-    def room(self, bucket: BucketRecord, *, objects: int, size: int) -> QuotaReservation:
+    def reserve_quota(self, bucket: BucketRecord, *, objects: int, size: int) -> QuotaReservation:
         """Return a reservation for `objects` new versions with a total of `size` bytes."""
         quotas = bucket.quotas
         if quotas is None:

@@ -39,7 +39,7 @@ async def server_sent_events(
             async for listed in watch.existing(objects):
                 yield b"".join(map(_object, listed))
         yield _event("bookmark", {}, beginning)
-        async for events in watch.news():
+        async for events in watch.batches():
             if events:
                 yield b"".join(
                     _event("change", {"key": event.key, **wanted.record(event)}, watch.token_after(event))

@@ -79,7 +79,7 @@ class Watch(Generic[E]):
         self.epoch = epoch
         self.bucket_id = bucket_id
         self.prefix = prefix
-        self.place = after
+        self.position = after
         """The position up to which all changes have been delivered."""
         self.behind = True
         """Whether the watch must catch up from the journal before it can use the feed's changes."""
@@ -132,22 +132,22 @@ class Watch(Generic[E]):
 
     def _take(self) -> list[E]:
         """Dequeue the pending changes, skipping those that another node has already delivered."""
-        events = [event for event in self.waiting if event.id > self.place.number]
+        events = [event for event in self.waiting if event.id > self.position.number]
         self._feed.drop_waiting(self)
         if events:
-            self.place = self.place._replace(number=events[-1].id)
+            self.position = self.position._replace(number=events[-1].id)
         elif not self.behind:
             self._advance_to(self._feed.head)
         return events
 
     def _advance_to(self, head: ChangePosition | None) -> None:
-        if head is not None and head.number >= self.place.number:
-            self.place = head
+        if head is not None and head.number >= self.position.number:
+            self.position = head
 
     async def _catch_up(self, head: ChangePosition) -> AsyncGenerator[list[E], None]:
         """Yield the changes up to `head` from the journal, while the feed queues the later ones."""
         self._feed.expect(self)
-        pages = self._feed.journal.changes(self.place, head.number, [self.bucket_id])
+        pages = self._feed.journal.changes(self.position, head.number, [self.bucket_id])
         while True:
             async with self._feed.reading:  # Do not hold the slot while the client consumes a page.
                 page = await anext(pages, None)
@@ -155,9 +155,9 @@ class Watch(Generic[E]):
                 break
             last, found = page
             if events := [event for event in found if event.key.startswith(self.prefix)]:
-                self.place = self.place._replace(number=events[-1].id)
+                self.position = self.position._replace(number=events[-1].id)
                 yield events
-            self.place = self.place._replace(number=last)
+            self.position = self.position._replace(number=last)
         self._advance_to(head)
 
 

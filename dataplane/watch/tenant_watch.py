@@ -69,11 +69,11 @@ class TenantWatch:
 
         The generator ends when the node stops, and when changes are missing after a restore or a long outage.
         """
-        position = head.place
+        position = head.position
         try:
             async with aclosing(head.follow(ROUND_SECONDS)) as rounds:
                 async for _ in rounds:
-                    until = head.place
+                    until = head.position
                     async for records in self._round(position, until.number):
                         yield records
                     position = until

@@ -34,14 +34,14 @@ class WatchTokenSigner:
         self._key = hmac.digest(secret.encode(), b"anvil watch token", "sha256")
         self._last: tuple[tuple[object, ...], str] = ((), "")
 
-    def write(self, epoch: str, place: ChangePosition, *, tenant_id: int, bucket_id: int) -> str:
+    def write(self, epoch: str, position: ChangePosition, *, tenant_id: int, bucket_id: int) -> str:
         """Return the token for a position.
 
         The last result is cached, because the idle watches of a bucket all request the same token in turn.
         """
-        cache_key = (epoch, place, tenant_id, bucket_id)
+        cache_key = (epoch, position, tenant_id, bucket_id)
         if self._last[0] != cache_key:
-            self._last = cache_key, self._write(epoch, place, tenant_id, bucket_id)
+            self._last = cache_key, self._write(epoch, position, tenant_id, bucket_id)
         return self._last[1]
 
     def _write(self, epoch: str, position: ChangePosition, tenant_id: int, bucket_id: int) -> str:

@@ -65,15 +65,15 @@ class OpenWatch:
 
     @property
     def token(self) -> str:
-        return self._watches.write_token(self._filter.bucket, self._watch.epoch, self._watch.place)
+        return self._watches.write_token(self._filter.bucket, self._watch.epoch, self._watch.position)
 
     def token_after(self, event: JournalEvent) -> str:
         """Return the token that resumes after `event`, which must be in the most recent batch."""
-        place = self._watch.place._replace(number=event.id)
-        return self._watches.write_token(self._filter.bucket, self._watch.epoch, place)
+        position = self._watch.position._replace(number=event.id)
+        return self._watches.write_token(self._filter.bucket, self._watch.epoch, position)
 
     async def existing(self, objects: ObjectLister) -> AsyncGenerator[list[ListedObject], None]:
-        """Yield the existing objects in pages. Raises `AccessDenied` as `news` does: a slow reader can take long."""
+        """Yield the existing objects in pages. Raises `AccessDenied` as `batches` does: a slow reader can take long."""
         async for listed in self._filter.existing(objects):
             await self._check_permission()
             yield listed
@@ -85,7 +85,7 @@ class OpenWatch:
                 raise AccessDenied("The permission to list this prefix was withdrawn.")
             self._checked_at = now
 
-    async def news(self, quiet_seconds: float = HEARTBEAT_SECONDS) -> AsyncGenerator[list[JournalEvent], None]:
+    async def batches(self, quiet_seconds: float = HEARTBEAT_SECONDS) -> AsyncGenerator[list[JournalEvent], None]:
         """Yield batches of matching changes in order.
 
         After `quiet_seconds` without a match, an empty list signals that `token` has advanced. The generator ends when
@@ -151,14 +151,14 @@ class WatchManager:
         if self._feed.closed:
             raise WatchEnded
         bucket = wanted.bucket
-        with self.place(bucket):
-            place, epoch = await self._now()
+        with self.reserve_slot(bucket):
+            position, epoch = await self._now()
             if token:
                 decoded = self._signer.read(token, epoch, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
                 if decoded is None:
                     raise await self.expired(bucket, EpochChanged())
-                place = decoded
-            watch = self._feed.join(bucket.id, wanted.prefix, place, epoch)
+                position = decoded
+            watch = self._feed.join(bucket.id, wanted.prefix, position, epoch)
             try:
                 yield OpenWatch(self, watch, wanted, still_allowed, shown)
             finally:
@@ -193,8 +193,8 @@ class WatchManager:
         """End all watches. Clients resume on another node with their last token."""
         self._feed.close()
 
-    def write_token(self, bucket: BucketRecord, epoch: str, place: ChangePosition) -> str:
-        return self._signer.write(epoch, place, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
+    def write_token(self, bucket: BucketRecord, epoch: str, position: ChangePosition) -> str:
+        return self._signer.write(epoch, position, tenant_id=bucket.tenant_id, bucket_id=bucket.id)
 
     async def expired(self, bucket: BucketRecord, cause: ChangesDropped | EpochChanged) -> WatchCursorExpired:
         """Build the error for an expired token, including a token for the oldest retained position."""
@@ -204,7 +204,7 @@ class WatchManager:
             return WatchCursorExpired(oldest, "the database was restored or failed over since")
         return WatchCursorExpired(oldest, "they are older than JOURNAL_RETENTION_SECONDS or JOURNAL_MAX_BYTES keeps")
 
-    def place(self, bucket: BucketRecord) -> AbstractContextManager[None]:
+    def reserve_slot(self, bucket: BucketRecord) -> AbstractContextManager[None]:
         """Count one more watch for the bucket's tenant. Raises `TooManyWatches`."""
         return self._slot(bucket.tenant_id, bucket.tenant_name)
 

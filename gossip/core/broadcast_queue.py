@@ -18,15 +18,15 @@ class BroadcastQueue:
     def __len__(self) -> int:
         return len(self._send_counts)
 
-    def put(self, subject: bytes, news: bytes) -> None:
+    def put(self, subject: bytes, broadcasts: bytes) -> None:
         """Queue a packed update. If the queue is full, drop the update that was sent most often."""
         self._drop(subject)
         if len(self) >= self._max_updates:
             max_sent = next(waiting for waiting in reversed(self._waiting) if waiting)
             self._drop(next(iter(max_sent)))
-        self._min_bytes = min(self._min_bytes, len(news)) if self._send_counts else len(news)
+        self._min_bytes = min(self._min_bytes, len(broadcasts)) if self._send_counts else len(broadcasts)
         self._send_counts[subject] = 0
-        self._waiting[0][subject] = news
+        self._waiting[0][subject] = broadcasts
 
     def take(self, available_bytes: int, times: int) -> list[bytes]:
         """Return the updates to send in `available_bytes`. An update leaves the queue after `times` transmissions."""

@@ -22,7 +22,7 @@ class DatagramOutbox:
         self._me = me
         self._members = members
         self._datagrams: list[tuple[NodeId, bytes]] = []
-        self.news = BroadcastQueue(config.max_news)
+        self.broadcasts = BroadcastQueue(config.max_news)
 
     def send(self, to: NodeId, message: Message, first: bytes = b"") -> None:
         """Queue a datagram. `first` holds packed updates that must be included for this recipient."""
@@ -30,8 +30,8 @@ class DatagramOutbox:
         known = self._members.get(to)
         if known is not None and known.status is not MemberStatus.ALIVE:
             data += pack_update(Accusation(known.status, to, known.incarnation, self._me))
-        if len(self.news):
-            data += b"".join(self.news.take(MAX_DATAGRAM_BYTES - len(data), self._retransmit_limit()))
+        if len(self.broadcasts):
+            data += b"".join(self.broadcasts.take(MAX_DATAGRAM_BYTES - len(data), self._retransmit_limit()))
         self._datagrams.append((to, data))
 
     def drain(self) -> list[tuple[NodeId, bytes]]:

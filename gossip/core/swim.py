@@ -61,7 +61,7 @@ class Swim:
             me,
             config=self._config,
             members=self._members,
-            updates=self._outbox.news,
+            updates=self._outbox.broadcasts,
             timers=self._timers,
             awareness=self._local_health,
         )
@@ -140,7 +140,7 @@ class Swim:
             raise ValueError(f"a broadcast of {len(payload)} bytes; at most {MAX_PAYLOAD_BYTES} fit beside other news")
         identity = self._rng.getrandbits(8 * BROADCAST_ID_BYTES).to_bytes(BROADCAST_ID_BYTES, "big")
         self._membership.record_broadcast(identity)
-        self._outbox.news.put(identity, pack_update(Broadcast(identity, payload)))
+        self._outbox.broadcasts.put(identity, pack_update(Broadcast(identity, payload)))
         self._schedule_gossip(now)
 
     def leave(self, now: float) -> None:
@@ -207,7 +207,7 @@ class Swim:
     @property
     def pending_updates(self) -> int:
         """The number of updates that are still being retransmitted, at most `SwimConfig.max_news`."""
-        return len(self._outbox.news)
+        return len(self._outbox.broadcasts)
 
     # --- Gossip and anti-entropy --------------------------------------------------------------------------------------
 

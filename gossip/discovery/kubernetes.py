@@ -62,7 +62,7 @@ class KubernetesDiscovery:
 
     async def look(self) -> tuple[ClusterAddress, ...]:
         """Fetch the current node addresses. Raises `KubernetesApiError` on failure."""
-        async with self._api.asked():
+        async with self._api.connected():
             found = await self._addresses()
         return tuple(address_of(host, self._port) for host in found)
 

@@ -38,7 +38,7 @@ class KubernetesApi:
         return self._read("namespace")
 
     @asynccontextmanager
-    async def asked(self) -> AsyncIterator[None]:
+    async def connected(self) -> AsyncIterator[None]:
         """Apply one `TIMEOUT_SECONDS` deadline to the enclosed `get` calls and convert their errors to
         `KubernetesApiError`.
         """

@@ -93,9 +93,9 @@ class ConnectionOwner(Protocol):
 
     def ended(self, connection: GossipConnection) -> None: ...
 
-    def heard(self, data: bytes, peer: NodeId) -> None: ...
+    def on_datagram(self, data: bytes, peer: NodeId) -> None: ...
 
-    def asked(self, state: bytes, peer: NodeId) -> bytes | None:
+    def on_exchange(self, state: bytes, peer: NodeId) -> bytes | None:
         """Return the response to a state exchange, or None if the request is malformed."""
 
 
@@ -246,7 +246,7 @@ class GossipConnection:
             case StreamDataReceived():
                 self._read(event)
             case DatagramFrameReceived(data=data) if self.peer is not None:
-                self._owner.heard(data, self.peer)
+                self._owner.on_datagram(data, self.peer)
             case StreamReset(stream_id=stream) if stream in self._pending_exchanges:
                 _fail(self._pending_exchanges[stream], GossipConnectionClosed("the peer refused the exchange"))
 
@@ -298,7 +298,7 @@ class GossipConnection:
 
     def _respond(self, stream: int, question: bytes) -> None:
         assert self.peer is not None
-        response = self._owner.asked(question, self.peer)
+        response = self._owner.on_exchange(question, self.peer)
         if response is None:
             self.close("a malformed exchange", CloseCode.MALFORMED)
         else:

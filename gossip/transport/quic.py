@@ -74,17 +74,17 @@ class QuicEndpoint(asyncio.DatagramProtocol):
         key: NodeKey,
         secrets: Sequence[ClusterSecret],
         *,
-        heard: Callable[[bytes, NodeId], None],
-        asked: Callable[[bytes, NodeId], bytes | None],
+        on_datagram: Callable[[bytes, NodeId], None],
+        on_exchange: Callable[[bytes, NodeId], bytes | None],
     ) -> None:
         """Create the endpoint.
 
-        `secrets` holds the current secret, followed by the others that are still accepted. `heard` handles incoming
-        datagrams, and `asked` handles incoming exchanges.
+        `secrets` holds the current secret, followed by the others that are still accepted. `on_datagram` handles incoming
+        datagrams, and `on_exchange` handles incoming exchanges.
         """
         self.key = key
-        self.heard = heard
-        self.asked = asked
+        self.on_datagram = on_datagram
+        self.on_exchange = on_exchange
         self.traffic = GossipTraffic()
         self._secrets = list(secrets)
         self._tickets = {ticket.ticket: ticket for ticket in map(_ticket, secrets)}

@@ -49,7 +49,7 @@ class PostPolicy:
     """The expiration time in Unix seconds."""
     conditions: tuple[PostCondition, ...]
     min_bytes: int = 0
-    most_bytes: int | None = None
+    max_bytes: int | None = None
     """The maximum file size, or None if the policy sets no limit."""
 
     def check(self, fields: Mapping[str, str], now_seconds: float) -> None:

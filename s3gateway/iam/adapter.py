@@ -38,7 +38,7 @@ class AccountAdapter:
         self._authenticator = authenticator
         self._settings = settings
 
-    async def answer(
+    async def handle(
         self, service: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
     ) -> Response:
         """Return the result or error response for a request. Only `ClientDisconnected` and unexpected errors escape."""
@@ -58,7 +58,7 @@ class AccountAdapter:
             )
             values = request_values(context.request, principal, self._settings, now_seconds)
             call = AccountCall(service, parameters, principal, values, now_seconds, context.request_id)
-            result = await self._accounts.answer(call)
+            result = await self._accounts.handle(call)
             document = result_document(service, parameters["Action"], result, context.request_id)
             return Response(200, [(b"content-type", b"text/xml")], document)
         except (DomainError, S3Error) as error:

@@ -70,7 +70,7 @@ async def post_object(call: Call) -> Response:
     if "policy" in fields:
         policy = parse_post_policy(fields["policy"])
         policy.check({**fields, "bucket": call.bucket.name, "key": key}, now_seconds)
-        form.bound(policy.min_bytes, policy.most_bytes)
+        form.bound(policy.min_bytes, policy.max_bytes)
     call.context.principal, call.context.key = principal, key
     call.request.signature = form_signature(fields, now_seconds)
     headers = _headers(fields)

@@ -67,12 +67,12 @@ class QueryChannel:
         if start >= stop:
             return b""
         with self._read_lock:
-            self.tell(FrameKind.WANTED, PAIR.pack(start, stop))
+            self.send_frame(FrameKind.WANTED, PAIR.pack(start, stop))
             data = self._receive(stop - start)
             self.scanned_bytes += len(data)
             return data
 
-    def tell(self, kind: FrameKind, payload: bytes) -> None:
+    def send_frame(self, kind: FrameKind, payload: bytes) -> None:
         with self._send_lock:
             self._connection.sendall(FRAME.pack(kind, len(payload)))
             self._connection.sendall(payload)

@@ -62,13 +62,13 @@ def run(link: QueryChannel) -> None:
     try:
         query = SelectQuery(link, task)
         for payload in query.records():
-            link.tell(FrameKind.RECORDS, payload)
+            link.send_frame(FrameKind.RECORDS, payload)
     except SelectError as refusal:
-        link.tell(FrameKind.REFUSED, f"{refusal.code}\0{refusal.message}".encode())
+        link.send_frame(FrameKind.REFUSED, f"{refusal.code}\0{refusal.message}".encode())
     except MemoryError:
-        link.tell(FrameKind.REFUSED, b"ExternalEvalException\0The query needs more memory than one may take.")
+        link.send_frame(FrameKind.REFUSED, b"ExternalEvalException\0The query needs more memory than one may take.")
     else:
-        link.tell(FrameKind.DONE, link.counted())
+        link.send_frame(FrameKind.DONE, link.counted())
 
 
 def open_engine(feed: ObjectInput, task: QueryTask) -> duckdb.DuckDBPyConnection:

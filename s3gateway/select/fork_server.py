@@ -31,7 +31,7 @@ def _serve(connection: socket.socket) -> NoReturn:
         pass  # The gateway canceled the query.
     except Exception:
         traceback.print_exc()
-        link.tell(FrameKind.REFUSED, b"InternalError\0")
+        link.send_frame(FrameKind.REFUSED, b"InternalError\0")
     finally:
         os._exit(status)  # Do not wait for reader threads.
 
@@ -42,7 +42,7 @@ def _watch(connection: socket.socket, link: QueryChannel) -> None:
     poll.register(connection, select.POLLRDHUP)
     with suppress(OSError):
         while not poll.poll(HEARTBEAT_SECONDS * 1000):
-            link.tell(FrameKind.COUNTED, link.counted())
+            link.send_frame(FrameKind.COUNTED, link.counted())
     os._exit(1)
 
 

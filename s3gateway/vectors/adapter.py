@@ -80,7 +80,7 @@ class VectorAdapter:
         self._authenticator = authenticator
         self._settings = settings
 
-    async def answer(
+    async def handle(
         self, name: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
     ) -> Response:
         """Run an operation and return its response. Only unexpected errors and `ClientDisconnected` propagate."""
@@ -115,8 +115,8 @@ class VectorAdapter:
         flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
         values = request_values(request, principal, self._settings, now_seconds)
         parameters = VectorParameters({**await _parse(body), **_url_parameters(request)})
-        region, require_room = self._settings.region, partial(self._check_quota, principal)
-        call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, require_room)
+        region, require_space = self._settings.region, partial(self._check_quota, principal)
+        call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, require_space)
         return await OPERATIONS[name](call)
 
     async def _check_quota(self, principal: Principal, size: int) -> None:
@@ -126,7 +126,7 @@ class VectorAdapter:
         # Vectors are in no bucket, so only the tenant's quota applies.
         quotas = Quotas(tenant=Quota(principal.quota_bytes))
         tenant, region = (principal.tenant_id, principal.tenant_name), self._settings.region
-        async with self._objects.room(
+        async with self._objects.reserve_quota(
             BucketRecord(0, "", *tenant, region, datetime.now(UTC), quotas=quotas), size=size
         ) as room:
             room.release()

@@ -36,7 +36,7 @@ class VectorCall:
     """The request's values for policy condition keys."""
     region: str
     store: VectorStore
-    require_room: Callable[[int], Awaitable[None]] | None = None
+    require_space: Callable[[int], Awaitable[None]] | None = None
     """A check that raises `StorageQuotaExceeded` unless the tenant has this many bytes left.
 
     None for read-only calls.

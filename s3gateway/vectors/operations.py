@@ -231,8 +231,8 @@ async def put_vectors(call: VectorCall) -> Result:
                 f"vectors[{number}].key", abbreviate(vector.key), "another vector of the request has it too"
             )
         new[vector.key] = vector
-    assert call.require_room is not None, "requests that write have it"
-    await call.require_room(len(new) * index.dimension * _NUMBER_BYTES)
+    assert call.require_space is not None, "requests that write have it"
+    await call.require_space(len(new) * index.dimension * _NUMBER_BYTES)
     await call.store.items.put(index, new.values())
     return {}
 

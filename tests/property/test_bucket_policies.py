@@ -243,7 +243,7 @@ def test_the_slow_evaluator_agrees(written: list[dict[str, Any]], question: Any)
         return
     own = caller is not None and caller.tenant_id == 1
     asked = PolicyRequest(caller, own, (action,), f"{BUCKET}/{key}", asking(values))
-    answer = policy.judge(asked)
+    answer = policy.evaluate(asked)
     assert (answer and answer.value) == slow_answer(document, caller, action, f"{ARN}/{key}", values)
     if answer is Effect.ALLOW:
         assert policy.evaluate_any(asked) is Effect.ALLOW
@@ -260,7 +260,7 @@ def test_a_deny_always_wins(written: list[dict[str, Any]], question: Any) -> Non
         except MalformedPolicy:
             return
         asked = PolicyRequest(caller, False, (action,), f"{BUCKET}/{key}", asking(found))
-        assert policy.judge(asked) is Effect.DENY
+        assert policy.evaluate(asked) is Effect.DENY
 
 
 @given(pattern=st.text(alphabet="ab*?", max_size=12), text=st.text(alphabet="ab", max_size=12))

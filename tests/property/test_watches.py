@@ -72,7 +72,7 @@ class Consumer:
         received, chance = Received(), self.journal.chance
         self.connections.append(received)
         async with node.open(self.wanted, token=self.token, still_allowed=allowed) as watch:
-            async for events in watch.news(0.001):
+            async for events in watch.batches(0.001):
                 for event in events:
                     received.changes.append(event.id)
                     self.token = watch.token_after(event)
@@ -138,12 +138,12 @@ async def test_a_watch_that_wants_none_of_the_changes_gets_newer_tokens_all_the_
     watches = WatchManager(journal, "secret", limit=10)
     async with asyncio.timeout(60):
         async with watches.open(wanted, still_allowed=allowed) as watch:
-            news = watch.news(0.05)
+            news = watch.batches(0.05)
             assert [await anext(news) for _ in range(2)] == [[], []]
             token, journal.kept_after = watch.token, 2
         journal.commit(BUCKETS[0].id, "a/2")
         async with watches.open(wanted, token=token, still_allowed=allowed) as watch:
-            assert [event.key for event in await anext(watch.news())] == ["a/2"]
+            assert [event.key for event in await anext(watch.batches())] == ["a/2"]
 
 
 @pytest.mark.parametrize("how", ["restored", "dropped"])
@@ -163,7 +163,7 @@ async def test_missing_history_is_said_with_the_oldest_place(how: str) -> None:
             journal.kept_after = journal.number - 5
         with pytest.raises(WatchCursorExpired) as refusal:
             async with watches.open(wanted, token=token, still_allowed=allowed) as watch:
-                async for _ in watch.news(0.001):
+                async for _ in watch.batches(0.001):
                     pass
         journal.kept_after = 0
         again = await consume(journal, wanted, refusal.value.oldest)

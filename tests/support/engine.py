@@ -84,7 +84,7 @@ async def running_engine(
     stores: int | Stores = 6,
     settings: ObjectSettings | None = None,
     writing: WriteSettings | None = None,
-    require_room: Callable[[], Awaitable[None]] | None = None,
+    require_space: Callable[[], Awaitable[None]] | None = None,
 ) -> AsyncIterator[Engine]:
     """An engine until the end of the `with` block."""
     settings = settings or ObjectSettings(digest_threads=2)
@@ -92,7 +92,7 @@ async def running_engine(
     envelope = Envelope(RING)
     writer = ShardWriter(made.transport, envelope if settings.encrypt_at_rest else None, writing)
     reader = ShardReader(made.transport, envelope, own_files=made.transport)
-    objects = ObjectStore(metadata, writer, reader, envelope, settings, require_room=require_room)
+    objects = ObjectStore(metadata, writer, reader, envelope, settings, require_space=require_space)
     try:
         yield Engine(objects, made, writer, reader)
     finally:

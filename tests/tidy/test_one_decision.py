@@ -8,13 +8,16 @@ from pathlib import Path
 from tests.tidy import repository
 
 EVALUATING_METHODS = {
-    **dict.fromkeys(("judge", "evaluate_any", "matches_action", "matches_principal", "matches_resource"), ""),
+    **dict.fromkeys(("evaluate", "evaluate_any", "matches_action", "matches_principal", "matches_resource"), ""),
     "applies": "statement",
     "standing": "policies",
 }
 """Method -> how the name of its owner ends. Other classes have methods of these names too."""
 EVALUATING_FUNCTIONS = {"matches", "covers_action", "covers_resource", "overlaps_prefix", "reach", "bucket_permission"}
 EXCEPTIONS = {
+    # These call other methods of the same name: a caveat's expression, and the shared decision itself.
+    ("dataplane/relations/caveats.py", "evaluate"),
+    ("s3gateway/authorization/stages.py", "evaluate"),
     # These only list the grants and statements that apply to a request. The decision is the gateway's.
     ("anvil_site/explain/explanation.py", "matches"),
     ("anvil_site/explain/explanation.py", "applies"),
@@ -52,6 +55,6 @@ def test_a_second_rule_is_noticed() -> None:
     second_rule = """
 from dataplane.access.grants import matches
 allowed = any(matches(grant, action, resource) for grant in principal.grants)
-allowed = allowed and principal.policies.standing(question) and document.judge(question)
+allowed = allowed and principal.policies.standing(question) and document.evaluate(question)
 """
-    assert evaluations(ast.parse(second_rule)) == {"matches", "principal.grants", "standing", "judge"}
+    assert evaluations(ast.parse(second_rule)) == {"matches", "principal.grants", "standing", "evaluate"}

@@ -81,7 +81,7 @@ _ADD_REFERENCES: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND 
 class BucketRestoreReport:
     """Counts the results of a restore and reports each version that is omitted or changed."""
 
-    say: Callable[[str], None]
+    notify: Callable[[str], None]
     keys: int = 0
     left_out: int = 0
     changed: int = 0
@@ -90,11 +90,11 @@ class BucketRestoreReport:
 
     def omit(self, what: str, reason: str) -> None:
         self.left_out += 1
-        self.say(f"{what} is left out: {reason}.")
+        self.notify(f"{what} is left out: {reason}.")
 
     def record_acl_change(self, key: str, version_id: str, reason: str) -> None:
         self.changed += 1
-        self.say(f"{_version(key, version_id)} loses {reason}.")
+        self.notify(f"{_version(key, version_id)} loses {reason}.")
 
 
 def _version(key: str, version_id: str) -> str:

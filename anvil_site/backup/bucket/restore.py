@@ -104,12 +104,12 @@ class BucketRestore:
             await asyncio.to_thread(self._load, connection, saved.id, bucket.id)
             await asyncio.to_thread(rules.apply_to_all, connection, self._report)
             for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
-                self._report.say(notice)
+                self._report.notify(notice)
             async with open_cluster_engine(self._options, self._node) as engine:
                 quotas = QuotaEnforcer(UsageRows(engine.metadata.pool), tenant_buckets_lookup(self._options.region))
                 _, versions, size = await asyncio.to_thread(objects.totals, connection)
                 try:
-                    async with quotas.room(bucket, objects=versions, size=size) as reservation:
+                    async with quotas.reserve_quota(bucket, objects=versions, size=size) as reservation:
                         reservation.release()
                     await in_thread(self._record, request, bucket, versions)
                     await self._restore_keys(connection, bucket, rules, engine, quotas)
@@ -123,7 +123,7 @@ class BucketRestore:
         require_intact(self._target, self._manifest, needed)
         is_own_backup = DeploymentIdentity.of(self._options).is_creator_of(self._target, self._manifest.id)
         saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_own_backup)
-        bucket = resolve_destination(self._options, saved, request, self._report.say)
+        bucket = resolve_destination(self._options, saved, request, self._report.notify)
         record = load_bucket(bucket.name)
         if record is None or record.id != bucket.pk:
             raise BackupFailed("the bucket was deleted while it was restored")
@@ -163,7 +163,7 @@ class BucketRestore:
         while keys := await asyncio.to_thread(objects.next_keys, connection, after):
             await asyncio.to_thread(rules.apply_to_keys, connection, keys, self._report)
             _, versions, size = await asyncio.to_thread(objects.totals, connection, keys)
-            async with quotas.room(bucket, objects=versions, size=size):
+            async with quotas.reserve_quota(bucket, objects=versions, size=size):
                 await self._put(connection, keys, bucket.id, engine)
             self._report.keys += (await asyncio.to_thread(objects.totals, connection, keys))[0]
             after = keys[-1]
@@ -200,7 +200,7 @@ class BucketRestore:
                 self._report.omit(f"The PersonalDB group {group['name']!r}", "only a full restore brings groups back")
         had_index = bool(list(self._tables.lines(TEXT_INDEX, bucket_id=str(saved.id))))
         if had_index and not TextIndexRow.objects.filter(bucket_id=bucket.id).exists():
-            self._report.say("The bucket had a text index. Create it again with `anvil index create`.")
+            self._report.notify("The bucket had a text index. Create it again with `anvil index create`.")
 
 
 def _require_session(connection: Connection) -> None:

@@ -104,7 +104,7 @@ async def open_cluster(
     async def publish() -> None:
         agent.set_metadata(await _with_space(metadata, transport))
 
-    async with invalidations.heard(), feed.serving(feed_path(node.socket_dir)), asyncio.TaskGroup() as tasks:
+    async with invalidations.listening(), feed.serving(feed_path(node.socket_dir)), asyncio.TaskGroup() as tasks:
         tasks.create_task(agent.run(stop), name="gossip")
         watching = [
             tasks.create_task(_run_discovery(each, agent.look_now), name=type(each).__name__) for each in watched

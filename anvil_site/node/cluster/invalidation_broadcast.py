@@ -62,7 +62,7 @@ class InvalidationBroadcast:
         self._pause: asyncio.TimerHandle | None = None
 
     @asynccontextmanager
-    async def heard(self) -> AsyncIterator[None]:
+    async def listening(self) -> AsyncIterator[None]:
         loop = asyncio.get_running_loop()
         self._path.unlink(missing_ok=True)  # A killed steward leaves its socket behind.
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from typing import Any
+
+from starlette.types import ASGIApp
 
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
@@ -17,10 +18,8 @@ TIMEOUT_SECONDS = 60.0
 MAX_REPLY_BYTES = 16 * 1024 * 1024
 """The maximum response size. A listing of 1,000 keys takes up to 4 MiB, and browsers fetch object content directly."""
 
-Gateway = Callable[[Any, Any, Any], Any]
 
-
-def store_access(gateway: Gateway, node: RunningNode, options: Options) -> StoreAccess:
+def store_access(gateway: ASGIApp, node: RunningNode, options: Options) -> StoreAccess:
     """Return the console's handle for sending requests to `gateway`. Call this in the gateway's event loop."""
     loop = asyncio.get_running_loop()
 
@@ -38,7 +37,7 @@ def store_access(gateway: Gateway, node: RunningNode, options: Options) -> Store
     return StoreAccess(node.region, options.public_api or "", port, send, credentials)
 
 
-async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreResponse:
+async def _exchange(gateway: ASGIApp, request: StoreRequest) -> StoreResponse:
     path, _, query = request.target.encode().partition(b"?")
     scope = {
         "type": "http",

@@ -70,11 +70,11 @@ class Command(ControlCommand):
         If the database or the Kubernetes API is unavailable, return False so that the wait continues.
         """
         from control.services import cluster_status
-        from control.services.topology import node_lifecycle as topology_node_lifecycle
+        from control.services.topology import node_lifecycle
 
         try:
             if not self._should_drain(options):
-                topology_node_lifecycle.cancel_drain(node, origin=self.origin(options))
+                node_lifecycle.cancel_drain(node, origin=self.origin(options))
             node.refresh_from_db()
             return cluster_status.node(node).state != "draining"
         except (OperationalError, InterfaceError, CommandError) as error:

@@ -21,7 +21,7 @@ def is_scaled_down(api: KubernetesApi, name: str, pod: str) -> bool:
 
 
 async def _read(api: KubernetesApi, name: str) -> Any:
-    async with api.asked():
+    async with api.connected():
         return await api.get("apps/v1", f"statefulsets/{name}")
 
 

@@ -88,7 +88,7 @@ class Policy:
     is_public: bool
     """Whether S3 would consider the policy public. See `public_check.py`."""
 
-    def judge(self, question: PolicyRequest) -> Effect | None:
+    def evaluate(self, question: PolicyRequest) -> Effect | None:
         """Return DENY if any action is denied, ALLOW if all are allowed, and None otherwise."""
         allowed = 0
         for action in question.actions:

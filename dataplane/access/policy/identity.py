@@ -55,8 +55,8 @@ class IdentityPolicies:
         Set `below` for a request that lists its keys in the body, to test whether any key could be allowed. Each key
         must then be authorized separately.
         """
-        effects = [policy.evaluate_any(question) if below else policy.judge(question) for policy in self.limits]
-        own = self.own.evaluate_any(question) if below else self.own.judge(question)
+        effects = [policy.evaluate_any(question) if below else policy.evaluate(question) for policy in self.limits]
+        own = self.own.evaluate_any(question) if below else self.own.evaluate(question)
         if own is Effect.DENY or Effect.DENY in effects:
             return IdentityPolicyResult.DENIED
         if any(effect is None for effect in effects):

@@ -46,9 +46,9 @@ class TransactionSample(NamedTuple):
 
 
 class _Mark(NamedTuple):
-    place: ChangePosition
+    position: ChangePosition
     before_xid: int
-    """An exclusive upper bound for the ids of the transactions that hold numbers up to `place`."""
+    """An exclusive upper bound for the ids of the transactions that hold numbers up to `position`."""
 
 
 class SettledPositionTracker:
@@ -76,7 +76,7 @@ class SettledPositionTracker:
                 self._latest_mark = mark
         former = self.head
         while self._first_mark is not None and self._first_mark.before_xid <= sample.horizon_xid:
-            self.head = self._first_mark.place
+            self.head = self._first_mark.position
             self._first_mark, self._latest_mark = self._latest_mark, None
         return self.head is not None and (former is None or self.head.number > former.number)
 

@@ -66,7 +66,7 @@ class PersonalDbServicer(service.PersonalDbServiceServicer):
             bucket, heads = admitted.bucket, admitted.shared_group.heads
             group = (await admitted.shared_group.head()).group
         position, authorized_at = HeadPosition(group.head_index, group.head_hash), time.monotonic()
-        with self._watches.place(bucket):
+        with self._watches.reserve_slot(bucket):
             while True:
                 await context.write(messages.WatchPersonalDbResponse(index=position.index, hash=position.hash))
                 position = await heads.beyond(group.id, request.name, position.index, HEARTBEAT_SECONDS) or position

@@ -102,8 +102,8 @@ class RelationWatchServicer(service.WatchServiceServicer):
         self._open[tenant_id] += 1
         try:
             beginning = await self._beginning(request, tenant_id)
-            place = ChangePosition(beginning.number, 0, beginning.since)
-            watch = self._feed.join(tenant_id, "", place, beginning.epoch)
+            position = ChangePosition(beginning.number, 0, beginning.since)
+            watch = self._feed.join(tenant_id, "", position, beginning.epoch)
             try:
                 yield watch
             finally:
@@ -130,7 +130,7 @@ class RelationWatchServicer(service.WatchServiceServicer):
                 if now - authorized_at >= REAUTHORIZE_SECONDS:
                     await self._authorize_read(context, subscription)
                     authorized_at = now
-                through = ChangeLogPosition(watch.epoch, watch.place.number, watch.place.since)
+                through = ChangeLogPosition(watch.epoch, watch.position.number, watch.position.since)
                 for change in batch:
                     through = ChangeLogPosition(watch.epoch, change.id, change.created)
                     for message in _messages(change, subscription):

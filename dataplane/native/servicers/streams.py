@@ -80,7 +80,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             found = await self._records.page(admitted.bucket, request.stream, request.offset, limit)
             if not found and await self._records.last(admitted.bucket, request.stream) is None:
                 raise NoSuchKey(request.stream)
-            if found and not found[0].size and found[0].place.offset > request.offset:
+            if found and not found[0].size and found[0].position.offset > request.offset:
                 raise StreamSealed(request.stream)
             await admitted.hold(READ_CONCURRENCY * values.MAX_PIECE_BYTES)
             async with aclosing(self._read(admitted, found)) as replies:
@@ -99,7 +99,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         [first] = await self._records.page(bucket, request.stream, 0, 1)
         sealed = await (
             self._concatenate(caller, request, end)
-            if first.place == START
+            if first.position == START
             else self._sealed_object(caller, request, end)
         )
         change = await self._delete(caller, bucket, request.stream, end)
@@ -134,7 +134,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             last = await self._records.last(bucket, stream)
             if last is not None and not last.size:
                 raise StreamSealed(stream)
-            position = last.place.following(last.size) if last is not None else START
+            position = last.position.following(last.size) if last is not None else START
             if data:
                 require_space(stream, position, len(data))
             key = record_key(stream, position)
@@ -158,7 +158,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         except StreamSealed:
             last = await self._records.last(bucket, stream)
             assert last is not None, "it has an end"
-            return last.place
+            return last.position
 
     async def _concatenate(
         self, caller: NativeCaller, request: messages.SealStreamRequest, end: RecordPosition
@@ -239,7 +239,7 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
                     yield objects_pb2.PutObjectRequest(data=record.data)
             if not page[-1].size:
                 return
-            offset = page[-1].place.offset + page[-1].size
+            offset = page[-1].position.offset + page[-1].size
 
     async def _read(
         self, admitted: AuthorizedCall, found: Sequence[StoredRecord]
@@ -256,6 +256,6 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
             raise OperationAborted(f"the record {stored.key!r}") from None
         async with aclosing(self._objects.read(version, 0, version.size)) as pieces:
             data = b"".join([piece async for piece in pieces])
-        record = messages.Record(offset=stored.place.offset, data=data, end=not stored.size)
+        record = messages.Record(offset=stored.position.offset, data=data, end=not stored.size)
         record.written_at.FromDatetime(version.last_modified)
         return record

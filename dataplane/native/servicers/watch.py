@@ -64,7 +64,7 @@ class WatchServicer(service.WatchServiceServicer):
                 async for listed in watch.existing(objects):
                     await context.write(messages.WatchResponse(existing=map(_existing, listed)))
             await context.write(messages.WatchResponse(token=beginning))
-            async for events in watch.news():
+            async for events in watch.batches():
                 for start in range(0, len(events), CHANGES_PER_MESSAGE):
                     batch = events[start : start + CHANGES_PER_MESSAGE]
                     token = watch.token_after(batch[-1])

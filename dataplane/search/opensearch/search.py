@@ -103,7 +103,7 @@ class OpenSearchSearch:
 
     async def _set_weights(self, where: Mapping[str, list[Clause]]) -> None:
         terms = self._text.terms
-        filters = {str(place): {"filter": clause_of(term)} for place, term in enumerate(terms)}
+        filters = {str(position): {"filter": clause_of(term)} for position, term in enumerate(terms)}
         counted = {"all": {"filter": {"match_all": {}}}, **filters}
         request = {"size": 0, "terminate_after": SAMPLE_SIZE, "query": {"bool": where}, "aggs": counted}
         found = (await self._search(request))["aggregations"]

@@ -32,7 +32,7 @@ LENGTH_PENALTY: Final = 0.4
 """The exponent of the length penalty: 0 ignores a document's length, and 1 divides its rank by its number of words."""
 
 _WEIGHTED_RANK: Final = " + ".join(
-    f"%(weight{place})s::float8 * {rank_by(f'group{place}')}" for place in range(len(WEIGHTS))
+    f"%(weight{position})s::float8 * {rank_by(f'group{position}')}" for position in range(len(WEIGHTS))
 )
 ANY_WORD_RANK: Final = f"({_WEIGHTED_RANK}) / power(length(words), {LENGTH_PENALTY}::float8)"
 
@@ -96,5 +96,5 @@ class AnyWordSearch(DocumentSearch):
     def _set_weights(self, counts: Sequence[int], sampled: int) -> None:
         # Two words with the same stem count once.
         ranked = dict(zip((term.ranked for term in self._text.terms), counts, strict=True))
-        for place, group in enumerate(group_by_weight([*ranked], [*ranked.values()], sampled)):
-            self._parameters |= {f"group{place}": group.query, f"weight{place}": group.weight}
+        for position, group in enumerate(group_by_weight([*ranked], [*ranked.values()], sampled)):
+            self._parameters |= {f"group{position}": group.query, f"weight{position}": group.weight}

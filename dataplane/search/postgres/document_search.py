@@ -143,14 +143,14 @@ class DocumentMatch(NamedTuple):
     written: datetime
 
     @property
-    def place(self) -> str:
+    def position(self) -> str:
         """The match's position in the ranking, encoded for `rank_sort_key`."""
         return f"{self.rank} {self.key}"
 
 
-def rank_sort_key(place: str) -> tuple[float, str]:
-    """Return the sort key for a `DocumentMatch.place`: by descending rank, then by key."""
-    rank, _, key = place.partition(" ")
+def rank_sort_key(position: str) -> tuple[float, str]:
+    """Return the sort key for a `DocumentMatch.position`: by descending rank, then by key."""
+    rank, _, key = position.partition(" ")
     return -float(rank), key
 
 

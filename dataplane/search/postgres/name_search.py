@@ -33,7 +33,7 @@ MIN_KEYS: Final = 1_000
 
 
 class _Candidate(NamedTuple):
-    place: int
+    position: int
     """The number of keys examined up to and including this one."""
     key: str
     written: datetime
@@ -80,7 +80,7 @@ class NameSearch:
         candidates = [_Candidate(*row) for row in rows]
         matched, last, cost = await asyncio.to_thread(self._match, candidates, limit, most)
         versions = await self._rows.among(matched) if matched else {}
-        is_end = last is candidates[-1] and len(candidates) < returned and last.place < most
+        is_end = last is candidates[-1] and len(candidates) < returned and last.position < most
         return ScanPage(
             tuple(versions[key] for key in matched if key in versions),
             cost,
@@ -100,9 +100,9 @@ class NameSearch:
                     extra += 1 + len(candidate.key) // SPLIT_PER_OBJECT
                     if matches(self._tree, candidate.key):
                         matched[candidate.key] = candidate.written
-            if len(matched) >= limit or candidate.place + extra >= most:
+            if len(matched) >= limit or candidate.position + extra >= most:
                 break
-        return matched, candidate, candidate.place + extra
+        return matched, candidate, candidate.position + extra
 
 
 def candidates_statement(condition: str) -> Statement:

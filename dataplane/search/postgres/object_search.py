@@ -81,8 +81,8 @@ class RowSearch:
         found = tuple(read_version(self._bucket_id, row[2], (*row[3:], *rest)) for row in rows if row[1])
         if not rows:
             return ScanPage((), 0, None)
-        place, _, key, *_ = rows[-1]
-        return ScanPage(found, place, key_successor(key) if len(rows) == limit or place == most else None)
+        position, _, key, *_ = rows[-1]
+        return ScanPage(found, position, key_successor(key) if len(rows) == limit or position == most else None)
 
     async def among(self, written: Mapping[str, datetime]) -> dict[str, ObjectVersion]:
         """Return the matching objects among these keys, except those replaced since the given write times."""

@@ -21,7 +21,7 @@ from dataplane.telemetry.metrics import DATABASE_LIST
 
 @dataclass(frozen=True, slots=True)
 class FieldOrder:
-    place: int
+    position: int
     """The position of the field in the index definition, starting at 1."""
     descending: bool
 
@@ -70,10 +70,10 @@ class OrderedSearch:
         rows = await self._reads.read(query, parameters, timed_as=DATABASE_LIST)
         if not rows:
             return OrderedPage([], 0, None)
-        place, value, key, *_ = rows[-1]
+        position, value, key, *_ = rows[-1]
         found = [read_search_row(self._index.bucket_id, row[3:]) for row in rows if row[3] is not None]
-        has_more = len(rows) == limit or place == most
-        return OrderedPage(found, place, json.dumps([value, key]) if has_more else None)
+        has_more = len(rows) == limit or position == most
+        return OrderedPage(found, position, json.dumps([value, key]) if has_more else None)
 
 
 def ordered_statement(order: FieldOrder, condition: str, *, resume: bool) -> Statement:
@@ -81,7 +81,7 @@ def ordered_statement(order: FieldOrder, condition: str, *, resume: bool) -> Sta
 
     As in `search_statement`, the result includes the last entry examined, with no object if it does not match.
     """
-    field = f"sorted[{order.place}]"
+    field = f"sorted[{order.position}]"
     direction, operator = ("DESC", "<") if order.descending else ("ASC", ">")
     rest = f"AND ({field}, key) {operator} (%(value)s::text, %(after_key)s::text)" if resume else ""
     return statement(

@@ -101,7 +101,7 @@ class PeerWriteGroup:
         else:
             failures = _failures(reply)
             for index in self._remaining:
-                self._link.tell(self._stores[index], index not in failures)
+                self._link.report_health(self._stores[index], index not in failures)
         self._remaining -= failures.keys()
         return failures
 
@@ -126,7 +126,7 @@ class _StreamingWrite:
                 elif self._request is None and (
                     begun := await self._link.start_conversation(WRITE, description, payload)
                 ):
-                    self._conversation, reply = begun, begun.answer
+                    self._conversation, reply = begun, begun.response
                 else:
                     return await self._exchange_in_http(description, payload, last=last)
                 if last:

@@ -52,8 +52,8 @@ class PeerStream(MessageWire):
         be drained.
         """
         try:
-            self.say(self.seal.seal({"ask": path, **description}, payload))
-            return await self.answer()
+            self.write_buffers(self.seal.seal({"ask": path, **description}, payload))
+            return await self.read_response()
         except asyncio.CancelledError:
             if cancelled is None or self.mid_message:
                 self.abort()
@@ -64,7 +64,7 @@ class PeerStream(MessageWire):
             self.abort()
             raise
 
-    async def answer(self) -> PeerMessage:
+    async def read_response(self) -> PeerMessage:
         message = await self.receive()
         if "refused" in message.description:
             raise RejectedByPeerError(str(message.description["refused"]))

@@ -27,7 +27,7 @@ class Exchange(Protocol):
         """Release the memory of the previous message and wait until `count` bytes can be reserved."""
         ...
 
-    async def answer(
+    async def respond(
         self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
     ) -> None: ...
 
@@ -39,7 +39,7 @@ class StartedExchange:
         self._first: PeerMessage | None = first
         self._next_message = exchange.receive_message
         self.hold = exchange.hold
-        self.answer = exchange.answer
+        self.respond = exchange.respond
 
     async def receive_message(self) -> PeerMessage:
         first, self._first = self._first, None
@@ -92,7 +92,7 @@ class HttpExchange:
     def release(self) -> None:
         self._reservation.release()
 
-    async def answer(
+    async def respond(
         self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
     ) -> None:
         buffers = self._seal.seal(description, payload)

@@ -80,7 +80,7 @@ class Conversation(NamedTuple):
     """An exchange of related messages that has exclusive use of its connection."""
 
     stream: PeerStream
-    answer: PeerMessage
+    response: PeerMessage
     """The response to the first message."""
 
 
@@ -130,7 +130,7 @@ class PeerLink:
         """
         self.session = session
         self._peer = peer
-        self.tell = report_health
+        self.report_health = report_health
         self._address = 0
         """The index of the peer address that last worked. `_secret` is the same for the cluster secrets."""
         self._secret = 0
@@ -175,7 +175,7 @@ class PeerLink:
         async with self.patience(path):
             if (begun := await self.start_conversation(path, description, payload)) is not None:
                 self.end(begun)
-                return begun.answer
+                return begun.response
             response, seal = await self.begin(path, description, payload)
             async with response:
                 return _parse_response(await response.read(), seal)
@@ -212,7 +212,7 @@ class PeerLink:
     async def _drain_response(self, stream: PeerStream) -> None:
         stream.reschedule(stream.loop.time() + DRAIN_SECONDS)
         try:
-            await stream.answer()
+            await stream.read_response()
         except _FAILURES:
             stream.abort()
         else:
@@ -251,7 +251,7 @@ class PeerLink:
         if response.status == 101:
             stream = self._streams.adopt(response, seal.key)
             try:
-                await stream.answer()
+                await stream.read_response()
             except BaseException:
                 stream.abort()
                 raise
@@ -278,11 +278,11 @@ class PeerLink:
 
     def _record_success(self, path: str, began: float) -> None:
         _SECONDS[path].observe(asyncio.get_running_loop().time() - began)
-        self.tell(None, True)
+        self.report_health(None, True)
 
     def _record_failure(self, path: str, error: Exception) -> PeerFailed:
         metrics.PEER_FAILURES.labels(path.rpartition("/")[2]).inc()
-        self.tell(None, False)
+        self.report_health(None, False)
         if isinstance(error, PeerFailed):
             return PeerFailed(str(error))
         reason = "it did not answer in time" if isinstance(error, TimeoutError) else str(error) or repr(error)

@@ -152,7 +152,7 @@ class PeerServer:
                 writing = writing or _IncomingWrite(self._stores, message, await self._stores.spaces())
                 last = bool(message.description["last"])
                 failures = await writing.step(message, last=last)
-                await exchange.answer({"failures": _encode_failures(failures)}, last=last)
+                await exchange.respond({"failures": _encode_failures(failures)}, last=last)
                 if last:
                     return
         except BaseException:
@@ -167,7 +167,7 @@ class PeerServer:
         await exchange.hold(len(shards) * sum(length for _, length in extents))
         blob_id = UUID(request["blob"])
         if (cached := self._stores.cached(blob_id, shards, extents)) is not None:
-            await exchange.answer({"shards": list(cached), "failures": {}}, list(cached.values()))
+            await exchange.respond({"shards": list(cached), "failures": {}}, list(cached.values()))
             return
         groups = self._stores.read_groups(blob_id, shards)
         found: dict[int, ShardReadResult] = {index: _unknown_store(number) for index, number in shards.items()}
@@ -179,7 +179,7 @@ class PeerServer:
                 group.close()
         good = {index: pieces for index, pieces in found.items() if not isinstance(pieces, ShardFailure)}
         failures = {index: failure for index, failure in found.items() if isinstance(failure, ShardFailure)}
-        await exchange.answer(
+        await exchange.respond(
             {"shards": list(good), "failures": _encode_failures(failures)},
             [piece for pieces in good.values() for piece in pieces],
         )
@@ -188,14 +188,14 @@ class PeerServer:
         request = (await exchange.receive_message()).description
         names = [(UUID(blob), int(index), int(number)) for blob, index, number in request["names"]]
         found = await self._stores.lengths(names)
-        await exchange.answer(
+        await exchange.respond(
             {"lengths": [encode_failure(each) if isinstance(each, ShardFailure) else each for each in found]}
         )
 
     async def _delete(self, exchange: Exchange) -> None:
         request = (await exchange.receive_message()).description
         failures = await self._stores.delete(UUID(request["blob"]), _parse_placement(request["shards"]))
-        await exchange.answer({"failures": _encode_failures(failures)})
+        await exchange.respond({"failures": _encode_failures(failures)})
 
 
 class _IncomingWrite:

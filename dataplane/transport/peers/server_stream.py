@@ -94,10 +94,10 @@ class ServerStream(MessageWire):
         """Release the memory reserved for the previous message and wait until `count` bytes are reserved."""
         await self._reservation.hold(count)
 
-    async def answer(
+    async def respond(
         self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
     ) -> None:
-        self.say(self.seal.seal(description, payload))
+        self.write_buffers(self.seal.seal(description, payload))
         await self.drained()
 
     async def _run(self) -> None:
@@ -105,7 +105,7 @@ class ServerStream(MessageWire):
         try:
             await self.receive(self.hold)
             self.seal = self._connection_seal
-            await self.answer({})
+            await self.respond({})
             while not self._stopping:
                 self._reservation.release()
                 self._serving = False
@@ -119,7 +119,7 @@ class ServerStream(MessageWire):
         except BadMessage as error:
             logger.warning("Malformed message from a peer", extra={"peer": self.sender, "reason": str(error)})
             with contextlib.suppress(ConnectionError):
-                await self.answer({"refused": str(error)})
+                await self.respond({"refused": str(error)})
         except Exception:
             logger.exception("Could not answer a peer", extra={"peer": self.sender})
         finally:

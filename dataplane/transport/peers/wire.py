@@ -78,7 +78,7 @@ class MessageWire(asyncio.BufferedProtocol):
         self.mid_message = False
         return message
 
-    def say(self, buffers: Sequence[Buffer]) -> None:
+    def write_buffers(self, buffers: Sequence[Buffer]) -> None:
         """Send the buffers of a message that `seal` has produced."""
         if self.transport is None or self.transport.is_closing():
             raise ConnectionResetError("the connection has ended")

@@ -110,7 +110,7 @@ async def _stream_bucket(
 async def _lines(watch: OpenWatch, watch_filter: WatchFilter) -> AsyncGenerator[bytes, None]:
     yield _KEEP_ALIVE  # The client gets the headers now, not with the first event.
     with suppress(DomainError):  # The client reconnects and gets the error then.
-        async for events in watch.news():
+        async for events in watch.batches():
             yield _json_lines(map(watch_filter.minio_record, events)) or _KEEP_ALIVE
 
 

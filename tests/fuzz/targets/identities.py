@@ -27,7 +27,7 @@ def run_identity_policy(data: bytes) -> None:
     text = data.decode("latin-1")
     try:
         trust = parse_trust_policy(text)
-        trust.judge(PolicyRequest(CALLER, True, ("sts:AssumeRole",), "arn:aws:iam::t:role/r", _VALUES))
+        trust.evaluate(PolicyRequest(CALLER, True, ("sts:AssumeRole",), "arn:aws:iam::t:role/r", _VALUES))
     except MalformedPolicy:
         pass
     try:

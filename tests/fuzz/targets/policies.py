@@ -25,7 +25,7 @@ def run_bucket_policy(data: bytes) -> None:
     for caller in _CALLERS:
         values = ConditionValues(_REQUEST, caller, ClientOrigin("192.0.2.1", None), 0.0)
         for resource in ("b", f"b/{'a' * 1024}"):
-            policy.judge(PolicyRequest(caller, False, ("s3:GetObject", "s3:ListBucket"), resource, values))
+            policy.evaluate(PolicyRequest(caller, False, ("s3:GetObject", "s3:ListBucket"), resource, values))
 
 
 def _seeds() -> list[bytes]:

@@ -34,7 +34,9 @@ async def open_port(
 ) -> tuple[QuicEndpoint, tuple[str, int]]:
     udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     udp.bind((host, 0))
-    port = QuicEndpoint(NodeKey(Ed25519PrivateKey.generate()), [derive(SECRET)], heard=heard, asked=lambda *_: None)
+    port = QuicEndpoint(
+        NodeKey(Ed25519PrivateKey.generate()), [derive(SECRET)], on_datagram=heard, on_exchange=lambda *_: None
+    )
     address = udp.getsockname()
     await port.open(udp)
     opened.append(port)

@@ -49,7 +49,7 @@ async def allowed() -> bool:
 async def keys_after(watches: WatchManager, bucket: BucketRecord, token: str, count: int) -> tuple[list[str], str]:
     keys: list[str] = []
     async with asyncio.timeout(30), watches.open(WatchFilter(bucket), token=token, still_allowed=allowed) as watch:
-        async for events in watch.news(0.1):
+        async for events in watch.batches(0.1):
             keys += [event.key for event in events]
             if len(keys) >= count:
                 return keys, watch.token
@@ -94,7 +94,7 @@ async def test_a_transaction_that_commits_late_is_not_passed_over(store: Metadat
     bucket = make_bucket(databases.regional_url)
     tail = CountingTail(store.pool, retention=timedelta(days=7))
     async with WatchManager(tail, "secret", limit=1).open(WatchFilter(bucket), still_allowed=allowed) as watch:
-        news = watch.news(30)
+        news = watch.batches(30)
         for _ in range(2):
             with psycopg.connect(databases.regional_url) as slow:
                 slow.execute(
@@ -126,7 +126,7 @@ async def test_a_restored_database_ends_watches_with_the_oldest_token(
             connection.execute("ALTER TABLE copy RENAME TO journal")
         with pytest.raises(WatchCursorExpired):
             async with asyncio.timeout(30):
-                async for _ in watch.news(0.1):
+                async for _ in watch.batches(0.1):
                     pass
     with pytest.raises(WatchCursorExpired) as refusal:
         await keys_after(watches, bucket, token, 1)

@@ -32,7 +32,7 @@ async def test_changes_are_told_at_once_and_those_that_come_together_together(
     told: list[bytes] = []
     tell = invalidation_sender(layout)
     tell("bucket:nobody-listens")
-    async with InvalidationBroadcast(str(layout.root), told.append, LIMIT_BYTES).heard():
+    async with InvalidationBroadcast(str(layout.root), told.append, LIMIT_BYTES).listening():
         notices = [f"bucket:photos-{number:02}" for number in range(40)]
         for notice in (*notices[:10], "bucket:" + "x" * invalidation_broadcast.MAX_NOTICE_BYTES, *notices):
             await asyncio.to_thread(tell, notice)
@@ -48,7 +48,7 @@ async def test_a_flood_is_cut_off(layout: StorageLayout, monkeypatch: pytest.Mon
     monkeypatch.setattr(invalidation_broadcast, "MAX_PENDING", 8)
     told: list[bytes] = []
     news = InvalidationBroadcast(str(layout.root), told.append, LIMIT_BYTES)
-    async with news.heard():
+    async with news.listening():
         began = time.monotonic()
         for number in range(500):
             invalidation_sender(layout)(f"bucket:{number}")

@@ -69,7 +69,7 @@ class FakeExchange:
 
     async def hold(self, count: int) -> None: ...
 
-    async def answer(self, description: Mapping[str, Any], payload: Sequence[Any] = (), *, last: bool = True) -> None:
+    async def respond(self, description: Mapping[str, Any], payload: Sequence[Any] = (), *, last: bool = True) -> None:
         self.answered = said(description, payload)
 
 
@@ -89,7 +89,7 @@ class Link:
     def leave(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
         return asyncio.create_task(work)
 
-    def tell(self, store: int, worked: bool) -> None: ...
+    def report_health(self, store: int, worked: bool) -> None: ...
 
     async def request(self, path: str, description: Mapping[str, Any], payload: Sequence[Any] = ()) -> PeerMessage:
         talk = FakeExchange(said(description, payload))

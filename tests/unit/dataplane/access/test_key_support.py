@@ -85,7 +85,7 @@ def test_a_trust_policy_may_use_only_the_claims_that_are_passed_on() -> None:
 def test_a_stored_policy_keeps_its_effect_and_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     text = document({"Effect": "Allow", "Action": "s3:*", "Resource": "*"}, denial("s3:stored-key", Action="s3:*"))
     assert (
-        read_stored_policy(text).judge(PolicyRequest(None, True, ("s3:GetObject",), "b/k", lambda _key: None))
+        read_stored_policy(text).evaluate(PolicyRequest(None, True, ("s3:GetObject",), "b/k", lambda _key: None))
         is Effect.ALLOW
     )
     assert read_stored_trust(trust("id.example.com:stored-claim"), accountless=False).statements
@@ -109,7 +109,7 @@ def test_minio_admin_statements_need_no_resource_and_allow_nothing_here() -> Non
         )
     )
     for action, effect in (("s3:GetObject", Effect.ALLOW), ("iam:CreateUser", None)):
-        assert policy.judge(PolicyRequest(None, True, (action,), "b/k", lambda _key: None)) is effect
+        assert policy.evaluate(PolicyRequest(None, True, (action,), "b/k", lambda _key: None)) is effect
     for actions in ({"Action": ["admin:*", "s3:*"]}, {"NotAction": "admin:*"}, {"Action": "*"}):
         with pytest.raises(MalformedPolicy, match="must contain resources"):
             parse_identity_policy(document({"Effect": "Allow", **actions}))

@@ -37,7 +37,7 @@ def judge(
     action: str = "s3:GetObject",
     values: ConditionLookup = lambda _key: None,
 ) -> Effect | None:
-    return policy.judge(PolicyRequest(principal, False, (action,), "photos/a", values))
+    return policy.evaluate(PolicyRequest(principal, False, (action,), "photos/a", values))
 
 
 @pytest.mark.parametrize(

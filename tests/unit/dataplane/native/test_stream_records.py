@@ -22,12 +22,12 @@ async def last_place(old: list[RecordPosition], new: list[RecordPosition], chang
         nonlocal listings
         listings += 1
         assert listings < 100, "The search does not terminate."
-        keys = [record_key("log", place) for place in (old if listings <= change_after else new)]
+        keys = [record_key("log", position) for position in (old if listings <= change_after else new)]
         listed = [ListedObject(key, 1, "", datetime.now(UTC)) for key in keys if key > after]
         return ObjectPage(tuple(listed[:limit]), (), None)
 
     found = await RecordLister(Mock(list_objects=list_objects)).last(Mock(id=1), "log")
-    return found.place if found else None
+    return found.position if found else None
 
 
 @pytest.mark.parametrize("count", [0, 5, 700], ids=["deleted", "recreated", "extended"])

@@ -350,11 +350,11 @@ async def test_without_room_for_metadata_nothing_is_added_and_the_rest_goes_on(
 ) -> None:
     bucket, full = metadata.bucket(), False
 
-    async def require_room() -> None:
+    async def require_space() -> None:
         if full:
             raise StorageFull(1)
 
-    async with running_engine(tmp_path, metadata, require_room=require_room) as engine:
+    async with running_engine(tmp_path, metadata, require_space=require_space) as engine:
         objects = engine.objects
         await objects.put(bucket, "key", MemoryBody(b"data"), PLAIN)
         source = await objects.open(bucket, "key")

@@ -60,8 +60,8 @@ async def test_shards_of_one_drive_are_one_group_unless_they_are_small_and_it_is
     assert len(stores.transport.write_groups(blob_id, placed, 100)) == 3
     assert len(stores.transport.write_groups(blob_id, placed, PARALLEL_WRITE_BYTES + 1)) == 1
     go_on = threading.Event()
-    at_work = asyncio.create_task(stores.transport._lanes[1].write(go_on.wait))
-    await until(lambda: stores.transport._lanes[1].busy)
+    at_work = asyncio.create_task(stores.transport._executors[1].write(go_on.wait))
+    await until(lambda: stores.transport._executors[1].busy)
     assert len(stores.transport.write_groups(blob_id, placed, 100)) == 1
     go_on.set()
     await at_work
@@ -92,8 +92,8 @@ async def test_large_shards_are_synced_side_by_side_on_an_idle_drive_and_in_turn
     await write_large()
     assert len(threads) == 3
     go_on.set()
-    at_work = asyncio.create_task(stores.transport._lanes[1].write(free.wait))
-    await until(lambda: stores.transport._lanes[1].busy)
+    at_work = asyncio.create_task(stores.transport._executors[1].write(free.wait))
+    await until(lambda: stores.transport._executors[1].busy)
     await write_large()
     assert len(threads) == 1
     free.set()

@@ -44,7 +44,7 @@ class Region:
         return self.seconds
 
     async def write(self, bucket: BucketRecord, size: int, objects: int = 1) -> None:
-        async with self.keeper.room(bucket, objects=objects, size=size):
+        async with self.keeper.reserve_quota(bucket, objects=objects, size=size):
             self.held_bytes += size
             self.held_objects += objects
 
@@ -96,12 +96,12 @@ async def test_who_deletes_may_write_at_once(region: Region) -> None:
 
 async def test_writes_in_the_air_count_and_failed_ones_do_not(region: Region) -> None:
     bucket = with_quota(10)
-    async with region.keeper.room(bucket, objects=1, size=6):
+    async with region.keeper.reserve_quota(bucket, objects=1, size=6):
         with pytest.raises(StorageQuotaExceeded):
             await region.write(bucket, 5)
     region.held_bytes = 0
     with pytest.raises(RuntimeError, match="broken"):
-        async with region.keeper.room(bucket, objects=1, size=6):
+        async with region.keeper.reserve_quota(bucket, objects=1, size=6):
             raise RuntimeError("broken")
     await region.write(bucket, 10)
 
@@ -113,7 +113,7 @@ async def test_many_workers_pass_over_a_quota_by_nothing_as_long_as_they_take_tu
     while len(workers) > 0:
         for worker in tuple(workers):
             try:
-                async with worker.room(bucket, objects=1, size=10):
+                async with worker.reserve_quota(bucket, objects=1, size=10):
                     region.held_bytes += 10
                     written += 10
             except StorageQuotaExceeded:
@@ -150,7 +150,7 @@ async def test_a_body_without_a_length_is_stopped_where_the_quota_ends(region: R
     body: Body = Unannounced(b"")
     taken = b""
     with pytest.raises(StorageQuotaExceeded, match="9 are used, and 3 more"):
-        async with region.keeper.room(with_quota(10), objects=1, size=0) as room:
+        async with region.keeper.reserve_quota(with_quota(10), objects=1, size=0) as room:
             async for piece in room.bounded(body).pieces():
                 taken += piece
     assert taken == b"abcabcabc"

@@ -37,7 +37,7 @@ class Accounts:
         self.asked: list[AccountCall] = []
         self._error = error
 
-    async def answer(self, call: AccountCall) -> Mapping[str, Any] | None:
+    async def handle(self, call: AccountCall) -> Mapping[str, Any] | None:
         self.asked.append(call)
         if self._error is not None:
             raise self._error
