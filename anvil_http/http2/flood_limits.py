@@ -20,11 +20,9 @@ class FloodGuard:
     """
 
     def __init__(self, limits: ListenerLimits, now_seconds: float) -> None:
-        self._control = TokenBucket.with_capacity(limits.control_burst, limits.control_per_second, now_seconds)
-        self._updates = TokenBucket.with_capacity(
-            limits.window_update_burst, limits.window_update_per_second, now_seconds
-        )
-        self._resets = TokenBucket.with_capacity(limits.reset_burst, limits.reset_per_second, now_seconds)
+        self._control = TokenBucket(limits.control_per_second, now_seconds, capacity=limits.control_burst)
+        self._updates = TokenBucket(limits.window_update_per_second, now_seconds, capacity=limits.window_update_burst)
+        self._resets = TokenBucket(limits.reset_per_second, now_seconds, capacity=limits.reset_burst)
         self._credited_bytes = 0
 
     def control(self, now_seconds: float, what: str) -> None:

@@ -8,35 +8,26 @@ from __future__ import annotations
 
 
 class TokenBucket:
-    """A token bucket that refills at `per_second` and holds at most `burst_seconds` worth of tokens."""
+    """A token bucket that refills at `per_second` up to `capacity`, which defaults to one second's worth of tokens."""
 
-    def __init__(self, per_second: float, now: float, *, burst_seconds: float = 1.0) -> None:
+    def __init__(self, per_second: float, now: float, *, capacity: float | None = None) -> None:
         self._check_rate(per_second)
-        if burst_seconds < 0:
-            raise ValueError(f"{burst_seconds} s of saved tokens make no sense; 0 or more do")
+        if capacity is not None and capacity < 0:
+            raise ValueError(f"the capacity must be 0 or more, not {capacity}")
         self._per_second = per_second
-        self._burst_seconds = burst_seconds
-        self._tokens = self._capacity = per_second * burst_seconds
+        self._tokens = self._capacity = per_second if capacity is None else capacity
         self._refilled_at = now
-
-    @classmethod
-    def with_capacity(cls, capacity: float, per_second: float, now: float) -> TokenBucket:
-        """Return a full bucket that holds exactly `capacity` tokens."""
-        cls._check_rate(per_second)
-        bucket = cls(per_second, now, burst_seconds=capacity / per_second)
-        bucket._tokens = bucket._capacity = capacity  # The division may have rounded down.
-        return bucket
 
     @property
     def per_second(self) -> float:
         return self._per_second
 
     def set_rate(self, per_second: float, now: float) -> None:
-        """Change the rate from `now` onward. Any existing debt remains."""
+        """Change the rate from `now` onward, and scale the capacity with it. Any existing debt remains."""
         self._check_rate(per_second)
         self._refill(now)
+        self._capacity = self._capacity / self._per_second * per_second
         self._per_second = per_second
-        self._capacity = per_second * self._burst_seconds
         self._tokens = min(self._tokens, self._capacity)
 
     def take(self, tokens: float, now: float) -> float:
@@ -67,4 +58,4 @@ class TokenBucket:
     @staticmethod
     def _check_rate(per_second: float) -> None:
         if per_second <= 0:
-            raise ValueError(f"a rate of {per_second} a second never ends; it must be more than 0")
+            raise ValueError(f"the rate must be more than 0, not {per_second}")

@@ -42,7 +42,7 @@ class TenantLimiter:
             per_second = rates.requests_per_second
             # A burst of less than one request per worker would never admit any.
             burst = max(rates.request_burst or per_second, workers)
-            self.requests = TokenBucket(per_second / workers, now, burst_seconds=burst / per_second)
+            self.requests = TokenBucket(per_second / workers, now, capacity=burst / workers)
         if rates.upload_bytes_per_second is not None:
             self.upload = TokenBucket(rates.upload_bytes_per_second / workers, now)
         if rates.download_bytes_per_second is not None:

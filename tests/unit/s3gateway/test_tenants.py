@@ -87,6 +87,7 @@ def admitted(tenants: TenantLimiters, rates: RateLimits, asked: int) -> int:
         (RateLimits(requests_per_second=1, request_burst=40), 1, 40),
         (RateLimits(requests_per_second=1, request_burst=40), 4, 10),
         (RateLimits(requests_per_second=1), 4, 1),
+        (RateLimits(requests_per_second=3), 11, 1),  # 3 / 11 * (11 / 3) is less than 1 in floating point.
     ],
 )
 def test_each_worker_gives_its_part(rates: RateLimits, workers: int, expected: int) -> None:

@@ -18,7 +18,7 @@ def test_what_was_saved_goes_at_once_and_more_waits() -> None:
 
 
 def test_no_more_is_saved_than_the_burst() -> None:
-    bucket = TokenBucket(100, 0.0, burst_seconds=0.1)
+    bucket = TokenBucket(100, 0.0, capacity=10)
     assert bucket.take(10, 1000.0) == 0
     assert bucket.take(10, 1000.0) == pytest.approx(0.1)
 
@@ -30,7 +30,7 @@ def test_a_piece_may_be_larger_than_the_bucket() -> None:
 
 
 def test_a_new_rate_holds_from_then_on() -> None:
-    bucket = TokenBucket(10, 0.0, burst_seconds=0)
+    bucket = TokenBucket(10, 0.0, capacity=0)
     assert bucket.take(100, 0.0) == 10
     bucket.set_rate(100, 5.0)
     assert bucket.take(0, 5.0) == 0.5
@@ -38,7 +38,7 @@ def test_a_new_rate_holds_from_then_on() -> None:
 
 
 def test_time_that_falls_changes_nothing() -> None:
-    bucket = TokenBucket(10, 10.0, burst_seconds=0)
+    bucket = TokenBucket(10, 10.0, capacity=0)
     bucket.take(10, 10.0)
     assert bucket.take(0, 5.0) == 1.0
     assert bucket.take(0, 11.0) == 0.0
@@ -69,7 +69,7 @@ def test_tokens_are_not_given_back() -> None:
 
 
 def test_the_capacity_is_exact_and_refills_do_not_exceed_it() -> None:
-    bucket = TokenBucket.with_capacity(1, 49, 0.0)  # 1 / 49 * 49 is less than 1 in floating point.
+    bucket = TokenBucket(49, 0.0, capacity=1)  # 1 / 49 * 49 is less than 1 in floating point.
     assert [bucket.try_take(1, now) for now in (0, 0, 1000, 1000)] == [True, False, True, False]
 
 
