@@ -116,6 +116,7 @@ nav:
           - decisions/native-modules.md
           - decisions/cli-transport.md
           - decisions/launcher.md
+          - decisions/package-boundaries.md
   - Reference:
       - reference/options.md
       - reference/commands.md

@@ -14,25 +14,26 @@ from docs.generator.markdown import code, page, table
 from s3gateway.http.errors import ERRORS
 
 ADVICE: Final[Mapping[str, str]] = {
-    "AccessDenied": "[`anvil policy explain`](../security/access.md#why-was-a-request-refused) shows the missing "
-    "permission. `Request has expired`: the presigned URL is too old",
-    "AccessForbidden": "CORS error in a browser: the bucket's "
-    "[CORS rules](../use/clients.md#uploads-from-a-browser-cors-and-post-forms)",
-    "AuthorizationHeaderMalformed": "the client's region: the message has the right one",
-    "InsufficientStorage": "[disk full, or space not freed](../operate/drives.md#disk-full)",
-    "InternalError": "a bug: the log has the traceback",
-    "InvalidObjectState": "[restore the object](../use/storage-classes.md#restores) first",
-    "PermanentRedirect": "the bucket is in [another region](../deploy/regions.md)",
-    "QuotaExceeded": "the [quota](../operate/quotas.md) of the bucket or tenant",
-    "RequestTimeTooSkewed": "clock skew: the client's clock is more than 15 minutes off",
-    "RequestTimeout": "the client or its network: it sent nothing, or too slowly",
-    "ServiceUnavailable": "missing stores, shards or database: see the message, and `reason` in the log; else an "
-    "encryption key that `ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS` no longer lists",
-    "SignatureDoesNotMatch": "the secret key; a [proxy](../deploy/reverse-proxy.md) that changes the path, `Host` "
-    "or header names",
-    "SlowDown": "overload or a rate limit: [which limit](../operate/limits.md#what-to-watch)",
+    "AccessDenied": "Run [`anvil policy explain`](../security/access.md#why-was-a-request-refused) to find the missing "
+    "permission. The message `Request has expired` means that the presigned URL is too old.",
+    "AccessForbidden": "A browser reports this as a CORS error. Check the bucket's "
+    "[CORS rules](../use/clients.md#uploads-from-a-browser-cors-and-post-forms).",
+    "AuthorizationHeaderMalformed": "Set the client's region to the one in the message.",
+    "InsufficientStorage": "A [disk is full](../operate/drives.md#disk-full), or deleted data has not been freed yet.",
+    "InternalError": "This is a bug. The node's log has the traceback.",
+    "InvalidObjectState": "[Restore the object](../use/storage-classes.md#restores) first.",
+    "PermanentRedirect": "The bucket is in [another region](../deploy/regions.md).",
+    "QuotaExceeded": "Check the [quota](../operate/quotas.md) of the bucket and of its tenant.",
+    "RequestTimeTooSkewed": "The client's clock differs from the node's by more than 15 minutes.",
+    "RequestTimeout": "The client stopped sending, or sent too slowly. Check the client and its network.",
+    "ServiceUnavailable": "A store, shard or database is unavailable, or an encryption key is no longer listed in "
+    "`ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS`. The message and the `reason` field in the log say which.",
+    "SignatureDoesNotMatch": "The secret key is wrong, or a [proxy](../deploy/reverse-proxy.md) changes the path, "
+    "`Host` or header names.",
+    "SlowDown": "The node is overloaded, or a rate limit applies. "
+    "Metrics show [which limit](../operate/limits.md#what-to-watch) was reached.",
 }
-"""What to look at, where the message alone does not say it."""
+"""Advice for the errors whose message alone does not say what to do."""
 
 MALFORMED: Final = (
     (

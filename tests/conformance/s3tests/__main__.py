@@ -192,12 +192,12 @@ def document(cases: list[Case], commit: str, select: str) -> str:
     partly = {area: found for area, found in by_area(cases).items() if found["passed"] < 0.85 * found.total()}
     areas = "; ".join(f"{area} {found['passed']}/{found.total()}" for area, found in partly.items())
     lines += [
-        *wrap(f"Core S3 is all but {', '.join(sorted(BEYOND))}. Areas with less than 85 % passed: {areas}.", 120),
+        *wrap(f"Core S3 excludes {', '.join(sorted(BEYOND))}. Areas with less than 85 % passed: {areas}.", 120),
         "",
         "## Failed cases",
         "",
-        "What the suite expects, and after `AWS:` what AWS and Anvil do instead",
-        "([all](../../tests/conformance/s3tests/causes.py)):",
+        "Each line counts the failures with one cause. `AWS:` introduces what AWS and Anvil do instead",
+        "([full list](../../tests/conformance/s3tests/causes.py)):",
         "",
     ]
     for cause, failed in by_cause(cases):
