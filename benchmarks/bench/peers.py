@@ -83,7 +83,10 @@ def _seaweedfs(program: str, folder: Path, port: int) -> Start:
     (folder / "data").mkdir()
     command = [program, "server", f"-dir={folder}/data", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-volume.max=100"]
     command += ["-master.telemetry=false", "-filer", "-s3", f"-s3.config={users}", f"-s3.port={port}"]
-    command += ["-s3.port.iceberg=0", "-s3.port.lance=0", "-volume.preStopSeconds=0"]
+    command += ["-s3.port.iceberg=0", "-master.peers=none", "-volume.preStopSeconds=0"]
+    usage = subprocess.run([program, "server", "-h"], capture_output=True, text=True, check=False)
+    if "-s3.port.lance" in usage.stdout + usage.stderr:  # Older versions reject this flag.
+        command.append("-s3.port.lance=0")
     command += [f"-{part}.localSocket={folder}/{part}.sock" for part in ("filer", "s3")]
     names = ["master.port", "volume.port", "filer.port"]
     names += [f"{name}.grpc" for name in (*names, "s3.port")]

@@ -14,6 +14,7 @@ import httpx
 import pytest
 
 from tests.support.programs.clients import VENV
+from tests.support.programs.other_stores import INSTALLED
 from tests.support.programs.terraform import Terraform, find_plugins, why_not
 from tests.support.s3_node import S3Node
 
@@ -54,7 +55,7 @@ def of_a_new_key(console: httpx.Client) -> dict[str, str]:
 def paste(text: str, home: Path, *, into: tuple[str, ...] = ("bash", "-e")) -> str:
     """With the clients of the interop tests, and nothing else in the environment."""
     environment = {
-        "PATH": f"{VENV / 'bin'}:{os.environ['PATH']}",
+        "PATH": f"{VENV / 'bin'}:{INSTALLED}:{os.environ['PATH']}",
         "HOME": str(home),
         "LANG": "C.UTF-8",
         "AWS_EC2_METADATA_DISABLED": "true",
@@ -77,7 +78,7 @@ def test_lines_of_a_new_key_find_its_buckets(
 
 
 def _version_of_mc() -> str:
-    if (program := shutil.which("mc")) is None:
+    if (program := shutil.which("mc", path=f"{INSTALLED}:{os.environ['PATH']}")) is None:
         return ""
     return subprocess.run([program, "--version"], capture_output=True, text=True, check=False).stdout.lower()
 

@@ -15,6 +15,7 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.notifications.rows import NotificationRows
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 from tests.support.postgres import Databases
+from tests.support.waiting import until
 
 TRANSACTIONS = 1_000_000
 """By which the old server was ahead of the new one."""
@@ -88,8 +89,15 @@ async def test_a_database_that_is_replaced_under_a_running_node(url: str) -> Non
     )
     await store.lookup(bucket, "k")
     await store.put(bucket, make_inline(bucket, "new", b"1"))
-    await UsageRows(store.pool).catch_up(take_lease(url, "usage"))
-    assert (await UsageRows(store.pool).of([bucket.id]))[bucket.id] == BucketUsage(bucket.id, 2, 6)
+    usage = UsageRows(store.pool)
+    assert await usage.held([bucket.id]) == QuotaUsage(2, 6)
+
+    async def is_rolled_up() -> bool:
+        # The roll-up stops at the oldest open transaction, which may be that of a reconnecting pool connection.
+        await usage.catch_up(take_lease(url, "usage"))
+        return (await usage.of([bucket.id]))[bucket.id] == BucketUsage(bucket.id, 2, 6)
+
+    await until(is_rolled_up)
     await store.close()
 
 
