@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from anvil.s3.connection import BufferedResponse
+from anvil_cli.s3.client import LINK_HEADER
 from dataplane.contracts.checksums import ChecksumAlgorithm
 from dataplane.contracts.objects import STORAGE_CLASSES
 
-LINK: Final = "x-amz-meta-anvil-link"
 _METADATA: Final = "x-amz-meta-"
 _EXTRACT: Final = "x-amz-meta-snowball-auto-extract"
 _CHECKSUM: Final = "x-amz-checksum-"
@@ -54,7 +54,7 @@ def stored_headers(reply: BufferedResponse, size: int, changes: list[str]) -> di
                 f"{headers[name]},{decode_header_value(value)}" if name in headers else decode_header_value(value)
             )
     # The target would act on these: unpack the object, or serve another object in its place.
-    for name in (_EXTRACT,) if size else (_EXTRACT, LINK):
+    for name in (_EXTRACT,) if size else (_EXTRACT, LINK_HEADER):
         if name in headers:
             renamed = name
             while renamed in headers:

@@ -14,14 +14,13 @@ from typing import Final
 from anvil.s3.connection import Body, BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError
 from anvil.s3.protocol import StoredPart, content_md5
-from anvil_cli.s3.client import UploadHandle, object_from_headers
+from anvil_cli.s3.client import LINK_HEADER, UploadHandle, object_from_headers
 from anvil_cli.s3.part_plan import plan_parts
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.encryption import SSE, EncryptionMapper, uses_kms
 from anvil_cli.s3_import.listing import ImportListingEntry, list_versions
 from anvil_cli.s3_import.object_headers import (
-    LINK,
     SourceChecksum,
     checksum_of,
     decode_header_value,
@@ -76,7 +75,7 @@ class VersionCopier:
             return result
         reply, body = self._open(version)
         if self._is_link(version, reply):
-            headers = {LINK: decode_header_value(reply.header(LINK))} | attributes.headers() | commit
+            headers = {LINK_HEADER: decode_header_value(reply.header(LINK_HEADER))} | attributes.headers() | commit
             result.etag = target.put(version.place, b"", 0, headers).header("etag").strip('"')
             return result
         _require_unchanged(version, reply)
@@ -110,7 +109,7 @@ class VersionCopier:
 
     def _is_link(self, version: ImportListingEntry, reply: BufferedResponse) -> bool:
         """Return whether the source treats the version as a link. Metadata alone does not show that."""
-        if version.size or not reply.header(LINK):
+        if version.size or not reply.header(LINK_HEADER):
             return False
         if self.context.source_product.startswith("anvil"):
             return True

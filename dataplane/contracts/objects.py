@@ -13,6 +13,8 @@ from dataplane.contracts.storage import BlobRecord, Encryption
 
 NULL_VERSION = ""
 """The stored ID of the version that S3 calls `null`."""
+LINK_METADATA = "anvil-link"
+"""The user metadata that makes an empty object a link to another one."""
 
 
 STORAGE_CLASSES = (

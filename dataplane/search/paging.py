@@ -95,7 +95,7 @@ class HitPager:
         return HitPage(hits, None, bool(intersection(self.reader.listed, self.reader.scope.perhaps)))
 
     async def by_rank(self, matches: Sequence[DocumentMatch], position: str) -> HitPage:
-        """Return a page of the readable matches that follow `position`, the position of the previous page's last hit."""
+        """Return a page of the readable matches that follow `position`, that of the previous page's last hit."""
         rest = [match for match in matches if not position or rank_sort_key(match.position) > rank_sort_key(position)]
         hits: list[ObjectVersion] = []
         start, batch_size = 0, min(2 * self.limit, MAX_BATCH_SIZE)

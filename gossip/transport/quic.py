@@ -79,8 +79,8 @@ class QuicEndpoint(asyncio.DatagramProtocol):
     ) -> None:
         """Create the endpoint.
 
-        `secrets` holds the current secret, followed by the others that are still accepted. `on_datagram` handles incoming
-        datagrams, and `on_exchange` handles incoming exchanges.
+        `secrets` holds the current secret, followed by the others that are still accepted. `on_datagram` handles
+        incoming datagrams, and `on_exchange` handles incoming exchanges.
         """
         self.key = key
         self.on_datagram = on_datagram

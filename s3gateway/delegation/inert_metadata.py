@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
 from dataplane.errors import BrokenLink
 from dataplane.objects.delegation import IsReplicated
 from s3gateway.http.headers import EXTRACT_METADATA
-from s3gateway.operations.extensions.links import LINK_METADATA, is_link, target_name
+from s3gateway.operations.extensions.links import is_link, target_name
 
 INERT_PREFIX: Final = "anvil-inert-"
 

@@ -12,7 +12,7 @@ from dataplane.access.acl import Ownership, private_acl, read_acl, without_publi
 from dataplane.access.mandates import Mandate, MandateKind
 from dataplane.contracts.buckets import BucketRecord, LockMode, Retention
 from dataplane.contracts.guards import WriteGuards
-from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectVersion
+from dataplane.contracts.objects import LINK_METADATA, DeleteItem, ObjectAttributes, ObjectVersion
 from dataplane.errors import DomainError, ObjectLockDisabled, Unavailable
 from dataplane.replication.replica_state import strongest_retention
 from s3gateway.authorization.condition_values import ExtraValues, RequestedLock
@@ -21,7 +21,6 @@ from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.delegation.calls import DelegatedCalls
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
-from s3gateway.operations.extensions.links import LINK_METADATA
 from s3gateway.operations.new_object import admit_object
 
 _READ: Final = "s3:GetObjectVersionForReplication"

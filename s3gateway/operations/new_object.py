@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from dataplane.contracts.objects import ObjectAttributes, ObjectVersion
+from dataplane.contracts.objects import LINK_METADATA, ObjectAttributes, ObjectVersion
 from dataplane.errors import BrokenLink, NotFound
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_source
-from s3gateway.operations.extensions.links import LINK_METADATA, target_name
+from s3gateway.operations.extensions.links import target_name
 from s3gateway.operations.request_acl import new_attributes
 from s3gateway.operations.sse import needs_seal, seal_attributes
 

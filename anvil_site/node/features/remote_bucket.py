@@ -9,6 +9,7 @@ from typing import Final
 from anvil.s3 import protocol
 from anvil_site.node.features.remote_uploads import put_object
 from dataplane.contracts.buckets import LockMode, Retention
+from dataplane.contracts.objects import LINK_METADATA
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.metadata.versions.version_ids import id_timestamp
 from dataplane.replication.attempt import ReplicationAttempt
@@ -16,7 +17,6 @@ from dataplane.replication.remote_requests import VERSION_ID, RemoteBucketClient
 from dataplane.replication.remote_target import UNVERSIONED, ListedVersion, RemoteVersion, ReplicaWriteResult
 from dataplane.replication.replica_state import ReplicaAttributes
 from dataplane.replication.rules import REPLICA_OF
-from s3gateway.operations.extensions.links import LINK_METADATA
 
 _PAGE_SIZE: Final = 200
 """The page size of version listings, which fits the response size limit even with the longest keys."""

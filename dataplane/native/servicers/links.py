@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 from urllib.parse import quote
 
-from dataplane.contracts.objects import WriteConditions
+from dataplane.contracts.objects import LINK_METADATA, WriteConditions
 from dataplane.errors import InvalidArgument
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator
@@ -15,9 +15,6 @@ from dataplane.native.v1 import links_pb2 as messages
 from dataplane.native.v1 import links_pb2_grpc
 from dataplane.objects.bytes_body import BytesBody
 from dataplane.objects.store import ObjectStore
-
-LINK: Final = "anvil-link"
-"""The user metadata key that marks a link. It must match `s3gateway/operations/extensions/links.py`."""
 
 
 class LinkServicer(links_pb2_grpc.LinkServiceServicer):
@@ -35,13 +32,13 @@ class LinkServicer(links_pb2_grpc.LinkServiceServicer):
         )
         async with self._authorizer.admit(target) as admitted:
             found = await admitted.find_object()
-            if LINK in found.user_metadata or request.target_key == request.key:
+            if LINK_METADATA in found.user_metadata or request.target_key == request.key:
                 raise InvalidArgument("target_key", request.target_key, "a link cannot point to a link, or to itself")
         name = quote(request.target_key, safe="/")
         if request.target_version_id:
             name += f"?versionId={quote(request.target_version_id, safe='')}"
         conditions = WriteConditions(if_none_match=request.if_absent)
-        headers = {f"x-amz-meta-{LINK}": name, **values.headers_of_conditions(conditions)}
+        headers = {f"x-amz-meta-{LINK_METADATA}": name, **values.headers_of_conditions(conditions)}
         link = AccessRequest(caller, "PutObject", request.bucket, request.key, headers=headers)
         async with self._authorizer.admit(link) as admitted:
             attributes = await admitted.new_attributes()

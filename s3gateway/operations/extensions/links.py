@@ -9,14 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
 
-from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
 from dataplane.errors import BrokenLink
 from s3gateway.http.errors import S3Error
 from s3gateway.routing.addressing import parse_copy_source
-
-LINK_METADATA: Final = "anvil-link"
 
 
 def is_link(version: ObjectVersion) -> bool:

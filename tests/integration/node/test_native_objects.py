@@ -9,6 +9,7 @@ from typing import Any
 import grpc
 import pytest
 
+from dataplane.contracts.objects import LINK_METADATA
 from dataplane.native.v1 import (
     buckets_pb2,
     buckets_pb2_grpc,
@@ -17,7 +18,6 @@ from dataplane.native.v1 import (
     uploads_pb2,
     uploads_pb2_grpc,
 )
-from s3gateway.operations.extensions.links import LINK_METADATA
 from tests.integration.node.conftest import Node, StartNode
 
 MIB = 1 << 20

@@ -10,9 +10,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
-from dataplane.contracts.objects import ObjectAttributes, ObjectHeaders
+from dataplane.contracts.objects import LINK_METADATA, ObjectAttributes, ObjectHeaders
 from dataplane.errors import ObjectDamaged
-from s3gateway.operations.extensions.links import LINK_METADATA
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient
