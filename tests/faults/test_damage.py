@@ -71,7 +71,9 @@ DAMAGES: dict[str, tuple[Callable[[list[Path]], None], tuple[int, int]]] = {
 """What is done to which two stores."""
 
 
-@pytest.mark.parametrize("damage", DAMAGES)
+@pytest.mark.parametrize(
+    "damage", [pytest.param(name, marks=() if name == "bits flipped" else pytest.mark.long) for name in DAMAGES]
+)
 def test_two_damaged_stores_are_never_noticed_and_mended(node: DamagedNode, damage: str) -> None:
     hurt, stores = DAMAGES[damage]
     repaired_before = node.metric("anvil_repair_shards_total")

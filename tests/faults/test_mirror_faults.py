@@ -141,7 +141,7 @@ def test_a_scrub_replaces_a_damaged_mirror(part: str, tmp_path: Path) -> None:
         assert has_mark(node)
 
 
-@pytest.mark.parametrize("damage", ["table", "WAL", *long_cases("checkpointed WAL", "control file", "older copy")])
+@pytest.mark.parametrize("damage", ["table", *long_cases("WAL", "checkpointed WAL", "control file", "older copy")])
 def test_a_damaged_primary_is_rebuilt_from_a_mirror(damage: str, tmp_path: Path) -> None:
     with drive_node(tmp_path, 2) as node:
         node.start()

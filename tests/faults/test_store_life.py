@@ -127,6 +127,7 @@ def test_a_removed_store_empties_and_is_done_with(node: DamagedNode) -> None:
     assert stores(node)[3]["state"] == "active"
 
 
+@pytest.mark.long
 def test_without_a_spare_store_a_removal_waits_for_one(node: DamagedNode) -> None:
     admin(node, "remove", "--number", "2")
     until_removed(node, 2)

@@ -14,7 +14,7 @@ from benchmarks.soak.run import Plan, soak
 USERS, PER_SECOND = 4, 25.0
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_no_answer_is_wrong_and_nothing_is_left_behind(tmp_path: Path) -> None:
     """Shard files are exactly those that rows name after the load, and none once everything is deleted."""
     record = tmp_path / "samples.jsonl"
