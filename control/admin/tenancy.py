@@ -14,7 +14,8 @@ from django.db.models import ForeignKey, Model, Q, QuerySet
 from django.db.models.constants import LOOKUP_SEP
 from django.http import HttpRequest
 
-from control.models import AdminUser, Role
+from control.models import AdminUser
+from control.models.admin_user import TENANT_ROLES
 
 _NO_TENANT: Final = 0
 """A sentinel ID that matches no tenant."""
@@ -25,7 +26,7 @@ _OPEN_VIEWS: Final = frozenset(("index", "control_objects", "control_access_chec
 def tenant_of(request: HttpRequest) -> int | None:
     """Return the ID of the tenant to which the user is restricted, or None for a deployment-wide user."""
     user = request.user
-    return (user.tenant_id or _NO_TENANT) if isinstance(user, AdminUser) and user.role == Role.TENANT_ADMIN else None
+    return (user.tenant_id or _NO_TENANT) if isinstance(user, AdminUser) and user.role in TENANT_ROLES else None
 
 
 def is_in_menu(request: HttpRequest, url_name: str) -> bool:

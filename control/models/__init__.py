@@ -7,6 +7,7 @@ from control.models.app import App
 from control.models.audit import AuditEntry
 from control.models.backup_schedule import BackupSchedule
 from control.models.bucket import Bucket, BucketPhase
+from control.models.bucket_access import AccessLevel, BucketAccess
 from control.models.bucket_document import BucketDocument
 from control.models.cache_entry import CacheEntry
 from control.models.cell import Cell
@@ -30,11 +31,13 @@ from control.models.tenant import Tenant
 from control.models.webhook import Webhook
 
 __all__ = [
+    "AccessLevel",
     "AdminUser",
     "App",
     "AuditEntry",
     "BackupSchedule",
     "Bucket",
+    "BucketAccess",
     "BucketDocument",
     "BucketPhase",
     "CacheEntry",

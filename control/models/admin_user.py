@@ -1,13 +1,16 @@
-"""A person who signs in to the console or the REST API. Apps are not users: they have credentials."""
+"""A person who signs in to the console or the REST API."""
 
 from __future__ import annotations
 
+import hashlib
 from typing import Any, ClassVar
 
 from django.apps import apps
 from django.contrib.auth.models import AbstractUser, UserManager
 from django.db import models, transaction
 
+from control.models.app import App
+from control.models.credential import Credential
 from control.models.tenant import Tenant
 
 
@@ -15,6 +18,12 @@ class Role(models.TextChoices):
     SUPER_ADMIN = "SuperAdmin", "Super admin"
     READ_ONLY_VIEWER = "ReadOnlyViewer", "Read-only viewer"
     TENANT_ADMIN = "TenantAdmin", "Tenant admin"
+    MEMBER = "Member", "Member"
+
+
+TENANT_ROLES = (Role.TENANT_ADMIN, Role.MEMBER)
+"""The roles that belong to one tenant."""
+_IN_TENANT = models.Q(role__in=list(TENANT_ROLES))
 
 
 class AdminUserManager(UserManager["AdminUser"]):
@@ -28,15 +37,30 @@ class AdminUserManager(UserManager["AdminUser"]):
 
 
 class AdminUser(AbstractUser):
-    """A console user, whose permissions depend only on their role.
+    """A console user, whose permissions depend on their role.
 
     A super admin can do everything, and a viewer has read-only access. A tenant admin has no Django permissions;
-    `control/admin/tenancy.py` grants them access to specific pages.
+    `control/admin/tenancy.py` grants them access to specific pages. A member can use only the object browser, with
+    the permissions of `app`.
     """
 
     role = models.CharField(max_length=32, choices=Role.choices, default=Role.READ_ONLY_VIEWER)
     tenant = models.ForeignKey(Tenant, on_delete=models.PROTECT, related_name="admins", null=True, blank=True)
-    """The tenant that a tenant admin manages. It is null for other roles."""
+    """The tenant of a tenant admin or member. It is null for other roles."""
+    issuer = models.CharField(max_length=512, blank=True, default="", db_default="", editable=False)
+    """The provider that authenticates the user, or an empty string for a local account with a password."""
+    subject = models.CharField(max_length=255, blank=True, default="", db_default="", editable=False)
+    """The user's permanent ID at the issuer."""
+    provider_groups = models.JSONField(null=True, blank=True, editable=False)
+    """The names of the groups that the provider reported at the last sign-in."""
+    app = models.ForeignKey(
+        App, on_delete=models.SET_NULL, related_name="console_users", null=True, blank=True, editable=False
+    )
+    """The app that holds a member's permissions. It is retained while the user has another role."""
+    credential = models.OneToOneField(
+        Credential, on_delete=models.CASCADE, related_name="console_user", null=True, blank=True, editable=False
+    )
+    """The access key with which this account signs in, or null for a person's account."""
 
     objects: ClassVar[AdminUserManager] = AdminUserManager()
 
@@ -52,16 +76,22 @@ class AdminUser(AbstractUser):
             ),
             models.CheckConstraint(
                 condition=(
-                    models.Q(role=Role.TENANT_ADMIN, tenant__isnull=False)
-                    | (~models.Q(role=Role.TENANT_ADMIN) & models.Q(tenant__isnull=True))
+                    (_IN_TENANT & models.Q(tenant__isnull=False)) | (~_IN_TENANT & models.Q(tenant__isnull=True))
                 ),
                 name="admin_user_tenant_of_tenant_admin",
+            ),
+            # Nodes of earlier versions would show the deployment's overview to any staff user.
+            models.CheckConstraint(
+                condition=~models.Q(is_staff=True, role=Role.MEMBER), name="admin_user_member_is_not_staff"
+            ),
+            models.UniqueConstraint(
+                fields=["issuer", "subject"], condition=~models.Q(issuer=""), name="admin_user_issuer_subject_unique"
             ),
         ]
 
     def save(self, *args: Any, **kwargs: Any) -> None:
         self.is_superuser = self.role == Role.SUPER_ADMIN
-        self.is_staff = True
+        self.is_staff = not self.is_member
         fields = kwargs.get("update_fields")
         if fields is not None and "role" in fields:
             kwargs["update_fields"] = {*fields, "is_superuser", "is_staff"}
@@ -72,9 +102,30 @@ class AdminUser(AbstractUser):
                 apps.get_model("authtoken", "Token")._default_manager.filter(user=self).delete()
 
     @property
+    def is_member(self) -> bool:
+        return self.role == Role.MEMBER
+
+    @property
+    def can_sign_in(self) -> bool:
+        """Whether the account is active and, for a member, its app, tenant and access key are enabled."""
+        if not self.is_active or not self.is_member:
+            return self.is_active
+        app, key = self.app, self.credential
+        return app is not None and app.enabled and app.tenant.enabled and (key is None or key.enabled)
+
+    @property
+    def secret_version(self) -> str:
+        """A value that changes whenever the password or the access key's secret does."""
+        rotated = "" if self.credential is None else self.credential.rotated_at.timestamp()
+        return hashlib.sha256(f"{self.password}:{rotated}".encode()).hexdigest()[:16]
+
+    def get_session_auth_hash(self) -> str:
+        return super().get_session_auth_hash() + (self.secret_version if self.credential_id else "")
+
+    @property
     def can_change_objects(self) -> bool:
-        """Whether the user may read and modify objects in the buckets visible to them."""
-        return self.role in (Role.SUPER_ADMIN, Role.TENANT_ADMIN)
+        """Whether the role may read and modify objects. The store still authorizes each request."""
+        return self.role in (Role.SUPER_ADMIN, Role.TENANT_ADMIN, Role.MEMBER)
 
     def has_perm(self, perm: str, obj: Any = None) -> bool:
         if self.is_active and self.role == Role.READ_ONLY_VIEWER:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import secrets
 from types import EllipsisType
 from typing import Any, NoReturn
 
@@ -9,30 +11,45 @@ from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError, models, transaction
 
-from control.models import AdminUser, Role, Tenant
+from control.models import AdminUser, App, Role, Tenant
+from control.models.admin_user import TENANT_ROLES
 from control.services import audit
+from control.services.accounts import apps
 from control.services.constraints import violated_constraint
+from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.principals import ROOT_APP
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource
 
 _AUDITED = ("username", "email", "role", "is_active")
+_AUDITED_IF_SET = ("issuer", "subject", "provider_groups")
+_MAX_APP_NAME = 54
+"""The maximum length of a member's app name before a suffix is added."""
 
 
 def create(
     username: str, *, password: str, role: Role, origin: AuditOrigin, email: str = "", tenant: Tenant | None = None
 ) -> AdminUser:
-    """Create a console user. `tenant` is required for a tenant admin and not allowed for other roles."""
+    """Create a console user. `tenant` is required for a tenant admin or member, and not allowed for other roles."""
     user = AdminUser(username=username, email=email, role=role, tenant=tenant)
     _validate_password(password, user)
     user.set_password(password)
+    return insert(user, origin=origin)
+
+
+def insert(user: AdminUser, *, origin: AuditOrigin) -> AdminUser:
+    """Validate and save a new account. A member also gets an app without permissions."""
     _validate_fields(user)
     try:
         with transaction.atomic():
+            if AdminUser.objects.filter(username=user.username).exists():
+                raise AlreadyExists("user", user.username)
+            _ensure_app(user, origin)
             user.save()
-            audit.record(origin, "user.create", username, after=_snapshot(user))
+            audit.record(origin, "user.create", user.username, after=_snapshot(user))
     except IntegrityError as error:
         if "username" in (violated_constraint(error) or ""):
-            raise AlreadyExists("user", username) from error
+            raise AlreadyExists("user", user.username) from error
         raise
     return user
 
@@ -45,10 +62,11 @@ def update(
     email: str | None = None,
     is_active: bool | None = None,
     tenant: Tenant | EllipsisType | None = ...,
+    provider_groups: list[str] | None = None,
 ) -> AdminUser:
     """Update the given fields of a user.
 
-    For roles other than tenant admin, the tenant is cleared, and passing one is an error.
+    For roles other than tenant admin and member, the tenant is cleared, and passing one is an error.
     """
     with transaction.atomic():
         row, is_last = _locked(user)
@@ -57,18 +75,25 @@ def update(
             row.role = role
         if tenant is not ...:
             row.tenant = tenant
-        elif row.role != Role.TENANT_ADMIN:
+        elif row.role not in TENANT_ROLES:
             row.tenant = None
         if email is not None:
             row.email = email
         if is_active is not None:
             row.is_active = is_active
+        if provider_groups is not None:
+            row.provider_groups = provider_groups
         if is_last and not _is_active_super_admin(row):
             _raise_last_admin(row)
         _validate_fields(row)
         after = _snapshot(row)
         if after != before:
+            _ensure_app(row, origin)
             row.save()
+            if (app := _own_app(row)) is not None:
+                if row.is_active != before["is_active"]:
+                    row.app = apps.set_enabled(app, enabled=row.is_active, origin=origin)
+                publish_invalidation(InvalidationKind.APP, app.pk)  # Its group access may have changed.
             audit.record(origin, "user.update", row.username, before=before, after=after)
     return row
 
@@ -77,6 +102,8 @@ def set_password(user: AdminUser, *, password: str, origin: AuditOrigin) -> Admi
     """Change a user's password, which invalidates their sessions and REST token."""
     with transaction.atomic():
         row, _ = _locked(user)
+        if row.issuer:
+            raise InvalidArgument("user", row.username, f"it has no password, because it signs in with {row.issuer}.")
         _validate_password(password, row)
         row.set_password(password)
         row.save(update_fields=["password"])
@@ -85,6 +112,7 @@ def set_password(user: AdminUser, *, password: str, origin: AuditOrigin) -> Admi
 
 
 def delete(user: AdminUser, *, origin: AuditOrigin) -> None:
+    """Delete a user. A person's app is deleted too, with its permissions and access keys."""
     with transaction.atomic():
         row, is_last = _locked(user)
         if is_last:
@@ -92,6 +120,28 @@ def delete(user: AdminUser, *, origin: AuditOrigin) -> None:
         before = _snapshot(row)
         row.delete()
         audit.record(origin, "user.delete", user.username, before=before)
+        if (app := _own_app(row)) is not None:
+            apps.delete(app, origin=origin)
+
+
+def _own_app(user: AdminUser) -> App | None:
+    """Return the app that was created for the user. The account of an access key only borrows the key's app."""
+    return None if user.credential_id else user.app
+
+
+def _ensure_app(user: AdminUser, origin: AuditOrigin) -> None:
+    """Give a member an app in their tenant, and disable the one that they had in another tenant."""
+    if not user.is_member or (user.app is not None and user.app.tenant_id == user.tenant_id):
+        return
+    assert user.tenant is not None
+    if user.app is not None:
+        apps.set_enabled(user.app, enabled=False, origin=origin)
+    name = re.sub(r"[^A-Za-z0-9_.@+-]+", "-", user.username)[:_MAX_APP_NAME]
+    is_taken = name.lower() == ROOT_APP or user.tenant.apps.filter(name__iexact=name).exists()
+    # Policies and relationships match apps by name, so a name that a person chose at a provider is never used as it is.
+    if user.issuer or is_taken or name != user.username:
+        name = f"{name.strip('-') or 'member'}-{secrets.token_hex(4)}"
+    user.app = apps.insert(user.tenant, name, origin=origin)
 
 
 def _locked(user: AdminUser) -> tuple[AdminUser, bool]:
@@ -109,7 +159,8 @@ def _locked(user: AdminUser) -> tuple[AdminUser, bool]:
 
 def _snapshot(user: AdminUser) -> dict[str, Any]:
     """Return the user's audited fields, including the tenant if there is one."""
-    return audit.snapshot(user, *_AUDITED) | ({"tenant": user.tenant.name} if user.tenant else {})
+    fields = [*_AUDITED, *(name for name in _AUDITED_IF_SET if getattr(user, name))]
+    return audit.snapshot(user, *fields) | ({"tenant": user.tenant.name} if user.tenant else {})
 
 
 def _is_active_super_admin(user: AdminUser) -> bool:
@@ -121,9 +172,11 @@ def _raise_last_admin(user: AdminUser) -> NoReturn:
 
 
 def _validate_fields(user: AdminUser) -> None:
-    if user.role == Role.TENANT_ADMIN and user.tenant is None:
-        raise InvalidArgument("tenant", "", f"the role {user.role} needs one: name the tenant to look after.")
-    if user.role != Role.TENANT_ADMIN and user.tenant is not None:
+    if user.credential is not None and not (user.is_member and user.tenant_id == user.credential.app.tenant_id):
+        raise InvalidArgument("user", user.username, "the account of an access key is always a Member of its tenant.")
+    if user.role in TENANT_ROLES and user.tenant is None:
+        raise InvalidArgument("tenant", "", f"the role {user.role} needs one: name the user's tenant.")
+    if user.role not in TENANT_ROLES and user.tenant is not None:
         raise InvalidArgument("tenant", user.tenant.name, f"the role {user.role} is for all tenants: name none.")
     try:
         user.clean_fields(exclude=["password"])

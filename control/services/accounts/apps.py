@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import IntegrityError, transaction
 
-from control.models import App, Tenant
+from control.models import App, Role, Tenant
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import credentials
@@ -29,6 +29,13 @@ def create(
 ) -> IssuedCredential:
     """Create an app without permissions and return its first credential. The app is `.credential.app`."""
     validate_name(name, argument="app name")
+    with transaction.atomic():
+        app = insert(tenant, name, origin=origin)
+        return credentials.issue(app, key_ring=key_ring, origin=origin, access_key=access_key, secret_key=secret_key)
+
+
+def insert(tenant: Tenant, name: str, *, origin: AuditOrigin) -> App:
+    """Create an app without permissions or credentials. The caller validates the name."""
     try:
         with transaction.atomic():
             # Lock the tenant so that it cannot be deleted before the app is inserted.
@@ -37,9 +44,7 @@ def create(
                 raise NoSuchResource("tenant", tenant.name)
             app = App.objects.create(tenant=owner, name=name)
             _record(origin, "app.create", app, after=audit.snapshot(app, *_AUDITED))
-            return credentials.issue(
-                app, key_ring=key_ring, origin=origin, access_key=access_key, secret_key=secret_key
-            )
+            return app
     except IntegrityError as error:
         if violated_constraint(error) == "app_tenant_name_unique":
             raise AlreadyExists("app", f"{tenant.name}/{name}") from error
@@ -74,7 +79,7 @@ def reset_secret(
 
 
 def delete(app: App, *, origin: AuditOrigin) -> None:
-    """Delete an app with its credentials and grants, which stop working on all nodes within a second."""
+    """Delete an app with its credentials and grants, and the members who act as it. This takes effect in a second."""
     with transaction.atomic():
         row = _locked(app)
         grants = [str(grant) for grant in row.grants.all()]
@@ -82,6 +87,9 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
         before = {**audit.snapshot(row, *_AUDITED), "access_keys": access_keys, "grants": grants}
         _record(origin, "app.delete", row, before=before)
         publish_invalidation(InvalidationKind.APP, row.pk)
+        for member in row.console_users.filter(role=Role.MEMBER):
+            audit.record(origin, "user.delete", member.username, before=audit.snapshot(member, "username", "role"))
+            member.delete()
         row.delete()
 
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 import secrets
 from dataclasses import dataclass, field
 
+from django.contrib.auth.hashers import make_password
 from django.db import transaction
 from django.db.models.functions import Now
 
-from control.models import App, Credential
+from control.models import AdminUser, App, Credential
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
@@ -88,6 +89,8 @@ def set_enabled(credential: Credential, *, enabled: bool, origin: AuditOrigin) -
             before = audit.snapshot(row, *_AUDITED)
             row.enabled = enabled
             row.save(update_fields=["enabled"])
+            # Console sessions are bound to this random value, so enabling the key again does not revive them.
+            AdminUser.objects.filter(credential=row).update(password=make_password(None))
             _record(origin, "credential.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
             publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return row

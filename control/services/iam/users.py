@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from django.db import transaction
 
-from control.models import App, IamPolicy
+from control.models import App, IamPolicy, Role
 from control.services.iam import entities
 from control.services.origin import AuditOrigin
 from dataplane.access.policy.principals import ROOT_APP
@@ -53,7 +53,8 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
     """
     with transaction.atomic():
         entities.lock_tenant(app.tenant_id)
-        entities.check_no_dependents(app, credentials=app.credentials, groups=app.iam_groups)
+        members = app.console_users.filter(role=Role.MEMBER, credential=None)
+        entities.check_no_dependents(app, credentials=app.credentials, groups=app.iam_groups, members=members)
         entities.record(origin, "app.delete", app, before={"name": app.name, "path": app.path})
         entities.invalidate(app)
         app.delete()

@@ -1,0 +1,136 @@
+"""Creates and updates the accounts of those who sign in through an identity provider or with an access key.
+
+These accounts have an `issuer` and no password. Pass a returned user to `django.contrib.auth.login`; no other session
+state is needed. Members are not `is_staff`, so a sign-in form must check `AdminUser.can_sign_in` instead.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import hmac
+import re
+import unicodedata
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Final
+
+from django.core.exceptions import ValidationError
+from django.core.validators import validate_email
+from django.db import connection, transaction
+
+from control.models import AdminUser, Credential, Role, Tenant
+from control.services import audit
+from control.services.accounts import admin_users, credentials
+from control.services.origin import AuditOrigin
+from dataplane.crypto.keys import KeyRing
+from dataplane.errors import AccessDenied, InvalidArgument, QuotaExceeded
+
+ACCESS_KEY_ISSUER: Final = "access-key"
+MAX_GROUPS: Final = 2_000
+_MAX_NAME: Final = 120
+"""The maximum length of a user name before a suffix is added to make it unique."""
+_MAX_EMAIL: Final = 254
+_UNSTORABLE: Final = re.compile(r"[\x00\ud800-\udfff]")
+
+
+@dataclass(frozen=True, slots=True)
+class ExternalPerson:
+    """A person whom a provider has authenticated. Only `issuer` and `subject` identify them."""
+
+    issuer: str
+    subject: str
+    username: str
+    email: str
+    groups: Collection[str]
+
+
+def sync_account(person: ExternalPerson, *, role: Role, tenant: Tenant | None, origin: AuditOrigin) -> AdminUser:
+    """Create or update the person's account, including the groups through which a member has access to buckets.
+
+    A user name that is taken gets a suffix. Raises `AccessDenied` if the account is disabled, and another
+    `DomainError` if the provider's values are invalid or the change would demote the last super admin.
+    """
+    for name, value in (("issuer", person.issuer), ("subject", person.subject)):
+        if not value or _UNSTORABLE.search(value):
+            raise InvalidArgument(name, value[:64], "the provider must send a non-empty value without NUL characters.")
+    groups = sorted({group for group in person.groups if group and not _UNSTORABLE.search(group)})
+    if len(groups) > MAX_GROUPS:
+        raise QuotaExceeded("The number of a person's groups", MAX_GROUPS)
+    email = _valid_email(person.email)
+    with transaction.atomic():
+        _serialize_sign_ins()
+        user = AdminUser.objects.filter(issuer=person.issuer, subject=person.subject).first()
+        if user is None:
+            user = AdminUser(issuer=person.issuer, subject=person.subject, role=role, tenant=tenant)
+            user.email, user.provider_groups = email, groups
+            _insert(user, person.username, origin)
+        elif user.is_active:
+            user = admin_users.update(
+                user, role=role, tenant=tenant, email=email, provider_groups=groups, origin=origin
+            )
+    if not user.can_sign_in:
+        raise AccessDenied(f"The account {user.username!r} or its tenant is disabled. Ask an administrator.")
+    return user
+
+
+def end_access(person: ExternalPerson, *, origin: AuditOrigin) -> None:
+    """End the sessions and group access of a person who authenticated but no longer qualifies for any role."""
+    with transaction.atomic():
+        user = AdminUser.objects.exclude(issuer="").filter(issuer=person.issuer, subject=person.subject).first()
+        if user is not None:
+            user = admin_users.update(user, provider_groups=[], origin=origin)
+            user.set_unusable_password()  # Sessions are bound to this random value.
+            user.save(update_fields=["password"])
+            audit.record(origin, "user.end_sessions", user.username)
+
+
+def member_for_access_key(
+    access_key: str, secret_key: str, *, key_ring: KeyRing, origin: AuditOrigin
+) -> AdminUser | None:
+    """Return the member that acts as the key's app, or None if the key is unknown, disabled or has another secret.
+
+    Each key has an account of its own, whose sessions end when the key is disabled, reset or deleted.
+    """
+    if _UNSTORABLE.search(access_key + secret_key):
+        return None
+    usable = Credential.objects.filter(enabled=True, app__enabled=True, app__tenant__enabled=True)
+    with transaction.atomic():
+        credential = usable.select_for_update(of=("self",)).filter(access_key=access_key).first()
+        if credential is None:
+            return None
+        if not hmac.compare_digest(
+            credentials.decrypt_secret(credential, key_ring=key_ring).encode(), secret_key.encode()
+        ):
+            return None
+        user = AdminUser.objects.select_related("credential").filter(credential=credential).first()
+        if user is None:
+            _serialize_sign_ins()
+            app = credential.app
+            user = AdminUser(issuer=ACCESS_KEY_ISSUER, subject=access_key, role=Role.MEMBER, tenant=app.tenant)
+            user.app, user.credential = app, credential
+            _insert(user, f"{app.name}@{app.tenant.name}", origin)
+    return user if user.can_sign_in else None
+
+
+def _serialize_sign_ins() -> None:
+    """Take a lock until the transaction ends, so that concurrent sign-ins cannot create the same account or name."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT pg_advisory_xact_lock(hashtext('anvil external accounts'))")
+
+
+def _insert(user: AdminUser, preferred_name: str, origin: AuditOrigin) -> None:
+    name = re.sub(r"[^\w.@+-]+", "-", unicodedata.normalize("NFKC", preferred_name)).strip("-")[:_MAX_NAME] or "user"
+    if AdminUser.objects.filter(username__iexact=name).exists():
+        name += "-" + hashlib.sha256(f"{user.issuer}\0{user.subject}".encode()).hexdigest()[:8]
+    user.username = name
+    user.set_unusable_password()
+    admin_users.insert(user, origin=origin)
+
+
+def _valid_email(email: str) -> str:
+    """Return the address, or an empty string if it is invalid. It is only displayed, so it must not block a sign-in."""
+    try:
+        validate_email(email)
+    except ValidationError:
+        return ""
+    return email if len(email) <= _MAX_EMAIL and not _UNSTORABLE.search(email) else ""
