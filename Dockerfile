@@ -3,7 +3,8 @@
 #     docker build -t anvil . && docker run -p 50051:50051 -v anvil-data:/data anvil
 
 FROM python:3.11-slim AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev libldap-dev libsasl2-dev \
+    && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/anvil
 RUN python -m venv .venv
 COPY requirements requirements
@@ -11,6 +12,7 @@ RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
     -r requirements/build.txt -r requirements/base.txt -r requirements/embedded.txt \
     -r requirements/relations.txt -r requirements/select.txt -r requirements/extract.txt \
     -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt
+RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes --no-build-isolation -r requirements/ldap.txt
 COPY pyproject.toml README.md LICENSE manage.py setup.py ./
 COPY anvil anvil
 COPY anvil_cli anvil_cli
@@ -25,6 +27,8 @@ RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --no-build-isolatio
     && .venv/bin/python -m compileall -q .venv/lib anvil anvil_* client control dataplane gossip s3gateway
 
 FROM python:3.11-slim
+# ldap-utils depends on the OpenLDAP library, whose package has a different name in each Debian release.
+RUN apt-get update && apt-get install --yes --no-install-recommends ldap-utils && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 anvil && useradd --uid 10001 --gid anvil --home-dir /data --no-create-home anvil \
     && install -d -o anvil -g anvil -m 0700 /data
 COPY --from=build /opt/anvil /opt/anvil

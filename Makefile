@@ -36,6 +36,7 @@ MADE := $(VENV)/.made
 SERVE_STAMP := $(VENV)/.serve-$(call checksum,$(SERVE_FILES) pyproject.toml setup.py $(wildcard dataplane/shards/*.c))
 DEV_STAMP := $(VENV)/.dev-$(call checksum,requirements/build.txt requirements/dev.txt pyproject.toml setup.py $(wildcard dataplane/shards/*.c))
 INTEROP_STAMP := $(INTEROP_VENV)/.interop-$(call checksum,requirements/interop.txt)
+LDAP_STAMP := $(VENV)/.ldap-$(call checksum,requirements/ldap.txt)
 NPM_STAMP := tests/interop/node_modules/.made-$(call checksum,$(addprefix tests/interop/,package.json package-lock.json))
 
 PACKAGES := anvil_cli anvil_http anvil_site control dataplane gossip s3gateway
@@ -65,6 +66,16 @@ $(DEV_STAMP): | $(MADE)
 	@$(BIN)/python $(PIP_INSTALL) -r requirements/build.txt -r requirements/dev.txt
 	@$(PIP_INSTALL_SELF)
 	@rm -f $(VENV)/.dev-* $(VENV)/.serve-* && touch $@ $(SERVE_STAMP)
+
+# python-ldap is compiled against system headers, so only the slow tests need it. The prerequisites keep a parallel make
+# from running two pips in one environment.
+$(LDAP_STAMP): | $(DEV_STAMP) system-packages
+	@echo "Building python-ldap for the LDAP tests in $(VENV) (once) ..."
+	@if $(BIN)/python $(PIP_INSTALL) --no-build-isolation -r requirements/ldap.txt; then \
+		rm -f $(VENV)/.ldap-* && touch $@; \
+	else \
+		echo "The LDAP tests will fail: python-ldap needs a C compiler and the headers of Python, OpenLDAP and SASL." >&2; \
+	fi
 
 $(INTEROP_STAMP):
 	@echo "Installing the S3 clients of the interop tests into $(INTEROP_VENV) (once) ..."
@@ -142,7 +153,7 @@ IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
 
 # tests/conftest.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
-SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) system-packages
+SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) system-packages
 SLOW_PATHS_IN_ARGS := $(filter-out $(addsuffix %,$(QUICK_TIERS)),$(filter tests tests/%,$(ARGS:./%=%)))
 
 .PHONY: test
