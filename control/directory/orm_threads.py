@@ -16,13 +16,13 @@ from dataplane.metadata.database.timeout_connection import DatabaseTimeout, is_c
 R = TypeVar("R")
 
 WAITING_LIMIT = 512
-"""The maximum number of unfinished calls per pool. Further calls raise `Overloaded`."""
+"""The default maximum number of unfinished calls per pool. Further calls raise `Overloaded`."""
 
 
 class OrmThreadPool:
     """A bounded thread pool for ORM code that releases database connections after each call."""
 
-    def __init__(self, name: str, threads: int, *, repeatable: bool) -> None:
+    def __init__(self, name: str, threads: int, *, repeatable: bool, waiting_limit: int | None = None) -> None:
         """Create the pool.
 
         Set `repeatable` if its calls are read-only, so that they are retried once after a lost connection.
@@ -30,11 +30,12 @@ class OrmThreadPool:
         self._name = name
         self._repeatable = repeatable
         self._executor = ThreadPoolExecutor(threads, thread_name_prefix=name)
+        self._waiting_limit = waiting_limit
         self._unfinished = 0
 
     def submit(self, function: Callable[..., R], *arguments: object) -> asyncio.Future[R]:
         """Run a function in the pool and return its future. Raises `Overloaded` immediately if the queue is full."""
-        if self._unfinished >= WAITING_LIMIT:
+        if self._unfinished >= (self._waiting_limit or WAITING_LIMIT):
             raise Overloaded(f"The queue {self._name!r}")
         call = partial(_in_orm_thread, function, arguments, repeatable=self._repeatable)
         future = asyncio.get_running_loop().run_in_executor(self._executor, call)

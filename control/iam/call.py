@@ -7,7 +7,7 @@ import binascii
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
 from typing import Any, TypeVar
@@ -45,6 +45,8 @@ class IamConfig:
     key_ring: KeyRing
     accountless_tenant: str = ""
     """The tenant whose ARNs have an empty account field."""
+    groups_claims: Mapping[str, str] = field(default_factory=dict)
+    """The path of the groups claim, by issuer without a trailing slash. Other issuers use the claim `groups`."""
 
     def account_of(self, tenant: str) -> str:
         return "" if tenant == self.accountless_tenant else tenant
@@ -64,7 +66,7 @@ class IamCall:
 
     @property
     def principal(self) -> Principal:
-        assert self._request.principal is not None, "only AssumeRoleWithWebIdentity is answered to nobody"
+        assert self._request.principal is not None, "an unsigned call has no principal"
         return self._request.principal
 
     @property

@@ -19,11 +19,15 @@ from control.services.iam import entities
 from control.services.invalidations import InvalidationKind
 from dataplane.access.decide import decide_administration, is_unrestricted
 from dataplane.access.policy.principals import caller_arn
-from dataplane.errors import AccessDenied, InvalidCredential, NoSuchResource, UnknownAction
+from dataplane.errors import AccessDenied, InvalidArgument, InvalidCredential, NoSuchResource, UnknownAction
 from dataplane.ports import AccountCall
 
 THREADS = 4
 WEB_IDENTITY = "AssumeRoleWithWebIdentity"
+LDAP_IDENTITY = "AssumeRoleWithLDAPIdentity"
+LDAP_THREADS = 2
+LDAP_WAITING_LIMIT = 32
+"""The maximum number of unfinished LDAP calls. Each occupies one of the worker's slots for S3 requests."""
 _READ_ONLY_PREFIXES = ("Get", "List")
 
 
@@ -33,19 +37,28 @@ class DjangoAccounts:
     It is bound to the event loop that first uses it. Call `close()` when the process ends.
     """
 
-    def __init__(self, deployment: IamConfig, issuers: IssuerKeys, invalidate: Callable[[str, str], None]) -> None:
+    def __init__(
+        self,
+        deployment: IamConfig,
+        issuers: IssuerKeys,
+        invalidate: Callable[[str, str], None],
+        ldap_identity: Callable[[IamCall], IamResult] | None = None,
+    ) -> None:
         """Create the dispatcher.
 
         `invalidate` invalidates this process's cache immediately after a change. Other processes are notified within a
-        second.
+        second. `ldap_identity` handles AssumeRoleWithLDAPIdentity if LDAP is configured.
         """
         self._deployment = deployment
         self._issuers = issuers
         self._invalidate = invalidate
         self._threads = OrmThreadPool("iam", THREADS, repeatable=False)
+        self._ldap_identity = ldap_identity
+        self._ldap_threads = OrmThreadPool("ldap", LDAP_THREADS, repeatable=False, waiting_limit=LDAP_WAITING_LIMIT)
 
     def close(self) -> None:
         self._threads.close()
+        self._ldap_threads.close()
         self._issuers.close()
 
     async def answer(self, call: AccountCall) -> Mapping[str, Any] | None:
@@ -54,6 +67,8 @@ class DjangoAccounts:
             reject_unsupported(call.parameters)
         if call.service == "sts" and action == WEB_IDENTITY:
             return await self._assume_with_web_identity(call)
+        if call.service == "sts" and action == LDAP_IDENTITY:
+            return await self._assume_with_ldap_identity(call)
         operation = OPERATIONS[call.service].get(action)
         if operation is None:
             raise UnknownAction(action, call.service)
@@ -78,6 +93,12 @@ class DjangoAccounts:
         key = await self._issuers.find(provider.url, token_request.key_id, provider.thumbprints)
         claims = web_identity.verify(token_request, key)
         return await self._threads.submit(web_identity.assume, call, token_request, claims)
+
+    async def _assume_with_ldap_identity(self, request: AccountCall) -> IamResult:
+        if self._ldap_identity is None:
+            raise InvalidArgument("action", LDAP_IDENTITY, "LDAP is not configured. The operator must set LDAP_URL.")
+        call = IamCall(request, IamResourceType.ROLE, self._deployment)
+        return await self._ldap_threads.submit(self._ldap_identity, call)
 
 
 def _authorize(call: IamCall, action: str) -> None:

@@ -16,10 +16,10 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from http.client import HTTPConnection, HTTPException
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
 import jwt
@@ -104,8 +104,8 @@ class IssuerKeys:
     def _fetch(self, issuer: str, thumbprints: Collection[str]) -> jwt.PyJWKSet:
         plain = issuer in self._plain_http
         try:
-            discovery = _get(f"{issuer.rstrip('/')}/.well-known/openid-configuration", thumbprints, plain=plain)
-            return jwt.PyJWKSet.from_dict(_get(str(discovery["jwks_uri"]), thumbprints, plain=plain))
+            discovery = fetch_json(f"{issuer.rstrip('/')}/.well-known/openid-configuration", thumbprints, plain=plain)
+            return jwt.PyJWKSet.from_dict(fetch_json(str(discovery["jwks_uri"]), thumbprints, plain=plain))
         except (OSError, HTTPException, ValueError, KeyError, TypeError, jwt.PyJWTError) as error:
             raise IssuerUnreachable(issuer, _reason(error)) from error
 
@@ -127,8 +127,33 @@ def _select_key(keys: jwt.PyJWKSet, key_id: str | None) -> jwt.PyJWK | None:
     return signing[0] if len(signing) == 1 else None
 
 
-def _get(url: str, thumbprints: Collection[str], *, plain: bool) -> dict[str, Any]:
+class IssuerResponse(NamedTuple):
+    status: int
+    content_type: str
+    body: bytes
+
+
+def fetch_json(url: str, thumbprints: Collection[str] = (), *, plain: bool) -> dict[str, Any]:
     """Fetch a JSON object from a URL. Connection and parsing errors propagate to the caller."""
+    response = fetch(url, thumbprints, plain=plain)
+    if response.status != 200:
+        raise ValueError(f"{url[:200]} answered {response.status} with {len(response.body)} bytes")
+    document = json.loads(response.body)
+    if not isinstance(document, dict):
+        raise TypeError(f"{url[:200]} is no JSON object")
+    return document
+
+
+def fetch(
+    url: str,
+    thumbprints: Collection[str] = (),
+    *,
+    plain: bool,
+    method: str = "GET",
+    headers: Mapping[str, str] | None = None,
+    body: str | bytes | None = None,
+) -> IssuerResponse:
+    """Send one request, with limits on its duration and the size of the response. `plain` allows HTTP without TLS."""
     parts = urlsplit(url)
     if parts.scheme != "https" and not (plain and parts.scheme == "http"):
         raise ValueError(f"{url[:200]} is not https, and OIDC_PLAIN_HTTP_ISSUERS does not name it")
@@ -137,18 +162,15 @@ def _get(url: str, thumbprints: Collection[str], *, plain: bool) -> dict[str, An
     watchdog = threading.Timer(TOTAL_TIMEOUT_SECONDS, _abort_connection, (connection,))
     watchdog.start()
     try:
-        connection.request("GET", parts.path + (f"?{parts.query}" if parts.query else ""))
+        connection.request(method, parts.path + (f"?{parts.query}" if parts.query else ""), body, headers or {})
         with connection.getresponse() as response:  # The response also holds the socket open.
-            body = response.read(MAX_DOCUMENT_BYTES + 1)
+            content = response.read(MAX_DOCUMENT_BYTES + 1)
     finally:
         watchdog.cancel()
         connection.close()
-    if response.status != 200 or len(body) > MAX_DOCUMENT_BYTES:
-        raise ValueError(f"{url[:200]} answered {response.status} with {len(body)} bytes")
-    document = json.loads(body)
-    if not isinstance(document, dict):
-        raise TypeError(f"{url[:200]} is no JSON object")
-    return document
+    if len(content) > MAX_DOCUMENT_BYTES:
+        raise ValueError(f"{url[:200]} answered {response.status} with more than {MAX_DOCUMENT_BYTES} bytes")
+    return IssuerResponse(response.status, response.getheader("Content-Type", ""), content)
 
 
 def _abort_connection(connection: HTTPConnection) -> None:

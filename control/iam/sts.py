@@ -33,7 +33,7 @@ _MAX_SECONDS = 129_600
 _DEFAULT_SECONDS = 43_200
 _MAX_POLICY = 2_048
 _MAX_POLICY_ARNS = 10
-_SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
+SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
 _ROLE_ARN = re.compile(r"arn:aws:iam::([^:]*):role(/(?:[^/]+/)*)([^/]+)")
 
 
@@ -57,7 +57,7 @@ def get_federation_token(call: IamCall) -> IamResult:
     """
     principal = _long_term_principal(call)
     name = call.text("Name")
-    if _SESSION_NAME.fullmatch(name) is None or len(name) > 32:
+    if SESSION_NAME.fullmatch(name) is None or len(name) > 32:
         raise InvalidArgument("name", name[:64], "2 to 32 letters, digits and characters of _+=,.@- are allowed.")
     seconds = _duration(call, _DEFAULT_SECONDS, _MAX_SECONDS)
     policies = session_policies(call) or ()
@@ -127,10 +127,12 @@ def trust_values(
     return lambda key: found[key] if key in found else fallback(key)
 
 
-def role_session(call: IamCall, role: IamRole, attributes: SessionAttributes, *, max_seconds: int) -> IamResult:
+def role_session(
+    call: IamCall, role: IamRole, attributes: SessionAttributes, *, max_seconds: int, name: str = ""
+) -> IamResult:
     """Issue credentials for a role session. The caller must already have been authorized to assume the role."""
-    name = call.text("RoleSessionName")
-    if _SESSION_NAME.fullmatch(name) is None:
+    name = name or call.text("RoleSessionName")
+    if SESSION_NAME.fullmatch(name) is None:
         raise InvalidArgument("roleSessionName", name[:64], "2 to 64 letters, digits and _+=,.@- are allowed.")
     seconds = _duration(call, _HOUR_SECONDS, max_seconds)
     policies = session_policies(call, role)

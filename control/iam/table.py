@@ -134,6 +134,6 @@ STS: Final[Mapping[str, IamOperation]] = {
     "GetFederationToken": IamOperation(sts.get_federation_token, IamResourceType.ACCOUNT),
     "GetSessionToken": IamOperation(sts.get_session_token, IamResourceType.ACCOUNT, free=True),
 }
-"""The signed STS operations. AssumeRoleWithWebIdentity is unsigned and is handled in `web_identity.py`."""
+"""The signed STS operations. `dispatcher.py` handles the unsigned ones, for web and LDAP identities."""
 
 OPERATIONS: Final[Mapping[str, Mapping[str, IamOperation]]] = {"iam": IAM, "sts": STS}

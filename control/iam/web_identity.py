@@ -13,6 +13,7 @@ import jwt
 
 from control.iam import sts
 from control.iam.call import IamCall, IamResult
+from control.iam.group_claims import read_groups
 from control.iam.providers import provider_arn
 from control.iam.session_tags import SessionAttributes, check_source_identity, check_transitive
 from control.models import IamRole, OpenIdProvider
@@ -109,6 +110,9 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
     audience = _texts(claims.get("azp")) or _texts(claims.get("aud"))
     claim_values[f"{address}:aud"] = claim_values[f"{address}:app_id"] = audience
     claim_values[f"{address}:oaud"] = _texts(claims.get("aud"))
+    groups_claim = call.deployment.groups_claims.get(provider.url.rstrip("/"), "groups")
+    if groups := read_groups(claims, groups_claim):
+        claim_values[f"{address}:groups"] = groups
     values = sts.trust_values(call.values, role, attributes, claim_values)
     actions = attributes.actions("sts:AssumeRoleWithWebIdentity")
     arn = f"arn:aws:iam::{account}:role{role.path}{role.name}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from control.iam.dispatcher import WEB_IDENTITY
+from control.iam.dispatcher import LDAP_IDENTITY, WEB_IDENTITY
 from control.iam.resource_types import IamResourceType
 from control.iam.table import IAM, STS
 from control.services.iam.aws_policies import AWS_POLICIES
@@ -30,6 +30,7 @@ def identity_page() -> str:
         for name, row in STS.items()
     ]
     sts.append((WEB_IDENTITY, _NOBODYS_RIGHT))
+    sts.append((LDAP_IDENTITY, "none: the person's [LDAP groups](../security/ldap.md#s3-credentials) decide"))
     return page(
         "IAM and STS",
         f"Anvil serves {len(iam)} IAM operations and {len(sts)} STS operations on the S3 port. Other operations "

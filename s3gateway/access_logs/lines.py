@@ -60,7 +60,8 @@ _JOURNAL_OPERATIONS: Final = {
 """The operations that the journal format records, mapped to Ceph's names for them."""
 
 _SECRETS: Final = re.compile(
-    r"(?i)(?<=[?&])(x-amz-signature|x-amz-security-token|signature|x-amz-[a-z-]*customer-key(?:-md5)?)=[^&]*"
+    r"(?i)(?<=[?&])(x-amz-signature|x-amz-security-token|signature|ldappassword|webidentitytoken"
+    r"|x-amz-[a-z-]*customer-key(?:-md5)?)=[^&]*"
 )
 """Matches the query parameters to redact. They include SSE-C keys, which some clients put in presigned URLs."""
 _MAX_QUERY_BYTES: Final = 4096

@@ -25,7 +25,7 @@ _ACTION: Final = re.compile(rb"(?:^|&)Action=")
 def service_of(request: S3Request) -> str:
     """Return the service of a request for `/`: "iam", "sts", or "" for S3.
 
-    An unsigned call belongs to STS, since only AssumeRoleWithWebIdentity needs no signature.
+    An unsigned call belongs to STS, since only its calls for web and LDAP identities need no signature.
     """
     if request.method not in ("GET", "POST"):
         return ""

@@ -18,7 +18,7 @@ from dataplane.errors import MalformedPolicy
 
 _SUPPORTED_SERVICES: Final = ("s3", "s3vectors", "iam", "sts", "relation")
 """The services whose actions have an effect here."""
-CLAIMS: Final = ("amr", "app_id", "aud", "azp", "email", "oaud", "sub")
+CLAIMS: Final = ("amr", "app_id", "aud", "azp", "email", "groups", "oaud", "sub")
 """The claims of a web identity token that a trust policy can use as `PROVIDER:CLAIM`."""
 _OTHER_SERVICES: Final = frozenset((
     "athena", "autoscaling", "backup", "cloudformation", "cloudwatch", "codebuild", "dynamodb", "ec2", "ecr", "ecs",

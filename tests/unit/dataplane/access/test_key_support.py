@@ -78,8 +78,8 @@ def test_other_keys_are_refused_with_advice(key: str, actions: dict[str, Any], a
 def test_a_trust_policy_may_use_only_the_claims_that_are_passed_on() -> None:
     for key in ("id.example.com/realms/a:sub", "localhost:8080:aud", "sts:ExternalId", "aws:RequestTag/team"):
         assert parse_trust_policy(trust(key)).statements
-    with pytest.raises(MalformedPolicy, match=r"realms/a:groups.*these claims of a provider: amr"):
-        parse_trust_policy(trust("id.example.com/realms/a:groups"))
+    with pytest.raises(MalformedPolicy, match=r"realms/a:locale.*these claims of a provider: amr"):
+        parse_trust_policy(trust("id.example.com/realms/a:locale"))
 
 
 def test_a_stored_policy_keeps_its_effect_and_is_logged(caplog: pytest.LogCaptureFixture) -> None:

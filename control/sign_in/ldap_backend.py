@@ -1,0 +1,46 @@
+"""The authentication backend that lets people enter their LDAP name and password in the console's sign-in form."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.contrib.auth.backends import BaseBackend, ModelBackend
+from django.core.exceptions import ValidationError
+from django.http import HttpRequest
+
+from control.models import AdminUser, Credential
+from control.sign_in.provider_accounts import admit, current_config
+from control.sign_in.provider_calls import SignInRefused
+
+
+class LdapBackend(BaseBackend):
+    def authenticate(
+        self, request: HttpRequest | None, username: str | None = None, password: str | None = None, **_: Any
+    ) -> AdminUser | None:
+        """Return the person's account, or None for a wrong name or password.
+
+        Any other failure raises a `ValidationError`, which the form displays.
+        """
+        config = current_config()
+        if config.ldap is None or not config.roles or not username or not password or _is_local(username):
+            return None
+        from control.sign_in import ldap_directory  # noqa: PLC0415 - python-ldap is optional
+
+        try:
+            person = ldap_directory.authenticate(config.ldap, username, password)
+            if person is None:
+                return None
+            return admit(person, ldap_directory.find_rule(config.roles, person), getattr(request, "request_id", ""))
+        except SignInRefused as error:
+            raise ValidationError(str(error), code="ldap") from error
+
+    def get_user(self, user_id: Any) -> Any:
+        return ModelBackend().get_user(user_id) if current_config().ldap else None
+
+
+def _is_local(username: str) -> bool:
+    """Return whether the name is an active local account or an access key, whose secrets the directory must not see."""
+    return (
+        AdminUser.objects.filter(username=username, issuer="", is_active=True).exists()
+        or Credential.objects.filter(access_key=username).exists()
+    )

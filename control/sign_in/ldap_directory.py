@@ -1,0 +1,211 @@
+"""Checks a person's password against an LDAP directory and reads their groups.
+
+This is the only module that imports python-ldap, which is optional. Import it only if LDAP is configured.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import re
+import time
+import uuid
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+import ldap
+import ldap.dn
+from ldap.filter import escape_filter_chars
+
+from control.services.accounts.external_users import ExternalPerson
+from control.sign_in.provider_calls import CallLimit, ProviderUnavailable, SignInRefused
+from control.sign_in_config import LDAP_ISSUER, LdapConfig, RoleRule, first_match
+
+logger = logging.getLogger(__name__)
+
+MAX_GROUPS: Final = 1_000
+RETRY_SECONDS: Final = 3.0
+"""The time for which a server is skipped after a failed connection, so that waiting sign-ins do not each time out."""
+_MAX_INPUT_CHARACTERS: Final = 1_024
+_MEMBERS_PER_SEARCH: Final = 50
+_UNAVAILABLE: Final = (
+    "The LDAP directory is unavailable; the node's log has the reason. Try again later, or use a local account."
+)
+_BIND_REFUSALS: Final = (
+    ldap.INVALID_CREDENTIALS,
+    ldap.INAPPROPRIATE_AUTH,
+    ldap.UNWILLING_TO_PERFORM,
+    ldap.CONSTRAINT_VIOLATION,
+)
+"""The results with which servers report a wrong password or a locked account."""
+_CALLS = CallLimit("the LDAP directory")
+_retry_at: dict[tuple[LdapConfig, str], float] = {}
+
+
+class _Entry(NamedTuple):
+    dn: str
+    attributes: Mapping[str, list[bytes]]
+    """The values by lowercase attribute name."""
+
+    def text(self, *names: str) -> str:
+        """Return the first value of the first of these attributes that the entry has, or an empty string."""
+        values = (value for name in names for value in self.attributes.get(name.lower(), ()))
+        return next(values, b"").decode(errors="replace")
+
+
+def authenticate(config: LdapConfig, username: str, password: str) -> ExternalPerson | None:
+    """Return the person, or None if the name or password is wrong. Raises `SignInRefused`.
+
+    The person's groups are listed both by name and by normalized DN.
+    """
+    username = username.strip()
+    # Some servers treat a bind with an empty password as a successful anonymous bind.
+    if not all(0 < len(text) <= _MAX_INPUT_CHARACTERS and "\0" not in text for text in (username, password)):
+        return None
+    with _CALLS.slot():
+        connection = _connect(config)
+        try:
+            return _authenticate(connection, config, username, password)
+        except ldap.LDAPError as error:
+            logger.warning("An LDAP request failed: %s", _describe(error))
+            raise ProviderUnavailable(_UNAVAILABLE) from error
+        finally:
+            _close(connection)
+
+
+def find_rule(rules: Iterable[RoleRule], person: ExternalPerson) -> RoleRule | None:
+    """Return the first rule that names one of the person's groups. LDAP names are case-insensitive."""
+    groups = {group.lower() for group in person.groups}
+    return first_match(rules, lambda group: _normalize(group) in groups)
+
+
+def _authenticate(connection: Any, config: LdapConfig, username: str, password: str) -> ExternalPerson | None:
+    name_attributes = ("sAMAccountName", "uid", *re.findall(r"\(([\w-]+)=%s\)", config.user_filter))
+    attributes = [*name_attributes, "mail", "entryUUID", "objectGUID"]
+    try:
+        entries = _search(connection, config.user_bases, _fill(config.user_filter, username), attributes, limit=1)
+    except ldap.SIZELIMIT_EXCEEDED:
+        logger.warning("An LDAP sign-in was refused because LDAP_USER_FILTER matches several entries")
+        return None
+    if not entries:
+        return None
+    (entry,) = entries.values()
+    try:
+        connection.simple_bind_s(entry.dn, password)
+    except _BIND_REFUSALS:
+        return None
+    connection.simple_bind_s(config.bind_dn, config.bind_password)
+    name = entry.text(*name_attributes) or username.lower()
+    groups = _groups(connection, config, entry.dn, name)
+    return ExternalPerson(LDAP_ISSUER, _permanent_id(entry), name, entry.text("mail"), groups)
+
+
+def _permanent_id(entry: _Entry) -> str:
+    """Return the ID that survives a rename and is never reused, unlike the entry's name and DN."""
+    guid = next(iter(entry.attributes.get("objectguid", ())), b"")
+    if len(guid) == 16:
+        return str(uuid.UUID(bytes_le=guid))
+    if entry_uuid := entry.text("entryUUID"):
+        return entry_uuid.lower()
+    raise SignInRefused(f"{entry.dn} has no entryUUID or objectGUID. LDAP_BIND_DN must be allowed to read one of them.")
+
+
+def _groups(connection: Any, config: LdapConfig, user_dn: str, username: str) -> list[str]:
+    """Return the names and normalized DNs of the user's groups, including the groups that contain those."""
+    found: dict[str, _Entry] = {}
+    pending = [user_dn]
+    while pending:
+        members, pending = pending[:_MEMBERS_PER_SEARCH], pending[_MEMBERS_PER_SEARCH:]
+        search = "(|" + "".join(_fill(config.group_filter, username, dn) for dn in members) + ")"
+        entries = _search(connection, config.group_bases, search, ["1.1"], limit=MAX_GROUPS)  # 1.1: no attributes
+        if "%d" in config.group_filter:
+            pending += [entry.dn for key, entry in entries.items() if key not in found]
+        found |= entries
+        if len(found) > MAX_GROUPS:
+            raise SignInRefused(f"{username} is in more than {MAX_GROUPS} groups. LDAP_GROUP_BASE must be narrower.")
+    names = (ldap.dn.str2dn(entry.dn)[0][0][1] for entry in found.values())
+    # A group must not be able to impersonate another one by using that group's DN as its name.
+    return [*(name for name in names if "=" not in name), *found]
+
+
+def _search(
+    connection: Any, bases: Sequence[str], search: str, attributes: list[str], *, limit: int
+) -> dict[str, _Entry]:
+    """Return the matching entries by normalized DN. Raises `ldap.SIZELIMIT_EXCEEDED` for more than `limit`."""
+    found = {}
+    for base in bases:
+        try:
+            results = connection.search_ext_s(
+                base, ldap.SCOPE_SUBTREE, search, attributes, timeout=connection.timeout, sizelimit=limit + 1
+            )
+        except ldap.LDAPError as error:
+            error.add_note(f"in a search below {base}")
+            raise
+        for dn, values in results:
+            if dn:  # A result without a DN is a referral.
+                found[_normalize(dn)] = _Entry(dn, {name.lower(): value for name, value in values.items()})
+    if len(found) > limit:
+        raise ldap.SIZELIMIT_EXCEEDED({"desc": f"More than {limit} entries match"})
+    return found
+
+
+def _fill(template: str, username: str, dn: str = "") -> str:
+    return re.sub("%[sd]", lambda match: escape_filter_chars(username if match[0] == "%s" else dn), template)
+
+
+def _normalize(name: str) -> str:
+    """Return a DN in lowercase, with uniform spacing and escaping. Other text is only converted to lowercase."""
+    try:
+        return str(ldap.dn.dn2str(ldap.dn.str2dn(name))).lower()
+    except (ldap.DECODING_ERROR, ValueError):
+        return name.lower()
+
+
+def _connect(config: LdapConfig) -> Any:
+    """Return a connection to the first server that works, bound as the search account."""
+    for url in config.urls:
+        if time.monotonic() < _retry_at.get((config, url), 0.0):
+            continue
+        connection = ldap.initialize(url)
+        try:
+            _configure(connection, config, url)
+            connection.simple_bind_s(config.bind_dn, config.bind_password)
+        except (ldap.LDAPError, OSError, ValueError) as error:
+            _close(connection)
+            _retry_at[config, url] = time.monotonic() + RETRY_SECONDS
+            advice = (
+                "Check LDAP_BIND_DN and LDAP_BIND_PASSWORD"
+                if isinstance(error, (*_BIND_REFUSALS, ldap.INVALID_DN_SYNTAX))
+                else "Check that it is running, and that its certificate is trusted and names this host"
+            )
+            logger.warning("Cannot use the LDAP server %s: %s. %s.", url, _describe(error), advice)
+        else:
+            return connection
+    raise ProviderUnavailable(_UNAVAILABLE)
+
+
+def _configure(connection: Any, config: LdapConfig, url: str) -> None:
+    connection.timeout = config.timeout_seconds
+    connection.set_option(ldap.OPT_REFERRALS, 0)
+    connection.set_option(ldap.OPT_NETWORK_TIMEOUT, config.timeout_seconds)
+    connection.set_option(ldap.OPT_TIMEOUT, config.timeout_seconds)
+    start_tls = config.tls_required and url.startswith("ldap://")
+    if start_tls or url.startswith("ldaps://"):
+        # libldap applies the network timeout to the TLS handshake only for asynchronous connections.
+        connection.set_option(ldap.OPT_CONNECT_ASYNC, ldap.OPT_ON)
+        connection.set_option(ldap.OPT_X_TLS_REQUIRE_CERT, ldap.OPT_X_TLS_DEMAND)
+        connection.set_option(ldap.OPT_X_TLS_CACERTFILE, CAFILE)
+        connection.set_option(ldap.OPT_X_TLS_NEWCTX, 0)
+    if start_tls:
+        connection.start_tls_s()
+
+
+def _close(connection: Any) -> None:
+    with contextlib.suppress(ldap.LDAPError):
+        connection.unbind_s()
+
+
+def _describe(error: Exception) -> str:
+    details = error.args[0] if error.args and isinstance(error.args[0], dict) else {"desc": str(error)}
+    parts = (details.get("desc") or type(error).__name__, details.get("info"), *getattr(error, "__notes__", ()))
+    return ", ".join(str(part) for part in parts if part)

@@ -1,0 +1,69 @@
+"""Implements MinIO's AssumeRoleWithLDAPIdentity, an unsigned STS call that is authenticated by an LDAP password."""
+
+from __future__ import annotations
+
+from control.iam import sts
+from control.iam.call import IamCall, IamResult
+from control.iam.session_tags import SessionAttributes
+from control.models import AdminUser, IamRole
+from control.services.accounts.external_users import ExternalPerson
+from control.sign_in import ldap_directory
+from control.sign_in.attempts import TooManyAttempts, attempt_from
+from control.sign_in.provider_accounts import describe_groups
+from control.sign_in.provider_calls import ProviderUnavailable, SignInRefused
+from control.sign_in_config import LdapConfig, RoleRule, SignInConfig
+from dataplane.errors import AccessDenied, InvalidArgument, Overloaded, Unavailable
+
+_UNSUPPORTED = {
+    "RoleArn": "the person's LDAP groups select the role; leave it out.",
+    "TokenRevokeType": "sessions cannot be revoked by type; leave it out.",
+}
+
+
+def assume(config: SignInConfig, call: IamCall) -> IamResult:
+    """Issue credentials for the role that LDAP_STS_ROLES gives to the person."""
+    assert config.ldap is not None
+    for name, advice in _UNSUPPORTED.items():
+        if value := call.find(name):
+            raise InvalidArgument(name, value[:64], advice)
+    person = _authenticate(config.ldap, call)
+    if AdminUser.objects.filter(issuer=person.issuer, subject=person.subject, is_active=False).exists():
+        raise AccessDenied(f"The account of {person.username} is disabled. Ask an administrator.")
+    if rule := ldap_directory.find_rule(config.ldap.sts_roles, person):
+        return _role_session(call, person, rule)
+    raise AccessDenied(
+        f"{person.username} is in no group that may get S3 credentials ({describe_groups(person)}). "
+        "Ask an administrator to add you to a group in LDAP_STS_ROLES."
+    )
+
+
+def _authenticate(config: LdapConfig, call: IamCall) -> ExternalPerson:
+    username, password = call.find("LDAPUsername"), call.find("LDAPPassword")
+    if not username or not password:
+        raise InvalidArgument("LDAPPassword" if username else "LDAPUsername", "", "it must not be empty.")
+    try:
+        with attempt_from(str(call.values("aws:sourceip")), username):
+            person = ldap_directory.authenticate(config, username, password)
+            if person is None:
+                raise AccessDenied("The LDAP user name or password is wrong.")
+    except TooManyAttempts as error:
+        raise Overloaded("The number of failed sign-in attempts per minute") from error
+    except ProviderUnavailable as error:
+        raise Unavailable(str(error)) from error
+    except SignInRefused as error:
+        raise AccessDenied(str(error)) from error
+    return person
+
+
+def _role_session(call: IamCall, person: ExternalPerson, rule: RoleRule) -> IamResult:
+    roles = IamRole.objects.select_related("tenant").filter(tenant__name=rule.tenant, tenant__enabled=True)
+    role = roles.filter(name__iexact=rule.role).first()
+    if role is None:
+        raise AccessDenied(
+            f"LDAP_STS_ROLES names the role {rule.role!r} of the tenant {rule.tenant!r}, but the role does not exist "
+            "or the tenant is disabled. Ask an administrator."
+        )
+    # Replacing the characters that a session name cannot have could give two people the same name.
+    name = person.username if sts.SESSION_NAME.fullmatch(person.username) else person.subject
+    attributes = SessionAttributes({"username": (name,)})
+    return sts.role_session(call, role, attributes, max_seconds=role.max_session_seconds, name=name)

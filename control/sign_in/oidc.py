@@ -1,0 +1,92 @@
+"""The console's views, authentication backend and template context for single sign-on with OpenID Connect."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any, Final
+from urllib.parse import urlencode
+
+from django.contrib import auth, messages
+from django.contrib.auth.backends import BaseBackend, ModelBackend
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import path, reverse
+from django.utils.http import url_has_allowed_host_and_scheme
+from django.views.decorators.cache import never_cache
+from django.views.decorators.http import require_GET
+
+from control.sign_in.provider_accounts import admit, current_config, limit_pending_session
+from control.sign_in.provider_calls import SignInRefused
+from control.sign_in_config import CALLBACK_PATH, START_PATH, OidcConfig, first_match
+
+logger = logging.getLogger(__name__)
+
+BACKEND: Final = "control.sign_in.oidc.OidcBackend"
+
+
+class OidcBackend(BaseBackend):
+    """Loads the users of single sign-on sessions. Turning single sign-on off ends those sessions."""
+
+    def get_user(self, user_id: Any) -> Any:
+        return ModelBackend().get_user(user_id) if current_config().oidc else None
+
+
+def template_context(request: HttpRequest) -> dict[str, Any]:
+    """Provide `sign_in_provider`, with the name and URL for the button. It never contacts the provider."""
+    config = current_config().oidc
+    if config is None:
+        return {}
+    # Start at the callback's origin. Otherwise, the browser would not send the session cookie to the callback.
+    url = f"{config.console_origin}{START_PATH}?{urlencode({'next': _next_url(request)})}"
+    return {"sign_in_provider": {"name": config.display_name, "url": url}}
+
+
+@require_GET
+@never_cache
+def start(request: HttpRequest) -> HttpResponse:
+    config, next_url = _require_config(), _next_url(request)
+    from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
+
+    try:
+        url = oidc_client.authorization_url(request, config, next_url)
+    except SignInRefused as error:
+        return _back_to_form(request, error, next_url)
+    limit_pending_session(request)
+    return HttpResponseRedirect(url)
+
+
+@require_GET
+@never_cache
+def callback(request: HttpRequest) -> HttpResponse:
+    config, next_url = _require_config(), reverse("admin:index")
+    from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
+
+    try:
+        person, next_url = oidc_client.verify_callback(request, config)
+        rule = first_match(current_config().roles, lambda group: group in person.groups)
+        user = admit(person, rule, getattr(request, "request_id", ""))
+    except SignInRefused as error:
+        return _back_to_form(request, error, next_url)
+    auth.login(request, user, backend=BACKEND)
+    return HttpResponseRedirect(next_url)
+
+
+def _require_config() -> OidcConfig:
+    config = current_config().oidc
+    if config is None:
+        raise Http404("Single sign-on is not configured.")
+    return config
+
+
+def _next_url(request: HttpRequest) -> str:
+    url = request.GET.get("next", "")
+    is_local = url.startswith("/") and url_has_allowed_host_and_scheme(url, allowed_hosts=None)
+    return url if is_local else reverse("admin:index")
+
+
+def _back_to_form(request: HttpRequest, error: SignInRefused, next_url: str) -> HttpResponse:
+    logger.warning("A single sign-on attempt failed: %r", str(error))
+    messages.error(request, str(error))
+    return HttpResponseRedirect(f"{reverse('admin:login')}?{urlencode({'next': next_url})}")
+
+
+urlpatterns = [path(START_PATH.lstrip("/"), start), path(CALLBACK_PATH.lstrip("/"), callback)]

@@ -1,0 +1,148 @@
+"""The OpenID Connect authorization code flow with PKCE, state and nonce, on top of Authlib.
+
+Nothing is cached: each sign-in reads the discovery document and the signing keys, so a key rotation applies at once.
+"""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from http.client import HTTPException
+from typing import Any
+
+import requests
+from authlib.common.errors import AuthlibBaseError
+from authlib.integrations.django_client import DjangoIntegration, DjangoOAuth2App
+from authlib.integrations.requests_client import OAuth2Session
+from django.http import HttpRequest
+from joserfc.errors import JoseError
+from requests.adapters import BaseAdapter
+
+from control.iam import issuers
+from control.iam.group_claims import read_groups
+from control.services.accounts.external_users import ExternalPerson
+from control.sign_in.provider_calls import CallLimit, ProviderUnavailable, SignInRefused
+from control.sign_in_config import OidcConfig
+
+_CALLS = CallLimit("the identity provider")
+_STATES = DjangoIntegration("oidc")
+"""Keeps pending sign-ins in the session, because the callback may reach another node."""
+_MAX_SUBJECT_CHARACTERS = 255
+
+
+def authorization_url(request: HttpRequest, config: OidcConfig, next_url: str) -> str:
+    """Start a sign-in, and return the provider's URL for the browser. Raises `SignInRefused`."""
+    with _provider(config) as client:
+        pending = client.create_authorization_url(config.redirect_uri)
+    client.save_authorize_data(request, redirect_uri=config.redirect_uri, next_url=next_url, **pending)
+    return str(pending["url"])
+
+
+def verify_callback(request: HttpRequest, config: OidcConfig) -> tuple[ExternalPerson, str]:
+    """Redeem the callback's code, and return the person and the page that they asked for. Raises `SignInRefused`."""
+    # Authlib reports the callback's error text before it checks the state, which would let any link display a message.
+    pending = _STATES.get_state_data(request.session, request.GET.get("state"))
+    if pending is None:
+        raise SignInRefused("This sign-in has expired or was started in another browser. Start it again.")
+    with _provider(config) as client:
+        issuer = client.server_metadata["issuer"]
+        if request.GET.get("iss", issuer) != issuer:
+            raise SignInRefused(f"The response is not from the issuer {issuer}. Start the sign-in again.")
+        expected = {"iss": {"values": [issuer]}, "aud": {"values": [config.client_id]}}
+        token = client.authorize_access_token(request, claims_options=expected)
+        if "id_token" not in token:
+            raise SignInRefused("The identity provider sent no ID token. It must allow this client the scope openid.")
+        claims = dict(token["userinfo"])
+        groups = read_groups(claims, config.groups_claim)
+        if (groups is None or not _username(claims)) and client.server_metadata.get("userinfo_endpoint"):
+            userinfo = client.userinfo(token=token)
+            groups = read_groups(userinfo, config.groups_claim) if groups is None else groups
+            claims = {**userinfo, **claims}
+    subject = _text(claims, "sub")
+    if not 0 < len(subject) <= _MAX_SUBJECT_CHARACTERS:
+        raise SignInRefused(f"The ID token's claim 'sub' must have 1 to {_MAX_SUBJECT_CHARACTERS} characters.")
+    person = ExternalPerson(issuer, subject, _username(claims) or subject, _text(claims, "email"), groups or ())
+    return person, pending["next_url"]
+
+
+def _username(claims: Mapping[str, Any]) -> str:
+    return _text(claims, "preferred_username") or _text(claims, "email")
+
+
+def _text(claims: Mapping[str, Any], name: str) -> str:
+    value = claims.get(name)
+    return value if isinstance(value, str) and value.isprintable() else ""
+
+
+@contextmanager
+def _provider(config: OidcConfig) -> Iterator[DjangoOAuth2App]:
+    """Yield a client for the provider, and translate the errors of its calls to `SignInRefused`."""
+    try:
+        with _CALLS.slot():
+            yield _client(config, _discover(config))
+    except (AuthlibBaseError, JoseError) as error:
+        raise SignInRefused(
+            f"Single sign-on failed ({str(error)[:300].rstrip(': ')}). Try again, or contact your administrator."
+        ) from error
+    except (OSError, HTTPException, ValueError, KeyError, TypeError) as error:
+        raise ProviderUnavailable(
+            f"The identity provider {config.issuer} is unavailable ({str(error)[:300]}). "
+            "Try again later, or sign in with a local account."
+        ) from error
+
+
+def _discover(config: OidcConfig) -> dict[str, Any]:
+    metadata = issuers.fetch_json(config.discovery_url, plain=config.plain_http)
+    schemes = ("https://", "http://") if config.plain_http else ("https://",)
+    for name in ("issuer", "authorization_endpoint", "token_endpoint", "jwks_uri"):
+        if not _text(metadata, name).startswith(schemes):
+            raise ValueError(f"its discovery document has no HTTPS URL for {name}")
+    # An explicit discovery URL may be an internal address of a provider whose issuer is its public address.
+    if config.url != config.discovery_url and metadata["issuer"].rstrip("/") != config.issuer:
+        raise ValueError(f"its discovery document names the issuer {metadata['issuer']}; correct OIDC_ISSUER")
+    return metadata
+
+
+def _client(config: OidcConfig, metadata: dict[str, Any]) -> DjangoOAuth2App:
+    settings = {"scope": " ".join(config.scopes), "code_challenge_method": "S256"}
+    methods = metadata.get("token_endpoint_auth_methods_supported") or ()
+    if config.client_secret and "client_secret_post" in methods and "client_secret_basic" not in methods:
+        settings["token_endpoint_auth_method"] = "client_secret_post"  # noqa: S105 - the name of a method
+    client: Any = DjangoOAuth2App(
+        _STATES, client_id=config.client_id, client_secret=config.client_secret, client_kwargs=settings
+    )
+    client.client_cls = partial(_http_session, config.plain_http)
+    client.server_metadata.update(metadata)
+    return client
+
+
+def _http_session(plain_http: bool, **settings: Any) -> OAuth2Session:
+    session = OAuth2Session(**settings)
+    session.trust_env = False
+    session.headers["Accept-Encoding"] = "identity"
+    for scheme in ("https://", "http://"):
+        session.mount(scheme, _IssuerTransport(plain_http))
+    return session
+
+
+class _IssuerTransport(BaseAdapter):
+    """Sends Authlib's requests with the proxy, certificate authorities and limits of all other requests to issuers."""
+
+    def __init__(self, plain_http: bool) -> None:
+        super().__init__()
+        self._plain_http = plain_http
+
+    def send(self, request: Any, *args: Any, **kwargs: Any) -> requests.Response:
+        reply = issuers.fetch(
+            request.url, plain=self._plain_http, method=request.method, headers=request.headers, body=request.body
+        )
+        response = requests.Response()
+        response.request, response.url, response.status_code = request, request.url, reply.status
+        response.headers["Content-Type"] = reply.content_type
+        response.raw = io.BytesIO(reply.body)
+        return response
+
+    def close(self) -> None:
+        """Do nothing, because each request closes its own connection."""

@@ -1,0 +1,42 @@
+"""The errors of identity providers, and the limit that keeps an unresponsive provider from blocking the node."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from django.db import connections
+
+MAX_CONCURRENT_CALLS: Final = 8
+
+
+class SignInRefused(Exception):
+    """The person cannot be signed in. The message is shown to them."""
+
+
+class ProviderUnavailable(SignInRefused):
+    """The provider is unreachable or misconfigured, so the person's credentials were not checked."""
+
+
+class CallLimit:
+    """Limits the number of threads in this process that wait for one provider."""
+
+    def __init__(self, provider: str) -> None:
+        self._provider = provider
+        self._slots = threading.Semaphore(MAX_CONCURRENT_CALLS)
+
+    @contextmanager
+    def slot(self) -> Iterator[None]:
+        """Wrap calls to the provider. Raises `ProviderUnavailable` immediately if all slots are taken."""
+        if not self._slots.acquire(blocking=False):
+            raise ProviderUnavailable(f"Too many sign-ins are waiting for {self._provider}. Try again in a moment.")
+        try:
+            # S3 requests look up credentials through the same connection pool, so do not hold on to a connection.
+            for connection in connections.all(initialized_only=True):
+                if not connection.in_atomic_block:
+                    connection.close()
+            yield
+        finally:
+            self._slots.release()
