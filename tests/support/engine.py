@@ -1,4 +1,4 @@
-"""An engine on temporary store directories, for tests: real files, coding and encryption; metadata as given."""
+"""Real engines for tests, with coding and encryption, over temporary store directories or stores in memory."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from dataplane.contracts.checksums import Checksum
 from dataplane.contracts.objects import ObjectVersion
@@ -23,6 +24,7 @@ from dataplane.shards.reader import ShardReader
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
 from dataplane.transport.local import LocalLimits, LocalTransport
+from tests.support.doubles.memory_transport import MemoryTransport
 
 RING = KeyRing("test", {"test": b"k" * 32})
 
@@ -98,6 +100,16 @@ async def running_engine(
     finally:
         await objects.close()
         made.transport.close()
+
+
+def memory_engine(metadata: MetadataPort, **settings: Any) -> ObjectStore:
+    """Return an engine with one store in memory. `settings` are fields of `ObjectSettings`.
+
+    Its segments have 64 KiB, which is too small to be hashed in threads, so the engine does not need to be closed.
+    """
+    transport, envelope = MemoryTransport(1), Envelope(RING)
+    writer = ShardWriter(transport, envelope, WriteSettings(segment_bytes=64 << 10))
+    return ObjectStore(metadata, writer, ShardReader(transport, envelope), envelope, ObjectSettings(**settings))
 
 
 class _Md5:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from dataplane.objects.store import ObjectStore
 from s3gateway.app import S3Gateway
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
@@ -13,14 +14,13 @@ from s3gateway.pipeline import Handler
 from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.asgi_client import Exchange, Reply, exchange
 from tests.support.requests.signing import ACCESS_KEY, HOST, SECRET_KEY, signed
 
 
 def gateway_over(
     directory: MemoryDirectory,
-    objects: MemoryObjects | None,
+    objects: ObjectStore | None,
     settings: GatewaySettings | None = None,
     **others: Any,
 ) -> S3Gateway:
@@ -29,7 +29,7 @@ def gateway_over(
 
 
 def _services(
-    directory: MemoryDirectory, objects: MemoryObjects | None, settings: GatewaySettings | None, **others: Any
+    directory: MemoryDirectory, objects: ObjectStore | None, settings: GatewaySettings | None, **others: Any
 ) -> GatewayServices:
     return GatewayServices(directory, objects, settings or GatewaySettings(), **others)  # type: ignore[arg-type]
 

@@ -31,9 +31,10 @@ from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import EVERYTHING, MemoryDirectory
 from tests.support.doubles.memory_journal import MemoryJournal
 from tests.support.doubles.memory_leases import MemoryLeases
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.doubles.memory_permissions import MemoryPermissions
 from tests.support.doubles.memory_searches import MemorySearches
+from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 from tests.support.grpc_servers import ServeGrpc, serve_with_anvil
 
@@ -67,7 +68,8 @@ class NativeApi:
 
     def __init__(self) -> None:
         self.directory = MemoryDirectory()
-        self.objects = MemoryObjects(min_part_bytes=4, inline_limit_bytes=1000)
+        self.metadata = MemoryMetadata(self.directory.buckets)
+        self.objects = memory_engine(self.metadata, min_part_bytes=4, inline_bytes=1000)
         self.leases = MemoryLeases()
         self.searches = MemorySearches()
         self.journal = MemoryJournal()
@@ -92,7 +94,7 @@ class NativeApi:
             SECRET,
             SYSTEM_CLOCK,
             authorizer=gateway.authorizer,
-            objects=self.objects,  # type: ignore[arg-type]
+            objects=self.objects,
             watches=WatchManager(self.journal, SECRET, limit=10),
             leases=self.leases,
         )

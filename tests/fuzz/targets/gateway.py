@@ -20,6 +20,7 @@ from xml.etree import ElementTree
 
 from dataplane.contracts.principals import Principal
 from dataplane.contracts.seals import NamedKey
+from dataplane.objects.store import ObjectStore
 from s3gateway.app import S3Gateway
 from s3gateway.auth.payload import UNSIGNED, UNSIGNED_TRAILER, PayloadAuthentication
 from s3gateway.http.errors import ERRORS
@@ -29,7 +30,8 @@ from tests.fuzz.target import Target
 from tests.fuzz.targets.names import check_key
 from tests.fuzz.targets.signatures import read_request
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
+from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 from tests.support.requests.asgi_client import Exchange
 from tests.support.requests.signing import ACCESS_KEY, SECRET_KEY
@@ -40,7 +42,7 @@ _DATABASE_NUMBERS = range(-(1 << 63), 1 << 63)
 class _Watched:
     """The engine, with a look at whatever is handed to it."""
 
-    def __init__(self, objects: MemoryObjects) -> None:
+    def __init__(self, objects: ObjectStore) -> None:
         self._objects = objects
 
     def __getattr__(self, name: str) -> Any:
@@ -126,7 +128,9 @@ def _gateway() -> S3Gateway:
     directory.encryption_keys.append(NamedKey("1", "payroll", 1, True, "1", {"1": b"1" * 32}))
     directory.add_bucket("locked", object_lock=True)
     settings = GatewaySettings(domains=("s3.example.com",), max_put_bytes=1 << 20, drain_seconds=0.01)
-    gateway = gateway_over(directory, _Watched(MemoryObjects(min_part_bytes=1)), settings)
+    gateway = gateway_over(
+        directory, _Watched(memory_engine(MemoryMetadata(directory.buckets), min_part_bytes=1)), settings
+    )
     gateway._pipeline._authenticator = _Believing(principal)  # type: ignore[assignment]
     return gateway
 

@@ -25,7 +25,8 @@ from s3gateway.operations.extensions.links import LINK_METADATA, target_name
 from tests.fuzz.target import Target
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_leases import NOW, MemoryLeases
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
+from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 from tests.support.native_api import NativeApi
 from tests.support.native_requests import METHODS, ask_any, request_of
@@ -81,7 +82,7 @@ def run_objects(data: bytes) -> None:
     directory = MemoryDirectory()
     directory.add_app("AKID", "secret")
     directory.add_bucket("photos")
-    objects = MemoryObjects()
+    objects = memory_engine(MemoryMetadata(directory.buckets))
     callers = Anybody(directory.credentials["AKID"].principal)
     authorizer = gateway_over(directory, objects).authorizer
     service, name, kind = OBJECT_CALLS[(data or b"\0")[0] % len(OBJECT_CALLS)]

@@ -1,7 +1,7 @@
-"""The regional metadata in memory: the rules of `dataplane.objects.metadata_port` without a database.
+"""An in-memory implementation of `dataplane.objects.metadata_port`, for tests of the engine and the APIs above it.
 
-For tests of the engine. One dictionary of versions per key, newest first; blobs are reference counted, and
-what nobody refers to is in `released`, as the DeleteObject tasks of the real one.
+Each key has a list of versions, newest first. Blobs are reference counted, and `released` lists the unreferenced ones.
+Preconditions and Object Lock are evaluated by the functions that the PostgreSQL implementation uses.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from uuid import UUID
 
 from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetention, Retention, Versioning
 from dataplane.contracts.checksums import ChecksumAlgorithm, ChecksumType
+from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
 from dataplane.contracts.objects import (
     NO_CONDITIONS,
     NULL_VERSION,
@@ -25,6 +26,7 @@ from dataplane.contracts.objects import (
     ObjectAttributes,
     ObjectVersion,
     PartRecord,
+    RenameRequest,
     UploadRecord,
     WriteConditions,
 )
@@ -34,21 +36,36 @@ from dataplane.errors import (
     DomainError,
     InvalidPart,
     NoSuchBucket,
-    NoSuchKey,
     NoSuchUpload,
+    NoSuchVersion,
+    ObjectLockDisabled,
+    ObjectLocked,
     OperationAborted,
     PreconditionFailed,
+    TokenReused,
+    VersioningRequired,
 )
+from dataplane.metadata.versions.conditions import require_for_write, require_match
+from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
+from dataplane.metadata.versions.object_lock import _extends
+from dataplane.metadata.versions.removal import _nothing_to_delete
+from dataplane.metadata.versions.row_updates import require_object, require_unchanged
+from dataplane.metadata.versions.version_ids import derived_id, is_well_formed
 from dataplane.ports import Portion
-from tests.support.doubles.portions import narrowed
+from tests.support.doubles.memory_listings import listed_as, page_of
 
-START = datetime(2026, 1, 1, tzinfo=UTC)
+START = datetime(2026, 11, 20, 7, tzinfo=UTC)
 
 
 class MemoryMetadata:
-    """`fail_with` makes every commit raise that, before or after it happened (`fail_after`)."""
+    """The metadata of the buckets that `bucket` creates, and of those in `buckets`, such as a directory's.
 
-    def __init__(self) -> None:
+    Every commit raises `fail_with` if it is set: before the write, or after it if `fail_after` is true. `now` advances
+    by a second with each write, so that HTTP dates distinguish the writes.
+    """
+
+    def __init__(self, buckets: Mapping[str, BucketRecord] | None = None) -> None:
+        self._buckets = {} if buckets is None else buckets
         self.versions: dict[tuple[int, str], list[ObjectVersion]] = {}
         self.states: dict[int, BucketState] = {}
         self.references: dict[UUID, int] = {}
@@ -60,7 +77,10 @@ class MemoryMetadata:
         self.postponed: list[set[UUID]] = []
         self.fail_with: Exception | None = None
         self.fail_after = False
-        self._ticks = itertools.count(1)
+        self.now = START
+        self.parts_looked_up = 0
+        self._puts: dict[tuple[int, str], tuple[bytes, RecordedPut]] = {}
+        self._renames: dict[tuple[int, str], bytes] = {}
 
     def bucket(self, name: str = "bucket", *, versioning: Versioning = Versioning.UNVERSIONED) -> BucketRecord:
         """Makes a bucket."""
@@ -87,70 +107,96 @@ class MemoryMetadata:
     # Versions
 
     async def lookup(self, bucket: BucketRecord, key: str, *, content: bool = True) -> ObjectVersion | None:
-        self._state(bucket)
-        found = self.versions.get((bucket.id, key))
-        return _seen(found[0], content) if found else None
+        return self._load(bucket, key, None, content=content)
 
     async def lookup_version(
         self, bucket: BucketRecord, key: str, version_id: str, *, content: bool = True
     ) -> ObjectVersion | None:
-        self._state(bucket)
-        for version in self.versions.get((bucket.id, key), []):
-            if version.version_id == version_id:
-                return _seen(version, content)
-        return None
+        return self._load(bucket, key, version_id, content=content)
 
     async def lookup_range(
         self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Portion
     ) -> ObjectVersion | None:
-        found = await (self.lookup(bucket, key) if version_id is None else self.lookup_version(bucket, key, version_id))
-        return found and narrowed(found, wanted)
+        return self._load(bucket, key, version_id, wanted=wanted)
 
     async def put(
         self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
     ) -> CommitResult:
-        state = self._state(bucket)
-        current = await self.lookup(bucket, new.key)
-        _require(current if current and not current.delete_marker else None, conditions)
+        self._state(bucket)
+        token = conditions.token if isinstance(conditions, WriteGuards) else None
+        if token is not None and (previous := await self.previous_put(bucket, token)) is not None:
+            raise PutBefore(previous)
+        old = self._find(bucket, new.key, None)
+        self._require_guards(bucket, new.key, old, conditions)
+        if old is None or old.delete_marker:
+            require_for_write(conditions, new.key, exists=False, etag="", created=None, size=0)
+        else:
+            require_for_write(conditions, new.key, exists=True, etag=old.etag, created=old.last_modified, size=old.size)
         if self.fail_with is not None and not self.fail_after:
             raise self.fail_with
         self._take([new.blob] if new.blob else [part.blob for part in new.parts], shared=new.shared)
         if new.blob is not None and new.owed_shards:
             self.owed[new.blob.id] = new.owed_shards
-        version_id = self._next_id() if state.versioning is Versioning.ENABLED else NULL_VERSION
-        if version_id == NULL_VERSION:
-            self._drop(bucket, new.key, NULL_VERSION)
-        version = self._version(new, version_id)
-        self._push(bucket, version)
+        version = self._version(new)
+        version_id = self._push(bucket, version)
+        if token is not None:
+            recorded = RecordedPut(version_id, new.etag, new.size, version.last_modified, new.key)
+            self._puts[bucket.id, token.token] = (token.request, recorded)
         if self.fail_with is not None:
             raise self.fail_with
-        shown = None if state.versioning is Versioning.UNVERSIONED else version_id
-        return CommitResult(shown, version.last_modified)
+        return CommitResult(version_id, version.last_modified)
+
+    async def previous_put(self, bucket: BucketRecord, token: PutToken) -> RecordedPut | None:
+        request, recorded = self._puts.get((bucket.id, token.token), (token.request, None))
+        if request != token.request:
+            raise TokenReused(token.token)
+        return recorded
+
+    async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None:
+        require_unchanged(self._lock(bucket, wanted.source.key), wanted.source)
+        [source] = self.versions.pop((bucket.id, wanted.source.key))
+        self._push(bucket, replace(source, key=wanted.key, seal=wanted.seal))
+        self._renames[bucket.id, wanted.token] = wanted.request
+
+    async def was_renamed(self, bucket: BucketRecord, token: str, request: bytes) -> bool:
+        return self._renames.get((bucket.id, token)) == request
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
-        state = self._state(bucket)
+        self._state(bucket)
         outcomes: list[DeleteResult | DomainError] = []
         for item in items:
-            if item.version_id is not None:
-                gone = self._drop(bucket, item.key, item.version_id)
-                outcomes.append(
-                    DeleteResult(item.version_id, bool(gone and gone.delete_marker), existed=gone is not None)
-                )
-            elif state.versioning is Versioning.UNVERSIONED:
-                gone = self._drop(bucket, item.key, NULL_VERSION)
-                outcomes.append(DeleteResult(existed=gone is not None))
-            else:
-                marker_id = self._next_id() if state.versioning is Versioning.ENABLED else NULL_VERSION
-                self._drop(bucket, item.key, marker_id)
-                marker = ObjectVersion(bucket.id, item.key, marker_id, 0, "", self._now(), delete_marker=True)
-                self._push(bucket, marker)
-                outcomes.append(DeleteResult(marker_id, delete_marker=True))
+            try:
+                outcomes.append(self._delete(bucket, item))
+            except DomainError as error:
+                outcomes.append(error)
         return outcomes
+
+    def _delete(self, bucket: BucketRecord, item: DeleteItem) -> DeleteResult:
+        locked, version = self._lock(bucket, item.key), self._find(bucket, item.key, item.version_id)
+        is_versioned = locked.versioning is not Versioning.UNVERSIONED
+        self._require_guards(bucket, item.key, version, item.conditions)
+        if version is not None and version.delete_marker and item.version_id is None:
+            version = None
+        if version is not None:
+            require_match(item.conditions, etag=version.etag, created=version.last_modified, size=version.size)
+        if is_versioned and item.version_id is None and (version is not None or not item.conditions):
+            marker = ObjectVersion(bucket.id, item.key, NULL_VERSION, 0, "", self._now(), delete_marker=True)
+            return DeleteResult(self._push(bucket, marker), delete_marker=True, existed=version is not None)
+        if version is None:
+            if item.version_id and not (is_versioned and is_well_formed(item.version_id)):
+                raise NoSuchVersion(item.key, item.version_id)
+            return _nothing_to_delete(item)
+        locked.require_removable(_row(version), bypass_governance=item.bypass_governance)
+        self._drop(bucket, item.key, version.version_id)
+        return DeleteResult(item.version_id, version.delete_marker)
 
     async def put_tags(
         self, bucket: BucketRecord, key: str, version_id: str | None, tags: Mapping[str, str]
     ) -> str | None:
-        return self._change(bucket, key, version_id, tags=dict(tags))
+        locked = self._lock(bucket, key)
+        row = require_object(locked, version_id)
+        self._change(locked, row, tags=dict(tags))
+        return None if locked.versioning is Versioning.UNVERSIONED else row.version_id
 
     async def put_retention(
         self,
@@ -161,34 +207,30 @@ class MemoryMetadata:
         *,
         bypass_governance: bool,
     ) -> None:
+        locked = self._lock(bucket, key, needs_object_lock=True)
+        row = require_object(locked, version_id)
+        if row.is_retained(locked.now, bypass_governance=bypass_governance) and not _extends(retention, row):
+            raise ObjectLocked(key, row.version_id)
         until, mode = (retention.until, retention.mode.value) if retention else (None, "")
-        self._change(bucket, key, version_id, retain_until=until, lock_mode=mode)
-
-    async def put_acl(self, bucket: BucketRecord, version: ObjectVersion, acl: str) -> None:
-        self._change(bucket, version.key, version.version_id, acl=acl)
+        self._change(locked, row, retain_until=until, lock_mode=mode)
 
     async def put_legal_hold(self, bucket: BucketRecord, key: str, version_id: str | None, *, on: bool) -> None:
-        self._change(bucket, key, version_id, legal_hold=on)
+        locked = self._lock(bucket, key, needs_object_lock=True)
+        self._change(locked, require_object(locked, version_id), legal_hold=on)
 
-    def _change(self, bucket: BucketRecord, key: str, version_id: str | None, **fields: Any) -> str:
-        versions = self.versions.get((bucket.id, key), [])
-        for position, version in enumerate(versions):
-            if version_id in (None, version.version_id):
-                versions[position] = replace(version, **fields)
-                return version.version_id
-        raise NoSuchKey(key)
+    async def put_acl(self, bucket: BucketRecord, version: ObjectVersion, acl: str) -> None:
+        locked = self._lock(bucket, version.key)
+        self._change(locked, require_unchanged(locked, version), acl=acl)
+
+    async def restore(self, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
+        locked = self._lock(bucket, version.key)
+        self._change(locked, require_unchanged(locked, version), restored_until=until)
 
     async def list_objects(
         self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = 1000
     ) -> ObjectPage:
-        keys = sorted(key for (owner, key) in self.versions if owner == bucket.id and key.startswith(prefix))
-        found = [self.versions[bucket.id, key][0] for key in keys if key > after]
-        listed = [
-            ListedObject(version.key, version.size, version.etag, version.last_modified)
-            for version in found
-            if not version.delete_marker
-        ]
-        return ObjectPage(tuple(listed[:limit]), (), listed[limit - 1].key if len(listed) > limit else None)
+        found, prefixes, next_key, _ = page_of(self._objects_after(bucket, after), prefix, delimiter, after, limit)
+        return ObjectPage(listed_as(ListedObject, found), prefixes, next_key)
 
     async def list_versions(
         self,
@@ -200,13 +242,11 @@ class MemoryMetadata:
         after_version_id: str | None = None,
         limit: int = 1000,
     ) -> VersionPage:
-        listed = [
-            ListedVersion(v.key, v.version_id, v.is_current, v.delete_marker, v.size, v.etag, v.last_modified)
-            for (owner, key), versions in sorted(self.versions.items())
-            if owner == bucket.id and key.startswith(prefix) and key > after_key
-            for v in versions
-        ]
-        return VersionPage(tuple(listed[:limit]), (), None, None)
+        of_key = self.versions.get((bucket.id, after_key), [])
+        rows = list(itertools.dropwhile(lambda version: version.version_id != after_version_id, of_key))[1:]
+        rows += self._versions_after(bucket, after_key)
+        found, prefixes, next_key, next_id = page_of(rows, prefix, delimiter, after_key, limit)
+        return VersionPage(listed_as(ListedVersion, found), prefixes, next_key, next_id)
 
     # Uploads
 
@@ -219,9 +259,10 @@ class MemoryMetadata:
         checksum_type: ChecksumType | None,
     ) -> UploadRecord:
         self._state(bucket)
-        record = UploadRecord(
-            self._next_id(), bucket.id, key, self._now(), attributes, checksum_algorithm, checksum_type
-        )
+        now = self._now()
+        if attributes.seal is not None:
+            attributes = replace(attributes, seal=replace(attributes.seal, object_key=b""))
+        record = UploadRecord(derived_id(now, key), bucket.id, key, now, attributes, checksum_algorithm, checksum_type)
         self.uploads[record.upload_id] = record
         self.parts[record.upload_id] = {}
         return record
@@ -270,8 +311,13 @@ class MemoryMetadata:
         after_upload_id: str | None = None,
         limit: int = 1000,
     ) -> UploadPage:
-        found = [u for u in self.uploads.values() if u.bucket_id == bucket.id and u.key.startswith(prefix)]
-        return UploadPage(tuple(found[:limit]), (), None, None)
+        rows = [
+            upload
+            for upload in sorted(self.uploads.values(), key=lambda upload: (upload.key, upload.upload_id))
+            if upload.bucket_id == bucket.id
+            and (upload.key, upload.upload_id) > (after_key, after_upload_id or upload.upload_id)
+        ]
+        return UploadPage(*page_of(rows, prefix, delimiter, after_key, limit))
 
     async def complete_upload(
         self, bucket: BucketRecord, upload_id: str, new: NewVersion, conditions: WriteConditions = NO_CONDITIONS
@@ -300,34 +346,100 @@ class MemoryMetadata:
     # Buckets
 
     async def bucket_state(self, bucket_id: int) -> BucketState | None:
+        self._add_new_buckets()
         return self.states.get(bucket_id)
 
     async def set_versioning(self, bucket_id: int, versioning: Versioning) -> None:
+        self._add_new_buckets()
         self.states[bucket_id] = replace(self.states[bucket_id], versioning=versioning)
 
     async def set_object_lock(self, bucket_id: int, default: DefaultRetention | None) -> None:
+        self._add_new_buckets()
+        if self.states[bucket_id].versioning is not Versioning.ENABLED:
+            raise VersioningRequired(str(bucket_id))
         self.states[bucket_id] = replace(self.states[bucket_id], object_lock=True, default_retention=default)
 
-    # Inside
+    # Internals
+
+    def _add_new_buckets(self) -> None:
+        for bucket in self._buckets.values():
+            versioning = Versioning.ENABLED if bucket.object_lock else Versioning.UNVERSIONED
+            self.states.setdefault(bucket.id, BucketState(bucket.id, versioning, bucket.object_lock))
 
     def _state(self, bucket: BucketRecord) -> BucketState:
+        if bucket.id not in self.states:
+            self._add_new_buckets()
         state = self.states.get(bucket.id)
         if state is None or state.deleted:
             raise NoSuchBucket(bucket.name)
         return state
 
     def _now(self) -> datetime:
-        return START + timedelta(milliseconds=next(self._ticks))
+        self.now += timedelta(seconds=1)
+        return self.now
 
-    def _next_id(self) -> str:
-        return f"v{next(self._ticks):08}"
+    def _find(self, bucket: BucketRecord, key: str, version_id: str | None) -> ObjectVersion | None:
+        versions = self.versions.get((bucket.id, key), [])
+        return next((version for version in versions if version_id in (None, version.version_id)), None)
 
-    def _version(self, new: NewVersion, version_id: str) -> ObjectVersion:
+    def _load(
+        self,
+        bucket: BucketRecord,
+        key: str,
+        version_id: str | None,
+        *,
+        content: bool = True,
+        wanted: Portion | None = None,
+    ) -> ObjectVersion | None:
+        state, version = self._state(bucket), self._find(bucket, key, version_id)
+        if version is None:
+            return None
+        if version.version_id == NULL_VERSION and state.versioning is not Versioning.UNVERSIONED:
+            version = replace(version, in_versioned_bucket=True)
+        version = _narrowed(version, wanted) if content else replace(version, inline=None, parts=())
+        self.parts_looked_up += len(version.parts)
+        return version
+
+    def _versions_after(self, bucket: BucketRecord, after: str) -> list[ObjectVersion]:
+        keys = sorted(key for owner, key in self.versions if owner == bucket.id and key > after)
+        return [version for key in keys for version in self.versions[bucket.id, key]]
+
+    def _objects_after(self, bucket: BucketRecord, after: str) -> list[ObjectVersion]:
+        return [each for each in self._versions_after(bucket, after) if each.is_current and not each.delete_marker]
+
+    def _lock(self, bucket: BucketRecord, key: str, *, needs_object_lock: bool = False) -> LockedKey:
+        state, now = self._state(bucket), datetime.now(UTC)
+        if needs_object_lock and not state.object_lock:
+            raise ObjectLockDisabled(bucket.name)
+        rows = tuple(map(_row, self.versions.get((bucket.id, key), [])))
+        return LockedKey(bucket.id, key, state.versioning, state.object_lock, now, state.default_retention, rows)
+
+    def _change(self, locked: LockedKey, row: LockedRow, **fields: Any) -> None:
+        versions, position = self.versions[locked.bucket_id, locked.key], locked.rows.index(row)
+        versions[position] = replace(versions[position], **fields)
+
+    def _require_guards(
+        self, bucket: BucketRecord, key: str, version: ObjectVersion | None, conditions: WriteConditions
+    ) -> None:
+        if not isinstance(conditions, WriteGuards):
+            return
+        prefix = conditions.last_in_prefix
+        if prefix is not None and any(later.key.startswith(prefix) for later in self._objects_after(bucket, key)):
+            raise PreconditionFailed("no later key has the prefix")
+        if conditions.needs_object and (
+            version is None
+            or version.delete_marker
+            or conditions.version_id not in (None, version.version_id)
+            or not conditions.user_metadata.items() <= version.user_metadata.items()
+        ):
+            raise PreconditionFailed("guards")
+
+    def _version(self, new: NewVersion) -> ObjectVersion:
         attributes = new.attributes
         return ObjectVersion(
             bucket_id=new.bucket_id,
             key=new.key,
-            version_id=version_id,
+            version_id=NULL_VERSION,
             size=new.size,
             etag=new.etag,
             last_modified=self._now(),
@@ -337,6 +449,10 @@ class MemoryMetadata:
             checksum=new.checksum,
             storage_class=attributes.storage_class,
             owner=attributes.owner,
+            retain_until=attributes.retain_until,
+            lock_mode=attributes.lock_mode,
+            legal_hold=attributes.legal_hold,
+            acl=attributes.acl,
             part_count=len(new.parts),
             inline=new.inline,
             blob=new.blob,
@@ -344,22 +460,28 @@ class MemoryMetadata:
             seal=replace(attributes.seal, object_key=b"") if attributes.seal is not None else None,
         )
 
-    def _push(self, bucket: BucketRecord, version: ObjectVersion) -> None:
+    def _push(self, bucket: BucketRecord, version: ObjectVersion) -> str | None:
+        """Make `version` the current one. Return its ID, or None in an unversioned bucket."""
+        versioning = self._state(bucket).versioning
+        if versioning is Versioning.ENABLED:
+            version = replace(version, version_id=derived_id(version.last_modified, version.key))
+        else:
+            self._drop(bucket, version.key, NULL_VERSION)
         older = self.versions.get((bucket.id, version.key), [])
         self.versions[bucket.id, version.key] = [version, *(replace(v, is_current=False) for v in older)]
+        return None if versioning is Versioning.UNVERSIONED else version.version_id
 
-    def _drop(self, bucket: BucketRecord, key: str, version_id: str) -> ObjectVersion | None:
+    def _drop(self, bucket: BucketRecord, key: str, version_id: str) -> None:
         versions = self.versions.get((bucket.id, key), [])
         gone = next((version for version in versions if version.version_id == version_id), None)
         if gone is None:
-            return None
+            return
         self._release([gone.blob] if gone.blob else [part.blob for part in gone.parts])
         rest = [version for version in versions if version is not gone]
         if rest:
             self.versions[bucket.id, key] = [replace(rest[0], is_current=True), *rest[1:]]
         else:
             del self.versions[bucket.id, key]
-        return gone
 
     def _take(self, blobs: Sequence[BlobRecord], *, shared: bool) -> None:
         for blob in blobs:
@@ -373,12 +495,23 @@ class MemoryMetadata:
             self.references[blob.id] -= 1
 
 
-def _seen(version: ObjectVersion, content: bool) -> ObjectVersion:
-    return version if content else replace(version, inline=None, parts=())
+def _row(version: ObjectVersion) -> LockedRow:
+    return LockedRow(
+        0, version.version_id, version.is_current, version.delete_marker, version.etag, version.size,
+        version.last_modified, None, version.part_count, version.retain_until, version.lock_mode, version.legal_hold, 0,
+    )  # fmt: skip
 
 
-def _require(current: ObjectVersion | None, conditions: WriteConditions) -> None:
-    if conditions.if_none_match and current is not None:
-        raise PreconditionFailed("If-None-Match")
-    if conditions.if_match is not None and (current is None or conditions.if_match not in ("*", current.etag)):
-        raise PreconditionFailed("If-Match")
+def _narrowed(version: ObjectVersion, wanted: Portion | None) -> ObjectVersion:
+    """Return the version with only the parts that `wanted` touches."""
+    if wanted is None:
+        return version
+    placed = list(
+        zip(itertools.accumulate((part.size for part in version.parts), initial=0), version.parts, strict=False)
+    )
+    if isinstance(wanted, int):
+        kept = [each for place, each in enumerate(placed, 1) if place == wanted]
+    else:
+        start, stop, _ = slice(*wanted).indices(version.size)
+        kept = [(begin, part) for begin, part in placed if begin < stop and begin + part.size > start]
+    return replace(version, parts=tuple(part for _, part in kept), parts_start=kept[0][0] if kept else 0)

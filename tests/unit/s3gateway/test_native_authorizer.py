@@ -26,7 +26,8 @@ from dataplane.objects.bytes_body import BytesBody
 from s3gateway.app import S3Gateway
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
+from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 
 OWNER = "OWNER"
@@ -45,7 +46,7 @@ class Store:
         self.directory.add_app(STRANGER, "secret", tenant_id=2, tenant_name="other")
         self.directory.add_bucket("photos")
         self.directory.add_bucket("abroad", region="eu-central-1")
-        self.objects = MemoryObjects()
+        self.objects = memory_engine(MemoryMetadata(self.directory.buckets))
         self.gateway: S3Gateway = gateway_over(self.directory, self.objects, GatewaySettings(**settings))
 
     def wanted(self, app: str, operation: str, key: str = "", **rest: Any) -> AccessRequest:

@@ -107,7 +107,7 @@ async def test_a_range_looks_up_only_its_parts(  # noqa: PLR0917
     await client.CreateLink(links_pb2.CreateLinkRequest(bucket="photos", key="link", target_key="parts"))
     assert (await client.HeadObject(messages.HeadObjectRequest(bucket="photos", key=key))).size == 12
     assert (await get(client, key, offset=offset, length=length))[1] == expected
-    assert api.objects.parts_looked_up == parts
+    assert api.metadata.parts_looked_up == parts
 
 
 @pytest.mark.parametrize(

@@ -73,7 +73,7 @@ async def furnish(api: NativeApi) -> str:
     header = objects_pb2.PutObjectHeader(bucket="photos", key="here")
     await client.PutObject(iter([objects_pb2.PutObjectRequest(header=header, data=b"secret", last=True)]))
     await client.AcquireLease(leases_pb2.AcquireLeaseRequest(bucket="photos", name="here", ttl_seconds=30))
-    if not any(key == "stream" for key in api.objects._bucket(api.directory.buckets["photos"]).versions):
+    if (api.directory.buckets["photos"].id, "stream") not in api.metadata.versions:
         await client.AppendRecord(streams_pb2.AppendRecordRequest(bucket="photos", stream="stream", data=b"secret"))
     await client.CreateIndex(search_pb2.CreateIndexRequest(bucket="photos"))
     upload = await client.CreateUpload(uploads_pb2.CreateUploadRequest(bucket="photos", key="here"))
@@ -83,8 +83,8 @@ async def furnish(api: NativeApi) -> str:
 def state(api: NativeApi) -> Iterator[Any]:
     bucket = api.directory.buckets["photos"]
     yield bucket
-    yield dict(api.objects._bucket(bucket).versions)
-    yield {upload_id: dict(upload.parts) for upload_id, upload in api.objects._uploads.items()}
+    yield {name: list(versions) for name, versions in api.metadata.versions.items()}
+    yield {upload_id: dict(parts) for upload_id, parts in api.metadata.parts.items()}
     yield dict(api.leases.leases)
     yield dict(api.searches.indexes.there)
 

@@ -17,8 +17,9 @@ from dataplane.watch import watches as watches_module
 from dataplane.watch.watches import WatchManager
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_journal import MemoryJournal
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.doubles.memory_permissions import MemoryPermissions
+from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 from tests.support.native_api import native_api, refused
 from tests.support.requests.asgi_client import Exchange
@@ -36,7 +37,10 @@ async def test_who_may_see_less_than_before_watches_anew(monkeypatch: pytest.Mon
     bucket = directory.add_bucket("photos")
     await directory.put_document(bucket, DocumentKind.RELATIONS, "on", actor="test")
     gateway = gateway_over(
-        directory, MemoryObjects(), permissions=permissions, watches=WatchManager(journal, "secret", limit=10)
+        directory,
+        memory_engine(MemoryMetadata(directory.buckets)),
+        permissions=permissions,
+        watches=WatchManager(journal, "secret", limit=10),
     )
     exchange = Exchange(signed("GET", "/photos?events=s3%3A%2A"), stalls=True)
     request = asyncio.create_task(gateway(exchange.scope, exchange.receive, exchange.send))
@@ -53,7 +57,9 @@ async def test_a_watch_tells_what_is_shared_for_as_long_as_it_is(monkeypatch: py
     directory.add_app(ACCESS_KEY, SECRET_KEY, app_name="ann", grants=())
     bucket = directory.add_bucket("photos")
     watches = WatchManager(journal, "secret", limit=10)
-    gateway = gateway_over(directory, MemoryObjects(), permissions=permissions, watches=watches)
+    gateway = gateway_over(
+        directory, memory_engine(MemoryMetadata(directory.buckets)), permissions=permissions, watches=watches
+    )
     refused = Exchange(signed("GET", "/photos?events=s3%3A%2A"))
     await gateway(refused.scope, refused.receive, refused.send)
     assert refused.reply.status == 403

@@ -11,8 +11,9 @@ import pytest
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.principals import Grant
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.doubles.memory_permissions import MemoryPermissions
+from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 from tests.support.requests.gateway_client import GatewayClient
 
@@ -25,7 +26,9 @@ class Store:
 
     def __init__(self) -> None:
         self.directory, self.permissions = MemoryDirectory(), MemoryPermissions()
-        self.gateway = gateway_over(self.directory, MemoryObjects(), permissions=self.permissions)
+        self.gateway = gateway_over(
+            self.directory, memory_engine(MemoryMetadata(self.directory.buckets)), permissions=self.permissions
+        )
         self.owner = self.client("owner", Grant("*", "*"))
         self.ann = self.client("ann")
         self.bucket = self.directory.add_bucket("photos")

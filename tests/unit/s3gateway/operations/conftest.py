@@ -5,10 +5,12 @@ from __future__ import annotations
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.objects.store import ObjectStore
 from s3gateway.app import S3Gateway
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
+from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 from tests.support.requests.gateway_client import GatewayClient
 
@@ -30,8 +32,13 @@ def bucket(directory: MemoryDirectory) -> BucketRecord:
 
 
 @pytest.fixture
-def objects() -> MemoryObjects:
-    return MemoryObjects(min_part_bytes=16)
+def metadata(directory: MemoryDirectory) -> MemoryMetadata:
+    return MemoryMetadata(directory.buckets)
+
+
+@pytest.fixture
+def objects(metadata: MemoryMetadata) -> ObjectStore:
+    return memory_engine(metadata, min_part_bytes=16)
 
 
 @pytest.fixture
@@ -40,7 +47,7 @@ def settings() -> GatewaySettings:
 
 
 @pytest.fixture
-def gateway(directory: MemoryDirectory, objects: MemoryObjects, settings: GatewaySettings) -> S3Gateway:
+def gateway(directory: MemoryDirectory, objects: ObjectStore, settings: GatewaySettings) -> S3Gateway:
     return gateway_over(directory, objects, settings)
 
 

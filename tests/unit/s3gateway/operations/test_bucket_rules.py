@@ -11,10 +11,10 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.principals import Grant
+from dataplane.objects.store import ObjectStore
 from s3gateway.app import S3Gateway
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.gateway import gateway_over
 from tests.support.requests.gateway_client import GatewayClient
 from tests.unit.s3gateway.operations.conftest import ACCESS_KEY, SECRET_KEY
@@ -164,7 +164,7 @@ async def test_tags_of_objects(client: GatewayClient, stranger: GatewayClient) -
 
 
 async def test_an_object_replaced_after_its_tags_were_read(
-    objects: MemoryObjects, client: GatewayClient, stranger: GatewayClient, monkeypatch: pytest.MonkeyPatch
+    objects: ObjectStore, client: GatewayClient, stranger: GatewayClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     condition = {"StringEquals": {"s3:ExistingObjectTag/team": "red"}}
     await put_policy(client, statement("s3:GetObject", Condition=condition))
@@ -283,7 +283,7 @@ async def test_a_block_closes_public_reading(
 
 
 @pytest.mark.usefixtures("bucket")
-async def test_what_a_known_proxy_says_counts(directory: MemoryDirectory, objects: MemoryObjects) -> None:
+async def test_what_a_known_proxy_says_counts(directory: MemoryDirectory, objects: ObjectStore) -> None:
     insecure = statement("s3:*", Effect="Deny", Condition={"Bool": {"aws:SecureTransport": "false"}})
     for proxies, status in (((ip_network("127.0.0.1"),), 200), ((), 403)):
         settings = GatewaySettings(trusted_proxies=proxies)

@@ -6,9 +6,9 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.principals import Grant
+from dataplane.objects.store import ObjectStore
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.gateway import gateway_over
 from tests.support.requests.gateway_client import GatewayClient
 from tests.unit.s3gateway.operations.conftest import ACCESS_KEY, SECRET_KEY
@@ -65,7 +65,7 @@ async def test_buckets_by_pages(client: GatewayClient) -> None:
     ],
 )
 async def test_an_app_sees_the_buckets_that_it_may_use(
-    directory: MemoryDirectory, objects: MemoryObjects, grants: tuple[tuple[str, str], ...], seen: list[str] | None
+    directory: MemoryDirectory, objects: ObjectStore, grants: tuple[tuple[str, str], ...], seen: list[str] | None
 ) -> None:
     for name in ("data", "secret", "zebra"):
         directory.add_bucket(name)
@@ -104,7 +104,7 @@ async def test_create_in_other_regions(client: GatewayClient, directory: MemoryD
 
 
 @pytest.fixture
-def europe(directory: MemoryDirectory, objects: MemoryObjects) -> GatewayClient:
+def europe(directory: MemoryDirectory, objects: ObjectStore) -> GatewayClient:
     gateway = gateway_over(directory, objects, GatewaySettings(region="eu-west-1"))
     return GatewayClient(gateway, ACCESS_KEY, SECRET_KEY, region="eu-west-1")
 
@@ -310,7 +310,7 @@ async def test_the_acl_of_an_object(client: GatewayClient, directory: MemoryDire
 
 
 async def test_a_node_that_stores_plainly_has_no_default_encryption(
-    directory: MemoryDirectory, objects: MemoryObjects, bucket: BucketRecord
+    directory: MemoryDirectory, objects: ObjectStore, bucket: BucketRecord
 ) -> None:
     gateway = gateway_over(directory, objects, GatewaySettings(encrypts_at_rest=False))
     reply = await GatewayClient(gateway, ACCESS_KEY, SECRET_KEY).get("/data", "encryption")

@@ -9,6 +9,7 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import InvalidPart, PreconditionFailed
+from dataplane.objects.store import ObjectStore
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.request import S3Request
@@ -20,19 +21,18 @@ from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from s3gateway.xml.writer import DECLARATION
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
 
 DOCUMENT = f"{DECLARATION}<Done/>".encode()
 
 
 @pytest.fixture
-async def call(objects: MemoryObjects, directory: MemoryDirectory, bucket: BucketRecord) -> Call:
+async def call(objects: ObjectStore, directory: MemoryDirectory, bucket: BucketRecord) -> Call:
     async def receive() -> dict[str, object]:
         return {"type": "http.disconnect"}
 
     context = RequestContext("0123456789ABCDEF", S3Request("POST", b"/data/key", b"uploadId=x", {}))
     flight = InflightRequests(InflightLimits()).enter()
-    services = GatewayServices(directory, objects, GatewaySettings(host_id="node-1"))  # type: ignore[arg-type]
+    services = GatewayServices(directory, objects, GatewaySettings(host_id="node-1"))
     return Call(context, services, RequestStream(receive), flight)
 
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.requests.gateway_client import GatewayClient, Reply
 
 PIECES = (b"a" * 20, b"b" * 30, b"c" * 5)
@@ -358,9 +358,9 @@ async def test_strangers_and_reserved_keys(client: GatewayClient, stranger: Gate
     assert (await client.post("/data/_anvil/x", "uploads")).status == 403
 
 
-async def test_engine_and_gateway_agree_on_what_is_kept(client: GatewayClient, objects: MemoryObjects) -> None:
+async def test_engine_and_gateway_agree_on_what_is_kept(client: GatewayClient, metadata: MemoryMetadata) -> None:
     upload = await start(client)
     await upload.part(1, b"x", **{"x-amz-checksum-sha256": base64.b64encode(hashlib.sha256(b"x").digest()).decode()})
-    (kept,) = objects._uploads[upload.id].parts.values()
+    (kept,) = metadata.parts[upload.id].values()
     assert kept.checksum is not None
     assert kept.checksum.algorithm.name == "CRC64NVME"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
-from tests.support.doubles.memory_objects import MemoryObjects
+from dataplane.objects.store import ObjectStore
 from tests.support.requests.gateway_client import GatewayClient, Reply
 
 ALL = "ETag,Checksum,ObjectParts,StorageClass,ObjectSize"
@@ -54,7 +54,7 @@ async def test_parts_by_pages(client: GatewayClient) -> None:
     assert beyond.all("ObjectParts/Part/PartNumber") == []
 
 
-async def test_a_named_version(client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord) -> None:
+async def test_a_named_version(client: GatewayClient, objects: ObjectStore, bucket: BucketRecord) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     first = (await client.put("/data/key", b"1")).headers["x-amz-version-id"]
     await client.put("/data/key", b"22")

@@ -9,9 +9,10 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.principals import Grant
+from dataplane.objects.store import ObjectStore
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.gateway import gateway_over
 from tests.support.requests.gateway_client import GatewayClient, Reply
 from tests.unit.s3gateway.operations.conftest import ACCESS_KEY, SECRET_KEY
@@ -77,7 +78,7 @@ async def test_an_object_may_leave_its_own_encryption(client: GatewayClient) -> 
     assert (await copy(client, "/data/k", to="/data/k")).code == "InvalidRequest"
 
 
-async def test_archived_sources_may_have_to_be_restored(directory: MemoryDirectory, objects: MemoryObjects) -> None:
+async def test_archived_sources_may_have_to_be_restored(directory: MemoryDirectory, objects: ObjectStore) -> None:
     directory.add_bucket("data")
     gateway = gateway_over(directory, objects, GatewaySettings(archives_need_restore=True))
     client = GatewayClient(gateway, ACCESS_KEY, SECRET_KEY)
@@ -160,7 +161,7 @@ async def test_a_copy_onto_itself_must_change_something(client: GatewayClient, e
 
 
 async def test_an_old_version_can_be_copied_onto_its_key(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str
+    client: GatewayClient, objects: ObjectStore, bucket: BucketRecord, etag: str
 ) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     await client.put("/data/from", b"newer")
@@ -172,7 +173,7 @@ async def test_an_old_version_can_be_copied_onto_its_key(
 
 
 async def test_a_delete_marker_is_no_source(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str
+    client: GatewayClient, objects: ObjectStore, bucket: BucketRecord, etag: str
 ) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     marker = (await client.delete("/data/from")).headers["x-amz-version-id"]
@@ -209,11 +210,11 @@ async def test_conditions_on_the_source(client: GatewayClient, etag: str, header
 
 
 async def test_a_source_not_modified_since_is_a_failed_precondition(
-    client: GatewayClient, objects: MemoryObjects
+    client: GatewayClient, metadata: MemoryMetadata
 ) -> None:
     from datetime import UTC, datetime
 
-    objects._now = datetime(2020, 1, 1, 12, 0, 0, tzinfo=UTC)
+    metadata.now = datetime(2020, 1, 1, 12, 0, 0, tzinfo=UTC)
     await client.put("/data/from", BODY)
     lines = {"x-amz-copy-source": "/data/from"}
     since = "x-amz-copy-source-if-modified-since"
@@ -292,10 +293,10 @@ async def test_a_client_may_say_whose_source_it_means(client: GatewayClient, eta
 
 
 async def test_more_than_five_gibibytes_are_not_copied(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str, upload: str
+    client: GatewayClient, metadata: MemoryMetadata, bucket: BucketRecord, etag: str, upload: str
 ) -> None:
-    version = await objects.open(bucket, "from")
-    objects._bucket(bucket).versions["from"] = [replace(version, size=5 * 1024**3 + 1)]
+    [version] = metadata.versions[bucket.id, "from"]
+    metadata.versions[bucket.id, "from"] = [replace(version, size=5 * 1024**3 + 1)]
     for reply in (await copy(client), await copy_part(client, upload)):
         assert (reply.status, reply.code) == (400, "InvalidRequest")
         assert "5368709120" in (reply.xml.findtext("Message") or "")

@@ -10,8 +10,8 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.principals import Grant
+from dataplane.objects.store import ObjectStore
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient, Reply
 
 
@@ -26,7 +26,7 @@ async def test_a_delete_of_what_is_there_and_of_what_is_not(client: GatewayClien
     assert (await client.get("/data/key")).status == 404
 
 
-async def test_versions_and_markers(client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord) -> None:
+async def test_versions_and_markers(client: GatewayClient, objects: ObjectStore, bucket: BucketRecord) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     version = (await client.put("/data/key", b"x")).headers["x-amz-version-id"]
     marker = await client.delete("/data/key")
@@ -114,7 +114,7 @@ async def test_quiet_names_only_errors(client: GatewayClient) -> None:
     assert (await client.get("/data/a")).status == 404
 
 
-async def test_versions_in_many(client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord) -> None:
+async def test_versions_in_many(client: GatewayClient, objects: ObjectStore, bucket: BucketRecord) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     version = (await client.put("/data/a", b"1")).headers["x-amz-version-id"]
     reply = await delete_many(client, document(item("a")))
@@ -128,7 +128,7 @@ async def test_versions_in_many(client: GatewayClient, objects: MemoryObjects, b
 
 
 async def test_versions_that_cannot_have_been(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord
+    client: GatewayClient, objects: ObjectStore, bucket: BucketRecord
 ) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     await client.put("/data/a", b"1")
@@ -147,7 +147,7 @@ async def test_conditions_in_many(client: GatewayClient) -> None:
     assert reply.all("Deleted/Key") == ["a"]
 
 
-async def test_a_refused_version_is_named(client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord) -> None:
+async def test_a_refused_version_is_named(client: GatewayClient, objects: ObjectStore, bucket: BucketRecord) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     version = (await client.put("/data/a", b"1")).headers["x-amz-version-id"]
     reply = await delete_many(client, document(item("a", VersionId=version, ETag="other")))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
-from tests.support.doubles.memory_objects import MemoryObjects
+from dataplane.objects.store import ObjectStore
 from tests.support.requests.gateway_client import GatewayClient
 
 KEYS = ["a", "b/1", "b/2", "b/c/3", "d", "e/4"]
@@ -163,7 +163,7 @@ async def test_an_empty_bucket_and_no_bucket(client: GatewayClient) -> None:
 
 
 @pytest.fixture
-async def versions(client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord) -> list[tuple[str, str]]:
+async def versions(client: GatewayClient, objects: ObjectStore, bucket: BucketRecord) -> list[tuple[str, str]]:
     """(key, version id) in the order of the listing: newest first within a key."""
     await client.put("/data/a", b"null")
     await objects.set_versioning(bucket, Versioning.ENABLED)

@@ -8,9 +8,9 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.principals import Grant
+from dataplane.objects.store import ObjectStore
 from s3gateway.app import S3Gateway
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.requests.gateway_client import GatewayClient
 
 EARLY, LATE = "2098-01-01T00:00:00.000Z", "2099-01-01T00:00:00.000Z"
@@ -177,7 +177,7 @@ async def test_a_default_is_put_read_and_taken_away(client: GatewayClient, perio
 
 
 async def test_it_is_enabled_later_where_versioning_is(
-    client: GatewayClient, objects: MemoryObjects, directory: MemoryDirectory, bucket: BucketRecord
+    client: GatewayClient, objects: ObjectStore, directory: MemoryDirectory, bucket: BucketRecord
 ) -> None:
     refused = await client.put("/data", configuration(), query="object-lock")
     assert (refused.status, refused.code) == (409, "InvalidBucketState")

@@ -12,9 +12,10 @@ import pytest
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.objects import ObjectAttributes, ObjectHeaders
 from dataplane.errors import ObjectDamaged
+from dataplane.objects.store import ObjectStore
 from s3gateway.operations.extensions.links import LINK_METADATA
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
+from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.requests.gateway_client import GatewayClient
 
 BODY = bytes(range(100))
@@ -60,7 +61,7 @@ def crc32(data: bytes) -> str:
 
 
 async def test_what_cannot_be_read_is_refused_before_any_head_is_sent(
-    client: GatewayClient, objects: MemoryObjects, parts_etag: str, monkeypatch: pytest.MonkeyPatch
+    client: GatewayClient, objects: ObjectStore, parts_etag: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def lost(*_: object) -> AsyncIterator[bytes]:
         raise ObjectDamaged("of a test", 3, 4)
@@ -91,9 +92,8 @@ async def test_get_and_head_say_the_same(client: GatewayClient, etag: str) -> No
     assert get.headers["x-amz-server-side-encryption"] == "AES256"
 
 
-async def test_a_large_object_comes_in_pieces(client: GatewayClient, objects: MemoryObjects) -> None:
+async def test_a_large_object_comes_in_pieces(client: GatewayClient) -> None:
     body = BODY * 3000
-    objects.piece_bytes = 65536
     await client.put("/data/key", body)
     reply = await client.get("/data/key")
     assert reply.body == body
@@ -109,22 +109,21 @@ async def test_absent_keys(client: GatewayClient) -> None:
 
 
 async def test_metadata_beyond_ascii_is_answered_as_an_encoded_word(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str
+    client: GatewayClient, objects: ObjectStore, metadata: MemoryMetadata, bucket: BucketRecord, etag: str
 ) -> None:
     version = await objects.open(bucket, "key")
-    state = objects._bucket(bucket)
-    state.versions["key"] = [replace(version, user_metadata={"name": "Grüße 你好", "plain": "yes"})]
+    metadata.versions[bucket.id, "key"] = [replace(version, user_metadata={"name": "Grüße 你好", "plain": "yes"})]
     reply = await client.head("/data/key")
     assert reply.headers["x-amz-meta-name"] == "=?UTF-8?B?R3LDvMOfZSDkvaDlpb0=?="
     assert reply.headers["x-amz-meta-plain"] == "yes"
 
 
 async def test_a_stored_header_cannot_smuggle_another(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str
+    client: GatewayClient, objects: ObjectStore, metadata: MemoryMetadata, bucket: BucketRecord, etag: str
 ) -> None:
     version = await objects.open(bucket, "key")
     headers = ObjectHeaders(content_type="text/plain\r\nx-evil: 1")
-    objects._bucket(bucket).versions["key"] = [replace(version, headers=headers)]
+    metadata.versions[bucket.id, "key"] = [replace(version, headers=headers)]
     reply = await client.get("/data/key")
     assert reply.headers["content-type"] == "text/plainx-evil: 1"
     assert "x-evil" not in reply.headers
@@ -200,9 +199,8 @@ async def test_ranges_of_an_empty_object(client: GatewayClient) -> None:
     assert (suffix.status, suffix.body) == (200, b"")
 
 
-async def test_a_range_over_several_pieces(client: GatewayClient, objects: MemoryObjects) -> None:
+async def test_a_range_over_several_pieces(client: GatewayClient) -> None:
     body = BODY * 3000
-    objects.piece_bytes = 1000
     await client.put("/data/key", body)
     reply = await client.get("/data/key", headers={"Range": "bytes=99999-250001"})
     assert reply.body == body[99999:250002]
@@ -243,18 +241,18 @@ async def test_a_part_by_number(client: GatewayClient, parts_etag: str, number: 
 
 @pytest.mark.parametrize("key", ["parts", "link"])
 async def test_only_the_parts_that_are_read_are_looked_up(
-    client: GatewayClient, objects: MemoryObjects, parts_etag: str, key: str
+    client: GatewayClient, metadata: MemoryMetadata, parts_etag: str, key: str
 ) -> None:
     await client.put("/data/link", b"", headers={f"x-amz-meta-{LINK_METADATA}": "parts"})
     assert (await client.head(f"/data/{key}")).headers["content-length"] == "60"
-    assert objects.parts_looked_up == 0
+    assert metadata.parts_looked_up == 0
     assert (await client.get(f"/data/{key}", headers={"Range": "bytes=25-29"})).body == BODY[25:30]
     assert (await client.get(f"/data/{key}", "partNumber=3")).body == BODY[50:60]
     upload = (await client.post("/data/copy", "uploads")).xml.findtext("UploadId")
     source = {"x-amz-copy-source": f"data/{key}", "x-amz-copy-source-range": "bytes=21-40"}
     copied = await client.put("/data/copy", b"", query=f"partNumber=1&uploadId={upload}", headers=source)
     assert copied.xml.findtext("ETag") == f'"{hashlib.md5(BODY[21:41]).hexdigest()}"'
-    assert objects.parts_looked_up == 3
+    assert metadata.parts_looked_up == 3
 
 
 async def test_the_whole_of_a_multipart_object(client: GatewayClient, parts_etag: str) -> None:
@@ -348,7 +346,7 @@ async def test_conditional_reads(client: GatewayClient, etag: str, headers: dict
 
 
 async def test_not_modified_repeats_what_caches_need(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord
+    client: GatewayClient, objects: ObjectStore, bucket: BucketRecord
 ) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     headers = {"cache-control": "max-age=60", "expires": "Thu, 01 Dec 1994 16:00:00 GMT"}
@@ -359,11 +357,11 @@ async def test_not_modified_repeats_what_caches_need(
     assert reply.headers["x-amz-version-id"] == put.headers["x-amz-version-id"]
 
 
-async def test_modified_since(client: GatewayClient, objects: MemoryObjects) -> None:
+async def test_modified_since(client: GatewayClient, metadata: MemoryMetadata) -> None:
     """Dates in the past of the real clock: one in the future is no condition."""
     from datetime import UTC, datetime
 
-    objects._now = datetime(2020, 1, 1, 12, 0, 0, tzinfo=UTC)
+    metadata.now = datetime(2020, 1, 1, 12, 0, 0, tzinfo=UTC)
     await client.put("/data/key", BODY)
     for date, status in (
         ("Wed, 01 Jan 2020 12:00:00 GMT", 200),
@@ -419,7 +417,7 @@ async def test_who_may_not_list_is_not_told_what_is_absent(
 
 
 async def test_the_null_version_is_named_where_there_is_versioning(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str
+    client: GatewayClient, objects: ObjectStore, bucket: BucketRecord, etag: str
 ) -> None:
     assert "x-amz-version-id" not in (await client.get("/data/key")).headers
     await objects.set_versioning(bucket, Versioning.SUSPENDED)
@@ -432,7 +430,7 @@ async def test_the_null_version_is_named_where_there_is_versioning(
         assert reply.headers["x-amz-version-id"] == "null"
 
 
-async def test_versions(client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str) -> None:
+async def test_versions(client: GatewayClient, objects: ObjectStore, bucket: BucketRecord, etag: str) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     second = (await client.put("/data/key", b"second")).headers["x-amz-version-id"]
     marker = await client.delete("/data/key")
@@ -460,11 +458,11 @@ async def test_versions(client: GatewayClient, objects: MemoryObjects, bucket: B
 
 
 async def test_attributes_of_a_version_are_answered(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str
+    client: GatewayClient, objects: ObjectStore, metadata: MemoryMetadata, bucket: BucketRecord, etag: str
 ) -> None:
     version = await objects.open(bucket, "key")
     attributes = ObjectAttributes(storage_class="STANDARD_IA")
-    objects._bucket(bucket).versions["key"] = [
+    metadata.versions[bucket.id, "key"] = [
         replace(version, storage_class=attributes.storage_class, legal_hold=True, tags={"a": "b"})
     ]
     reply = await client.head("/data/key")
@@ -474,12 +472,12 @@ async def test_attributes_of_a_version_are_answered(
 
 
 async def test_a_restore_is_over_after_its_last_day(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord, etag: str
+    client: GatewayClient, objects: ObjectStore, metadata: MemoryMetadata, bucket: BucketRecord, etag: str
 ) -> None:
     version = replace(await objects.open(bucket, "key"), storage_class="GLACIER")
     now = datetime.now(UTC)
     for until, is_said in ((now - timedelta(seconds=1), False), (now + timedelta(hours=1), True)):
-        objects._bucket(bucket).versions["key"] = [replace(version, restored_until=until)]
+        metadata.versions[bucket.id, "key"] = [replace(version, restored_until=until)]
         assert ("x-amz-restore" in (await client.head("/data/key")).headers) == is_said
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
-from tests.support.doubles.memory_objects import MemoryObjects
+from dataplane.objects.store import ObjectStore
 from tests.support.requests.gateway_client import GatewayClient
 
 
@@ -38,7 +38,7 @@ async def test_a_document_without_a_set_clears_them(client: GatewayClient) -> No
     assert await shown(client) == {}
 
 
-async def test_tags_of_a_version(client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord) -> None:
+async def test_tags_of_a_version(client: GatewayClient, objects: ObjectStore, bucket: BucketRecord) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     first = (await client.put("/data/key", b"1")).headers["x-amz-version-id"]
     await client.put("/data/key", b"2")

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.objects.store import ObjectStore
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
-from tests.support.doubles.memory_objects import MemoryObjects
 from tests.support.gateway import gateway_over
 from tests.support.requests.gateway_client import GatewayClient, Reply
 
@@ -73,7 +73,7 @@ async def test_an_empty_object(client: GatewayClient) -> None:
 
 
 async def test_a_node_that_stores_plainly_does_not_claim_encryption(
-    directory: MemoryDirectory, objects: MemoryObjects, bucket: BucketRecord
+    directory: MemoryDirectory, objects: ObjectStore, bucket: BucketRecord
 ) -> None:
 
     gateway = gateway_over(directory, objects, GatewaySettings(encrypts_at_rest=False))
@@ -84,7 +84,7 @@ async def test_a_node_that_stores_plainly_does_not_claim_encryption(
 
 
 async def test_a_versioned_put_names_its_version(
-    client: GatewayClient, objects: MemoryObjects, bucket: BucketRecord
+    client: GatewayClient, objects: ObjectStore, bucket: BucketRecord
 ) -> None:
     await objects.set_versioning(bucket, Versioning.ENABLED)
     first, second = await client.put("/data/key", b"1"), await client.put("/data/key", b"2")
@@ -107,7 +107,7 @@ async def test_a_body_of_unknown_length_ends_where_the_transport_says(client: Ga
 
 
 async def test_a_body_of_unknown_length_has_a_limit(
-    directory: MemoryDirectory, objects: MemoryObjects, bucket: BucketRecord
+    directory: MemoryDirectory, objects: ObjectStore, bucket: BucketRecord
 ) -> None:
 
     gateway = gateway_over(directory, objects, GatewaySettings(max_put_bytes=10))
