@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Any
 
 from django.urls import include, path, re_path
-from drf_spectacular.utils import extend_schema
 from drf_spectacular.views import SpectacularAPIView, SpectacularSwaggerView
-from rest_framework.authtoken.views import ObtainAuthToken
-from rest_framework.exceptions import NotFound, Throttled
-from rest_framework.parsers import FormParser
+from rest_framework.exceptions import NotFound
 from rest_framework.request import Request
-from rest_framework.response import Response
 from rest_framework.routers import SimpleRouter
 from rest_framework.views import APIView
 
-from control.api.parsers import AnyEncodingJSONParser
 from control.api.v1.apps import AppViewSet, CredentialViewSet, GrantViewSet, LegacyGrantViewSet
 from control.api.v1.audit import AuditEntryViewSet
 from control.api.v1.buckets import BucketViewSet
@@ -32,9 +26,9 @@ from control.api.v1.search import SearchView
 from control.api.v1.statistics import StatisticsView
 from control.api.v1.tasks import LeaseViewSet, TaskViewSet
 from control.api.v1.tenants import TenantViewSet
+from control.api.v1.token import TokenView
 from control.api.v1.users import UserViewSet
 from control.api.v1.webhooks import WebhookViewSet
-from control.sign_in.attempts import TooManyAttempts, sign_in_attempt
 
 router = SimpleRouter()
 router.register("regions", RegionViewSet)
@@ -55,21 +49,6 @@ router.register("audit", AuditEntryViewSet)
 router.register("tasks", TaskViewSet, basename="task")
 router.register("leases", LeaseViewSet, basename="lease")
 router.register("logs", LogLineViewSet, basename="log")
-
-
-@extend_schema(summary="Get a token for a user name and password", auth=[])
-class TokenView(ObtainAuthToken):
-    """Exchange a user name and password for a token with that user's role. Send it as `Authorization: Token ...`."""
-
-    parser_classes = (AnyEncodingJSONParser, FormParser)
-
-    def post(self, request: Request, *args: Any, **kwargs: Any) -> Response:
-        username = request.data.get("username", "") if isinstance(request.data, Mapping) else ""
-        try:
-            with sign_in_attempt(request._request, str(username).strip()):
-                return super().post(request, *args, **kwargs)
-        except TooManyAttempts as error:
-            raise Throttled(error.wait_seconds, "There were too many failed attempts to sign in.") from None
 
 
 class NotFoundView(APIView):

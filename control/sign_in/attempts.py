@@ -1,4 +1,4 @@
-"""The limit on failed sign-ins, shared by the console's form and `/api/v1/token/`.
+"""The limit on failed sign-ins, shared by everything that checks a person's password or code.
 
 An attempt holds one of a fixed number of slots in the shared cache for a minute. It takes the slot before the password
 is checked, so parallel attempts cannot exceed the limit, and a successful one gives the slot back.
@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 import math
 import time
+import unicodedata
 from collections.abc import Iterator
 from contextlib import contextmanager
 from ipaddress import IPv6Address, IPv6Network, ip_address
@@ -18,6 +19,7 @@ from django.core.cache import cache
 from django.http import HttpRequest
 
 WINDOW_SECONDS: Final = 60
+_MAX_NAME: Final = 256
 PER_ADDRESS: Final = 10
 PER_USER: Final = 30
 """The maximum number of failed attempts per user in the window.
@@ -27,8 +29,9 @@ It exceeds `PER_ADDRESS`, so that a single address cannot lock a user out.
 
 
 class TooManyAttempts(Exception):
-    def __init__(self, wait_seconds: int) -> None:
-        super().__init__(f"There were too many failed attempts to sign in. Try again in {wait_seconds} seconds.")
+    def __init__(self, wait_seconds: int, reason: str = "There were too many failed attempts to sign in.") -> None:
+        super().__init__(f"{reason} Try again in {wait_seconds} second{'' if wait_seconds == 1 else 's'}.")
+        self.reason = reason
         self.wait_seconds = wait_seconds
 
 
@@ -37,13 +40,19 @@ def sign_in_attempt(request: HttpRequest, username: str) -> Iterator[None]:
     """Wrap the check of a password. The attempt counts as failed if the block raises. Raises `TooManyAttempts`."""
     slots = [_take_slot(f"address:{_network_of(request)}", PER_ADDRESS)]
     try:
-        slots.append(_take_slot(f"user:{hashlib.sha256(username.encode(errors='replace')).hexdigest()}", PER_USER))
+        slots.append(_take_slot(f"user:{_name_digest(username)}", PER_USER))
     except TooManyAttempts:
         cache.delete(slots[0])
         raise
     yield
     for slot in slots:
         cache.delete(slot)
+
+
+def _name_digest(username: str) -> str:
+    """Return the same digest for all spellings that LDAP takes for one name, which ignores case and extra spaces."""
+    visible = "".join(filter(str.isprintable, "".join(username.split())))[:_MAX_NAME]
+    return hashlib.sha256(unicodedata.normalize("NFKC", visible).casefold().encode()).hexdigest()
 
 
 def _take_slot(subject: str, limit: int) -> str:
