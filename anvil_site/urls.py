@@ -6,7 +6,8 @@ from django.contrib import admin
 from django.urls import include, path
 from django.views.generic import RedirectView
 
-from control.sign_in.page import sign_in_page
+from control.sign_in.page import code_page, sign_in_page
+from control.sign_in.second_factor_page import second_factor_page
 
 # Autodiscover here, so that only processes that serve the console load it.
 admin.autodiscover()
@@ -16,6 +17,8 @@ handler500 = "control.api.problems.server_error"
 urlpatterns = [
     path("", RedirectView.as_view(pattern_name="admin:index")),
     path("admin/login/", sign_in_page),
+    path("admin/login/code/", code_page, name="sign_in_code"),
+    path("admin/second-factor/", second_factor_page, name="second_factor"),
     path("admin/", admin.site.urls),
     path("api/v1/", include("control.api.urls")),
 ]

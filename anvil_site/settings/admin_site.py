@@ -82,7 +82,6 @@ UNFOLD = {
     ],
     "STYLES": [lambda request: static("control/console.css"), lambda request: static("control/charts.css")],
     "SHOW_HISTORY": False,  # The audit trail has the history, including changes by commands, apps and the REST API.
-    "LOGIN": {"form": "control.sign_in.page.SignInForm"},
     "SHOW_VIEW_ON_SITE": False,
     "DASHBOARD_CALLBACK": "control.admin.dashboard.fill",
     "SIDEBAR": {"navigation": navigation},

@@ -41,6 +41,7 @@ _VALUES: Final[dict[str, Any]] = {
     "node": _NODE,
     "node_id": _NODE,
     "object_lock": False,
+    "otp": "492039",
     "password": "correct-horse-battery",
     "prefix": "2026/",
     "profile": "4+2",

@@ -129,6 +129,8 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "users_create": CommandInfo("admin users create", target="--username"),
     "users_delete": CommandInfo("admin users delete", target="--username"),
     "users_list": CommandInfo("admin users list", read_only=True),
+    "users_reset_otp": CommandInfo("admin users reset-otp", target="--username"),
+    "users_reset_password": CommandInfo("admin users reset-password", target="--username"),
     "users_show": CommandInfo("admin users show", target="--username", read_only=True),
     "verify": CommandInfo("verify", parse_early=False),
     "watch": CommandInfo("watch", database=False),

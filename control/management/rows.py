@@ -177,6 +177,7 @@ def user_row(user: AdminUser) -> dict[str, Any]:
         "role": user.role,
         "tenant": user.tenant.name if user.tenant else None,
         "active": user.is_active,
+        "second_factor": user.has_second_factor,
         "last_login": user.last_login,
         "created_at": user.date_joined,
     }

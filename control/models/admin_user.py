@@ -6,11 +6,12 @@ import hashlib
 from typing import Any, ClassVar
 
 from django.apps import apps
-from django.contrib.auth.models import AbstractUser, UserManager
+from django.contrib.auth.models import UserManager
 from django.db import models, transaction
 
 from control.models.app import App
 from control.models.credential import Credential
+from control.models.second_factor import MARKER_CONSTRAINT, SecondFactorUser
 from control.models.tenant import Tenant
 
 
@@ -36,7 +37,7 @@ class AdminUserManager(UserManager["AdminUser"]):
         return super().create_superuser(username, email, password, **extra_fields)
 
 
-class AdminUser(AbstractUser):
+class AdminUser(SecondFactorUser):
     """A console user, whose permissions depend on their role.
 
     A super admin can do everything, and a viewer has read-only access. A tenant admin has no Django permissions;
@@ -64,8 +65,9 @@ class AdminUser(AbstractUser):
 
     objects: ClassVar[AdminUserManager] = AdminUserManager()
 
-    class Meta(AbstractUser.Meta):
+    class Meta(SecondFactorUser.Meta):
         constraints = [
+            MARKER_CONSTRAINT,
             models.CheckConstraint(condition=models.Q(role__in=Role.values), name="admin_user_role_known"),
             models.CheckConstraint(
                 condition=(

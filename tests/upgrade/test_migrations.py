@@ -26,6 +26,7 @@ HARMLESS = {
     ("control.0019_tenant_admins", "control_adminuser"): "a row for each administrator; old rows meet the new rules",
     ("control.0022_logging_targets", "any"): "inserts a row for each bucket that logs to another tenant",
     ("control.0025_members", "control_adminuser"): "a row for each administrator; old rows meet the new rules",
+    ("control.0026_second_factor", "control_adminuser"): "a row for each console user; old rows meet the new rule",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
 }
 """Why a migration may do to a table what `dangers` objects to."""

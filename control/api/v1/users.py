@@ -13,7 +13,7 @@ from rest_framework.response import Response
 from control.api.audit_origin import origin_of
 from control.api.strict_fields import StrictFieldsMixin
 from control.models import AdminUser, Role, Tenant
-from control.services.accounts import admin_users
+from control.services.accounts import admin_users, second_factors
 
 
 def _tenant_field() -> serializers.Field[Any, Any, Any, Any]:
@@ -28,10 +28,12 @@ class UserSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminUser]):
     role = serializers.ChoiceField(choices=Role.choices)
     email = serializers.EmailField(required=False, allow_blank=True, default="")
     tenant = _tenant_field()
+    second_factor = serializers.BooleanField(source="has_second_factor", read_only=True)
 
     class Meta:
         model = AdminUser
         fields = ["id", "username", "email", "role", "tenant", "is_active", "last_login", "date_joined", "password"]
+        fields += ["second_factor"]
         read_only_fields = ["is_active", "last_login", "date_joined"]
 
 
@@ -39,10 +41,12 @@ class UserChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminU
     # The password is changed by `set-password`, which also ends the user's sessions.
     ignored = frozenset(("password",))
     tenant = _tenant_field()
+    second_factor = serializers.BooleanField(source="has_second_factor", read_only=True)
 
     class Meta:
         model = AdminUser
         fields = ["id", "username", "email", "role", "tenant", "is_active", "last_login", "date_joined"]
+        fields += ["second_factor"]
         read_only_fields = ["username", "last_login", "date_joined"]
 
 
@@ -97,4 +101,11 @@ class UserViewSet(viewsets.ModelViewSet[AdminUser]):
         admin_users.set_password(
             self.get_object(), password=given.validated_data["password"], origin=origin_of(request)
         )
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+    @extend_schema(request=None, responses={204: None})
+    @action(detail=True, methods=["post"], url_path="reset-otp")
+    def reset_otp(self, request: Request, username: str | None = None) -> Response:
+        """Remove the second factor. This ends the user's sessions and revokes the user's token."""
+        second_factors.reset(self.get_object(), origin=origin_of(request))
         return Response(status=status.HTTP_204_NO_CONTENT)

@@ -56,6 +56,7 @@ OPEN = {
     "/admin/password_change/",
     "/admin/password_change/done/",
     "/admin/search/",
+    "/admin/second-factor/",
     "/admin/control/app/access-check/",
     "/admin/control/bucket/objects/",
     "/admin/control/iampolicyversion/",
