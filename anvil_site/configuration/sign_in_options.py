@@ -1,6 +1,6 @@
 """The options for signing in with OpenID Connect or LDAP."""
 
-# ruff: noqa: RUF009 - `option` returns a dataclasses.field
+
 
 from __future__ import annotations
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from django.contrib.auth.backends import BaseBackend, ModelBackend
-from django.core.exceptions import ValidationError
 from django.http import HttpRequest
 
 from control.models import AdminUser, Credential
+from control.request_ids import request_id_of
 from control.sign_in.provider_accounts import admit, current_config
-from control.sign_in.provider_calls import SignInRefused
 
 
 class LdapBackend(BaseBackend):
@@ -19,20 +18,17 @@ class LdapBackend(BaseBackend):
     ) -> AdminUser | None:
         """Return the person's account, or None for a wrong name or password.
 
-        Any other failure raises a `ValidationError`, which the form displays.
+        Any other failure raises a `DomainError`, which the form displays.
         """
         config = current_config()
         if config.ldap is None or not config.roles or not username or not password or _is_local(username):
             return None
         from control.sign_in import ldap_directory  # noqa: PLC0415 - python-ldap is optional
 
-        try:
-            person = ldap_directory.authenticate(config.ldap, username, password)
-            if person is None:
-                return None
-            return admit(person, ldap_directory.find_rule(config.roles, person), getattr(request, "request_id", ""))
-        except SignInRefused as error:
-            raise ValidationError(str(error), code="ldap") from error
+        person = ldap_directory.authenticate(config.ldap, username, password)
+        if person is None:
+            return None
+        return admit(person, ldap_directory.find_rule(config.roles, person), request_id_of(request) if request else "")
 
     def get_user(self, user_id: Any) -> Any:
         return ModelBackend().get_user(user_id) if current_config().ldap else None

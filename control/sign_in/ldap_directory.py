@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import re
 import time
 import uuid
@@ -15,11 +16,13 @@ from typing import Any, Final, NamedTuple
 
 import ldap
 import ldap.dn
+from dataplane.net.trust_store import system_bundle
 from ldap.filter import escape_filter_chars
 
 from control.services.accounts.external_users import ExternalPerson
-from control.sign_in.provider_calls import CallLimit, ProviderUnavailable, SignInRefused
+from control.sign_in.provider_calls import CallLimit, ProviderUnavailable
 from control.sign_in_config import LDAP_ISSUER, LdapConfig, RoleRule, first_match
+from dataplane.errors import AccessDenied
 
 logger = logging.getLogger(__name__)
 
@@ -54,7 +57,7 @@ class _Entry(NamedTuple):
 
 
 def authenticate(config: LdapConfig, username: str, password: str) -> ExternalPerson | None:
-    """Return the person, or None if the name or password is wrong. Raises `SignInRefused`.
+    """Return the person, or None if the name or password is wrong. Raises `DomainError`.
 
     The person's groups are listed both by name and by normalized DN.
     """
@@ -107,7 +110,7 @@ def _permanent_id(entry: _Entry) -> str:
         return str(uuid.UUID(bytes_le=guid))
     if entry_uuid := entry.text("entryUUID"):
         return entry_uuid.lower()
-    raise SignInRefused(f"{entry.dn} has no entryUUID or objectGUID. LDAP_BIND_DN must be allowed to read one of them.")
+    raise AccessDenied(f"{entry.dn} has no entryUUID or objectGUID. LDAP_BIND_DN must be allowed to read one of them.")
 
 
 def _groups(connection: Any, config: LdapConfig, user_dn: str, username: str) -> list[str]:
@@ -122,7 +125,7 @@ def _groups(connection: Any, config: LdapConfig, user_dn: str, username: str) ->
             pending += [entry.dn for key, entry in entries.items() if key not in found]
         found |= entries
         if len(found) > MAX_GROUPS:
-            raise SignInRefused(f"{username} is in more than {MAX_GROUPS} groups. LDAP_GROUP_BASE must be narrower.")
+            raise AccessDenied(f"{username} is in more than {MAX_GROUPS} groups. LDAP_GROUP_BASE must be narrower.")
     names = (ldap.dn.str2dn(entry.dn)[0][0][1] for entry in found.values())
     # A group must not be able to impersonate another one by using that group's DN as its name.
     return [*(name for name in names if "=" not in name), *found]
@@ -194,10 +197,16 @@ def _configure(connection: Any, config: LdapConfig, url: str) -> None:
         # libldap applies the network timeout to the TLS handshake only for asynchronous connections.
         connection.set_option(ldap.OPT_CONNECT_ASYNC, ldap.OPT_ON)
         connection.set_option(ldap.OPT_X_TLS_REQUIRE_CERT, ldap.OPT_X_TLS_DEMAND)
-        connection.set_option(ldap.OPT_X_TLS_CACERTFILE, CAFILE)
+        connection.set_option(ldap.OPT_X_TLS_CACERTFILE, _ca_file())
         connection.set_option(ldap.OPT_X_TLS_NEWCTX, 0)
     if start_tls:
         connection.start_tls_s()
+
+
+def _ca_file() -> str:
+    """Return the trusted authorities: those of libldap's own settings, which TLS_DIRECTORY extends, or the system's."""
+    configured = os.environ.get("LDAPTLS_CACERT") or ldap.get_option(ldap.OPT_X_TLS_CACERTFILE)
+    return configured or system_bundle()
 
 
 def _close(connection: Any) -> None:

@@ -10,9 +10,8 @@ from control.services.accounts.external_users import ExternalPerson
 from control.sign_in import ldap_directory
 from control.sign_in.attempts import TooManyAttempts, attempt_from
 from control.sign_in.provider_accounts import describe_groups
-from control.sign_in.provider_calls import ProviderUnavailable, SignInRefused
 from control.sign_in_config import LdapConfig, RoleRule, SignInConfig
-from dataplane.errors import AccessDenied, InvalidArgument, Overloaded, Unavailable
+from dataplane.errors import AccessDenied, InvalidArgument, Overloaded
 
 _UNSUPPORTED = {
     "RoleArn": "the person's LDAP groups select the role; leave it out.",
@@ -48,10 +47,6 @@ def _authenticate(config: LdapConfig, call: IamCall) -> ExternalPerson:
                 raise AccessDenied("The LDAP user name or password is wrong.")
     except TooManyAttempts as error:
         raise Overloaded("The number of failed sign-in attempts per minute") from error
-    except ProviderUnavailable as error:
-        raise Unavailable(str(error)) from error
-    except SignInRefused as error:
-        raise AccessDenied(str(error)) from error
     return person
 
 

@@ -14,9 +14,10 @@ from django.utils.http import url_has_allowed_host_and_scheme
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET
 
+from control.request_ids import request_id_of
 from control.sign_in.provider_accounts import admit, current_config, limit_pending_session
-from control.sign_in.provider_calls import SignInRefused
 from control.sign_in_config import CALLBACK_PATH, START_PATH, OidcConfig, first_match
+from dataplane.errors import DomainError
 
 logger = logging.getLogger(__name__)
 
@@ -48,7 +49,7 @@ def start(request: HttpRequest) -> HttpResponse:
 
     try:
         url = oidc_client.authorization_url(request, config, next_url)
-    except SignInRefused as error:
+    except DomainError as error:
         return _back_to_form(request, error, next_url)
     limit_pending_session(request)
     return HttpResponseRedirect(url)
@@ -63,8 +64,8 @@ def callback(request: HttpRequest) -> HttpResponse:
     try:
         person, next_url = oidc_client.verify_callback(request, config)
         rule = first_match(current_config().roles, lambda group: group in person.groups)
-        user = admit(person, rule, getattr(request, "request_id", ""))
-    except SignInRefused as error:
+        user = admit(person, rule, request_id_of(request))
+    except DomainError as error:
         return _back_to_form(request, error, next_url)
     auth.login(request, user, backend=BACKEND)
     return HttpResponseRedirect(next_url)
@@ -83,7 +84,7 @@ def _next_url(request: HttpRequest) -> str:
     return url if is_local else reverse("admin:index")
 
 
-def _back_to_form(request: HttpRequest, error: SignInRefused, next_url: str) -> HttpResponse:
+def _back_to_form(request: HttpRequest, error: DomainError, next_url: str) -> HttpResponse:
     logger.warning("A single sign-on attempt failed: %r", str(error))
     messages.error(request, str(error))
     return HttpResponseRedirect(f"{reverse('admin:login')}?{urlencode({'next': next_url})}")

@@ -23,8 +23,9 @@ from requests.adapters import BaseAdapter
 from control.iam import issuers
 from control.iam.group_claims import read_groups
 from control.services.accounts.external_users import ExternalPerson
-from control.sign_in.provider_calls import CallLimit, ProviderUnavailable, SignInRefused
+from control.sign_in.provider_calls import CallLimit, ProviderUnavailable
 from control.sign_in_config import OidcConfig
+from dataplane.errors import AccessDenied
 
 _CALLS = CallLimit("the identity provider")
 _STATES = DjangoIntegration("oidc")
@@ -33,7 +34,7 @@ _MAX_SUBJECT_CHARACTERS = 255
 
 
 def authorization_url(request: HttpRequest, config: OidcConfig, next_url: str) -> str:
-    """Start a sign-in, and return the provider's URL for the browser. Raises `SignInRefused`."""
+    """Start a sign-in, and return the provider's URL for the browser. Raises `DomainError`."""
     with _provider(config) as client:
         pending = client.create_authorization_url(config.redirect_uri)
     client.save_authorize_data(request, redirect_uri=config.redirect_uri, next_url=next_url, **pending)
@@ -41,19 +42,19 @@ def authorization_url(request: HttpRequest, config: OidcConfig, next_url: str) -
 
 
 def verify_callback(request: HttpRequest, config: OidcConfig) -> tuple[ExternalPerson, str]:
-    """Redeem the callback's code, and return the person and the page that they asked for. Raises `SignInRefused`."""
+    """Redeem the callback's code, and return the person and the page that they asked for. Raises `DomainError`."""
     # Authlib reports the callback's error text before it checks the state, which would let any link display a message.
     pending = _STATES.get_state_data(request.session, request.GET.get("state"))
     if pending is None:
-        raise SignInRefused("This sign-in has expired or was started in another browser. Start it again.")
+        raise AccessDenied("This sign-in has expired or was started in another browser. Start it again.")
     with _provider(config) as client:
         issuer = client.server_metadata["issuer"]
         if request.GET.get("iss", issuer) != issuer:
-            raise SignInRefused(f"The response is not from the issuer {issuer}. Start the sign-in again.")
+            raise AccessDenied(f"The response is not from the issuer {issuer}. Start the sign-in again.")
         expected = {"iss": {"values": [issuer]}, "aud": {"values": [config.client_id]}}
         token = client.authorize_access_token(request, claims_options=expected)
         if "id_token" not in token:
-            raise SignInRefused("The identity provider sent no ID token. It must allow this client the scope openid.")
+            raise AccessDenied("The identity provider sent no ID token. It must allow this client the scope openid.")
         claims = dict(token["userinfo"])
         groups = read_groups(claims, config.groups_claim)
         if (groups is None or not _username(claims)) and client.server_metadata.get("userinfo_endpoint"):
@@ -62,7 +63,7 @@ def verify_callback(request: HttpRequest, config: OidcConfig) -> tuple[ExternalP
             claims = {**userinfo, **claims}
     subject = _text(claims, "sub")
     if not 0 < len(subject) <= _MAX_SUBJECT_CHARACTERS:
-        raise SignInRefused(f"The ID token's claim 'sub' must have 1 to {_MAX_SUBJECT_CHARACTERS} characters.")
+        raise AccessDenied(f"The ID token's claim 'sub' must have 1 to {_MAX_SUBJECT_CHARACTERS} characters.")
     person = ExternalPerson(issuer, subject, _username(claims) or subject, _text(claims, "email"), groups or ())
     return person, pending["next_url"]
 
@@ -78,12 +79,12 @@ def _text(claims: Mapping[str, Any], name: str) -> str:
 
 @contextmanager
 def _provider(config: OidcConfig) -> Iterator[DjangoOAuth2App]:
-    """Yield a client for the provider, and translate the errors of its calls to `SignInRefused`."""
+    """Yield a client for the provider, and translate the errors of its calls to `DomainError`."""
     try:
         with _CALLS.slot():
             yield _client(config, _discover(config))
     except (AuthlibBaseError, JoseError) as error:
-        raise SignInRefused(
+        raise AccessDenied(
             f"Single sign-on failed ({str(error)[:300].rstrip(': ')}). Try again, or contact your administrator."
         ) from error
     except (OSError, HTTPException, ValueError, KeyError, TypeError) as error:

@@ -15,9 +15,8 @@ from control.models import AdminUser, Role, Tenant
 from control.services.accounts import external_users
 from control.services.accounts.external_users import ExternalPerson
 from control.services.origin import AuditOrigin
-from control.sign_in.provider_calls import SignInRefused
 from control.sign_in_config import RoleRule, SignInConfig
-from dataplane.errors import DomainError
+from dataplane.errors import AccessDenied, DomainError
 
 SESSION_LIFETIME: Final = timedelta(hours=8)
 PENDING_LIFETIME: Final = timedelta(minutes=30)
@@ -33,20 +32,20 @@ def current_config() -> SignInConfig:
 def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str) -> AdminUser:
     """Return the person's account, updated to the rule's role.
 
-    Raises `SignInRefused` if there is no rule or it cannot be applied, and then also ends the person's other sessions.
+    Raises `AccessDenied` if there is no rule or it cannot be applied, and then also ends the person's other sessions.
     """
     reason = f"SIGN_IN_ROLES: {rule or 'no entry matches'}"[:200]
     origin = AuditOrigin(f"provider:{person.issuer[:120]}", reason, request_id)
     try:
         if rule is None:
-            raise SignInRefused(
+            raise AccessDenied(
                 f"{person.username} is in no group that may use the console ({describe_groups(person)}). "
                 "Ask an administrator to add you to a group in SIGN_IN_ROLES."
             )
         return external_users.sync_account(person, role=Role(rule.role), tenant=_tenant(rule), origin=origin)
-    except (DomainError, SignInRefused) as error:
+    except DomainError as error:
         external_users.end_access(person, origin=origin)
-        raise SignInRefused(str(error)) from error
+        raise AccessDenied(str(error)) from error
 
 
 def describe_groups(person: ExternalPerson) -> str:
@@ -62,7 +61,7 @@ def _tenant(rule: RoleRule) -> Tenant | None:
         return None
     tenant = Tenant.objects.filter(name=rule.tenant).first()
     if tenant is None:
-        raise SignInRefused(
+        raise AccessDenied(
             f"SIGN_IN_ROLES names the tenant {rule.tenant!r}, which does not exist. Ask an administrator to create it."
         )
     return tenant

@@ -1,4 +1,4 @@
-"""The errors of identity providers, and the limit that keeps an unresponsive provider from blocking the node."""
+"""Keeps an unresponsive identity provider from blocking the node."""
 
 from __future__ import annotations
 
@@ -9,15 +9,13 @@ from typing import Final
 
 from django.db import connections
 
+from dataplane.errors import Unavailable
+
 MAX_CONCURRENT_CALLS: Final = 8
 
 
-class SignInRefused(Exception):
-    """The person cannot be signed in. The message is shown to them."""
-
-
-class ProviderUnavailable(SignInRefused):
-    """The provider is unreachable or misconfigured, so the person's credentials were not checked."""
+class ProviderUnavailable(Unavailable):
+    """The provider is unreachable or misconfigured. This does not count as a failed attempt to sign in."""
 
 
 class CallLimit:
