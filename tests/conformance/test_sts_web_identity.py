@@ -113,3 +113,37 @@ def test_a_policy_of_the_roles_tenant_limits_the_session(s3_node: S3Node, role: 
         PolicyArns=[{"arn": policy["Policy"]["Arn"]}],
     )
     settles(s3_node.main.with_key(issued["Credentials"]), "GET", "/", status)
+
+
+@pytest.mark.usefixtures("role")
+def test_a_trust_policy_can_test_each_of_the_groups(s3_node: S3Node) -> None:
+    address = s3_node.open_id.url.removeprefix("http://")
+    statements = [
+        {
+            "Effect": effect,
+            "Principal": {"Federated": f"arn:aws:iam::default:oidc-provider/{address}"},
+            "Action": "sts:AssumeRoleWithWebIdentity",
+            "Condition": {"ForAnyValue:StringEquals": {f"{address}:groups": group}},
+        }
+        for effect, group in (("Allow", "staff"), ("Deny", "suspended"))
+    ]
+    created = s3_node.main.client("iam").create_role(
+        RoleName=name("role"), AssumeRolePolicyDocument=document(*statements)
+    )
+    sts = s3_node.nobody.client("sts")
+
+    def assume(groups: Any) -> Any:
+        token = s3_node.open_id.token(sub="ann", aud="app", groups=groups)
+        return sts.assume_role_with_web_identity(
+            RoleArn=created["Role"]["Arn"], RoleSessionName="ann", WebIdentityToken=token
+        )
+
+    for groups in ("staff", ["sales", "staff"]):
+        assert assume(groups)["Credentials"]
+    for groups in (None, [], ["sales"], "sales,staff", ["staff", "suspended"]):
+        assert refusal(assume, groups=groups) == (403, "AccessDenied")
+
+
+def test_ldap_identities_need_a_directory(s3_node: S3Node) -> None:
+    reply = s3_node.nobody.raw("POST", "/", "Action=AssumeRoleWithLDAPIdentity&LDAPUsername=ann&LDAPPassword=secret")
+    assert reply.status == 400 and b"LDAP_URL" in reply.body

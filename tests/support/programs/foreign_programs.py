@@ -58,6 +58,15 @@ class Program:
     def start_again(self) -> None:
         self._process = self._start()
 
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Suspend the process. Connections to it still succeed, but get no response."""
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
+
     def end(self) -> None:
         self._process.terminate()
         self._process.wait(START_SECONDS)

@@ -24,6 +24,10 @@ class OpenIdIssuer:
         self._key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
         self.asked = 0
         """How often anything was fetched."""
+        self.metadata: dict[str, Any] = {}
+        """Fields that replace those of the discovery document."""
+        self.documents: dict[str, Any] = {}
+        """Responses by path below the issuer's URL, such as `/token` and `/userinfo`."""
         self._server = ThreadingHTTPServer(("127.0.0.1", port), self._handler())
         if tls is not None:
             self._server.socket = tls.wrap_socket(self._server.socket, server_side=True)
@@ -58,6 +62,11 @@ class OpenIdIssuer:
                     f"{issuer._path}/.well-known/openid-configuration": {
                         "issuer": issuer.url,
                         "jwks_uri": f"{issuer.url}/certs",
+                        **{
+                            f"{name}_endpoint": f"{issuer.url}/{name}"
+                            for name in ("authorization", "token", "userinfo")
+                        },
+                        **issuer.metadata,
                     },
                     f"{issuer._path}/certs": {
                         "keys": [
@@ -66,10 +75,15 @@ class OpenIdIssuer:
                         ]
                     },
                 }
+                documents |= {issuer._path + path: document for path, document in issuer.documents.items()}
                 document = documents.get(self.path)
                 self.send_response(404 if document is None else 200)
                 self.end_headers()
                 self.wfile.write(json.dumps(document or {}).encode())
+
+            def do_POST(self) -> None:
+                self.rfile.read(int(self.headers["Content-Length"]))
+                self.do_GET()
 
             def log_message(self, *_: object) -> None:
                 pass

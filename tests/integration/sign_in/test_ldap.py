@@ -1,0 +1,176 @@
+"""The console's sign-in form against a real OpenLDAP server."""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from django.contrib import auth
+from django.test import Client
+from rest_framework.authtoken.models import Token
+from tests.support.tls import Authority
+
+from control.sign_in.attempts import PER_ADDRESS
+from tests.support import console
+from tests.support.programs.slapd import GROUPS, PASSWORD, PEOPLE, Slapd, running_slapd
+
+pytestmark = pytest.mark.django_db(databases=["default", "regional"])
+SetOptions = Callable[..., None]
+
+
+@pytest.fixture(scope="module")
+def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
+    return Authority(tmp_path_factory.mktemp("authority"))
+
+
+@pytest.fixture(scope="module")
+def slapd(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> Iterator[Slapd]:
+    with running_slapd(tmp_path_factory.mktemp("slapd"), authority.ca) as server:
+        server.add_group("Ops", server.add_person("olga"), server.add_person("ada"))
+        # The two groups contain each other.
+        team = server.add_group("team", server.add_person("bea", r"cn=Müller\, Bea (Sales*)"), f"cn=staff,{GROUPS}")
+        server.add_group("staff", team, f"uid=reused,{PEOPLE}", f"uid=renamed,{PEOPLE}")
+        yield server
+
+
+@pytest.fixture(autouse=True)
+def configured(slapd: Slapd, authority: Authority, set_options: SetOptions, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LDAPTLS_CACERT", str(authority.file))
+    monkeypatch.setattr("control.sign_in.ldap_directory.RETRY_SECONDS", 0)
+    set_options(**slapd.options)
+
+
+def submit(username: str, password: str = PASSWORD) -> Any:
+    return Client().post("/admin/login/", {"username": username, "password": password})
+
+
+def sign_in(username: str, password: str = PASSWORD) -> Any:
+    response = submit(username, password)
+    assert response.status_code == 302, response.context["form"].errors
+    return auth.get_user(response.client)
+
+
+@pytest.mark.parametrize("url", ["url", "tls_url"])
+def test_direct_and_nested_groups_give_roles(slapd: Slapd, set_options: SetOptions, url: str) -> None:
+    set_options(LDAP_URL=getattr(slapd, url))
+    olga, bea = sign_in("OLGA"), sign_in("bea")
+    assert (olga.username, olga.role, bea.role, bea.tenant.name) == ("olga", "SuperAdmin", "Member", "acme")
+    assert sign_in("olga") == olga
+
+
+@pytest.mark.parametrize("name", ["*", "olg*", "olga)(uid=*", r"olg\61", "%d", "nobody"])
+def test_a_name_is_not_a_filter(name: str) -> None:
+    assert "do not match" in submit(name).text
+
+
+def test_a_wrong_or_empty_password_fails(slapd: Slapd) -> None:
+    from control.sign_in import ldap_directory
+    from control.sign_in.provider_accounts import current_config
+
+    with slapd.connection() as connection:
+        connection.simple_bind_s(f"uid=olga,{PEOPLE}", "")  # The server accepts it.
+    for password in ("", "\0", "wrong", "x" * 300_000):
+        assert ldap_directory.authenticate(current_config().ldap, "olga", password) is None
+
+
+def test_an_ambiguous_name_fails(set_options: SetOptions, caplog: pytest.LogCaptureFixture) -> None:
+    set_options(LDAP_USER_FILTER="(|(uid=%s)(mail=%s))")
+    assert "do not match" in submit("office@example.com").text
+    assert "matches several entries" in caplog.text
+
+
+def test_the_directory_cannot_open_a_local_account() -> None:
+    assert "do not match" in submit("ada").text
+    assert sign_in("Ada") != sign_in("ada", console.PASSWORD)
+
+
+def test_an_account_follows_the_entry_and_not_its_name(slapd: Slapd) -> None:
+    dn = slapd.add_person("reused")
+    first = sign_in("reused")
+    with slapd.connection() as connection:
+        connection.rename_s(dn, "uid=renamed")
+    slapd.add_person("reused")
+    assert sign_in("renamed") == first != sign_in("reused")
+
+
+def test_a_dn_selects_one_of_several_groups_with_a_name(slapd: Slapd, set_options: SetOptions) -> None:
+    set_options(SIGN_IN_ROLES="[CN=OPS, OU=Groups, DC=example, DC=com]=SuperAdmin")
+    carl = slapd.add_person("carl")
+    slapd.add_group("ops", carl, parent=slapd.add(f"ou=branch,{GROUPS}", objectClass="organizationalUnit"))
+    slapd.add_group(f"cn=ops,{GROUPS}".replace(",", r"\,"), carl)
+    assert sign_in("olga").role == "SuperAdmin"
+    assert "is in no group" in submit("carl").text
+
+
+def test_losing_a_posix_group_ends_access(slapd: Slapd, set_options: SetOptions) -> None:
+    set_options(LDAP_GROUP_FILTER="(memberUid=%s)")
+    group = slapd.add(f"cn=leads,{GROUPS}", objectClass="posixGroup", gidNumber="7", memberUid="bea")
+    browser = submit("BEA").client
+    assert auth.get_user(browser).role == "TenantAdmin"
+    slapd.delete(group)
+    assert "is in no group" in submit("bea").text
+    assert not auth.get_user(browser).is_authenticated
+
+
+def test_a_session_lasts_eight_hours_and_there_is_no_rest_token() -> None:
+    assert submit("olga").client.session.get_expiry_age() == pytest.approx(8 * 3600, abs=120)
+    response = Client().post("/api/v1/token/", {"username": "olga", "password": PASSWORD}, "application/json")
+    assert 400 <= response.status_code < 500
+    assert not Token.objects.exists()
+
+
+def test_referrals_are_not_followed(slapd: Slapd) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        other.setblocking(False)
+        target = f"ldap://127.0.0.1:{other.getsockname()[1]}/{PEOPLE}"
+        slapd.add(f"ou=remote,{PEOPLE}", objectClass=["referral", "extensibleObject"], ref=target)
+        sign_in("olga")
+        with pytest.raises(BlockingIOError):
+            other.accept()
+
+
+@pytest.mark.parametrize("fault", ["authority", "host"])
+def test_the_certificate_is_verified(
+    slapd: Slapd, authority: Authority, set_options: SetOptions, tmp_path: Path, fault: str
+) -> None:
+    certificate = (Authority(tmp_path).ca, "127.0.0.1") if fault == "authority" else (authority.ca, "dc.example.com")
+    with running_slapd(tmp_path, *certificate) as untrusted:
+        untrusted.add_group("ops", untrusted.add_person("una"))
+        for url in (untrusted.tls_url, untrusted.url):
+            set_options(LDAP_URL=url)
+            assert submit("una").status_code == 503
+        set_options(LDAP_TLS_REQUIRED="false")
+        sign_in("una")
+        untrusted.program.kill()
+        set_options(LDAP_URL=f"{untrusted.tls_url},{slapd.tls_url}")
+        sign_in("olga")
+
+
+@pytest.mark.parametrize(
+    ("option", "value", "logged"),
+    [("LDAP_BIND_PASSWORD", "wrong", "Check LDAP_BIND_DN"), ("LDAP_GROUP_BASE", "dc=typo", "below dc=typo")],
+)
+def test_a_wrong_option_is_logged_and_locks_nobody_out(
+    set_options: SetOptions, caplog: pytest.LogCaptureFixture, option: str, value: str, logged: str
+) -> None:
+    earlier = submit("olga").client
+    set_options(**{option: value})
+    assert {submit("olga").status_code for _ in range(PER_ADDRESS + 1)} == {503}
+    assert logged in caplog.text
+    assert auth.get_user(earlier).is_authenticated
+    sign_in("ada", console.PASSWORD)
+
+
+@pytest.mark.timeout(60, method="thread")
+@pytest.mark.parametrize("url", ["url", "tls_url"])
+def test_a_frozen_server_times_out_without_spinning(slapd: Slapd, set_options: SetOptions, url: str) -> None:
+    set_options(LDAP_URL=getattr(slapd, url), LDAP_TIMEOUT_SECONDS="1")
+    Client().get("/admin/login/")
+    with slapd.program.frozen():
+        cpu_seconds = time.thread_time()
+        assert "directory is unavailable" in submit("olga").text
+        assert time.thread_time() - cpu_seconds < 0.5
