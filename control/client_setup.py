@@ -13,6 +13,7 @@ class SnippetSettings:
     access_key: str = ""
     """The access key to embed. If it is empty, the snippets read both keys from the environment."""
     secret_key: str = ""
+    session_token: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +41,8 @@ def _aws(store: SnippetSettings) -> str:
     values = {"AWS_ENDPOINT_URL": store.endpoint, "AWS_REGION": store.region, "AWS_DEFAULT_REGION": store.region}
     if store.access_key:
         values = {"AWS_ACCESS_KEY_ID": store.access_key, "AWS_SECRET_ACCESS_KEY": store.secret_key, **values}
+    if store.session_token:
+        values["AWS_SESSION_TOKEN"] = store.session_token
     return "\n".join([*(f"export {name}={shlex.quote(value)}" for name, value in values.items()), "aws s3 ls"])
 
 
@@ -47,6 +50,8 @@ def _boto3(store: SnippetSettings) -> str:
     values = {"endpoint_url": store.endpoint, "region_name": store.region}
     if store.access_key:
         values |= {"aws_access_key_id": store.access_key, "aws_secret_access_key": store.secret_key}
+    if store.session_token:
+        values["aws_session_token"] = store.session_token
     lines = (f'    {name}="{value}",' for name, value in values.items())
     call = "\n".join(["import boto3", "", "s3 = boto3.client(", '    "s3",', *lines, ")"])
     return f'{call}\nprint([bucket["Name"] for bucket in s3.list_buckets()["Buckets"]])'
@@ -58,11 +63,16 @@ def _rclone(store: SnippetSettings) -> str:
         values |= {"access_key_id": store.access_key, "secret_access_key": store.secret_key}
     else:
         values["env_auth"] = "true"
+    if store.session_token:  # A member may not create buckets, which rclone tries before an upload.
+        values |= {"session_token": store.session_token, "no_check_bucket": "true"}
     given = " ".join(f"{name}={shlex.quote(value)}" for name, value in values.items())
     return f"rclone config create anvil s3 {given}\nrclone lsd anvil:"
 
 
 def _mc(store: SnippetSettings) -> str:
+    if store.session_token:
+        url = store.endpoint.replace("://", f"://{store.access_key}:{store.secret_key}:{store.session_token}@", 1)
+        return f"export MC_HOST_anvil={shlex.quote(url)}\nmc ls anvil"
     keys = '"$AWS_ACCESS_KEY_ID" "$AWS_SECRET_ACCESS_KEY"'
     if store.access_key:
         keys = shlex.join([store.access_key, store.secret_key])
@@ -73,6 +83,8 @@ def _terraform(store: SnippetSettings) -> str:
     values = {"region": store.region}
     if store.access_key:
         values |= {"access_key": store.access_key, "secret_key": store.secret_key}
+    if store.session_token:
+        values["token"] = store.session_token
     flags = (
         "s3_use_path_style",
         "skip_credentials_validation",

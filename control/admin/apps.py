@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django import forms
-from django.contrib import admin
+from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.http import Http404, HttpRequest, HttpResponse
@@ -27,8 +27,8 @@ from control.admin.identity.fields import (
 )
 from control.admin.secrets import IssuedSecret, render_secret
 from control.deployment import get_deployment
-from control.models import App, Credential, Grant
-from control.services.accounts import apps, credentials, grants
+from control.models import AdminUser, App, Credential, Grant, Role
+from control.services.accounts import apps, credentials, grant_checks, grants
 from control.services.origin import AuditOrigin
 from dataplane.access.actions import ACTIONS, FAMILIES, WILDCARD
 
@@ -74,6 +74,14 @@ class AppChangeForm(ServiceForm):
 
 class CredentialIssueAdmin(ConsoleAdmin):
     """An admin that displays the newly issued secret after an object is added."""
+
+    def get_deleted_objects(self, objs: Any, request: HttpRequest) -> Any:
+        """List the members who are deleted with an app, and let tenant admins delete a key that has signed in."""
+        listed, counts, missing, protected = super().get_deleted_objects(objs, request)
+        if self.model is App:
+            people = AdminUser.objects.filter(app__in=objs, role=Role.MEMBER, credential=None)
+            listed = [*listed, *(f"Member: {person}" for person in people)]
+        return listed, counts, missing - {AdminUser._meta.verbose_name}, protected
 
     def save_form(self, request: HttpRequest, form: Any, change: bool) -> Any:
         if isinstance(form, CredentialIssueForm):
@@ -189,18 +197,20 @@ class CredentialAdmin(CredentialIssueAdmin):
 
 class GrantAddForm(ServiceForm):
     action = forms.ChoiceField(
-        choices=[(action, action) for action in (WILDCARD, *sorted(FAMILIES), *sorted(ACTIONS))],
+        choices=[("", "Select an action"), *((each, each) for each in (*sorted(ACTIONS), *sorted(FAMILIES), WILDCARD))],
         widget=UnfoldAdminSelectWidget,
-        help_text="object:* is all that concerns objects; * is everything, in the app's own tenant.",
+        help_text="To let someone read or write a bucket or folder, it is simpler to open it and select Give access.",
     )
 
     class Meta:
         model = Grant
         fields = ["app", "action", "resource"]
-        help_texts = {"resource": "BUCKET, BUCKET/KEY, a prefix that ends in *, or * for all of the tenant's."}
+        help_texts = {"resource": "photos is the bucket itself, photos/* its objects, and * everything in the tenant."}
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Grant:
         grant, _ = grants.grant(given["app"], action=given["action"], resource=given["resource"], origin=origin)
+        if caution := grant_checks.caution(grant.action, grant.resource):
+            messages.warning(self.request, caution)
         return grant
 
 

@@ -44,7 +44,11 @@ def _next_steps(request: HttpRequest, issued: IssuedSecret) -> dict[str, Any]:
     if isinstance(issued, IssuedWebhook):
         return {}
     app = issued.credential.app
-    grant_url = "" if app.grants.exists() else f"{reverse('admin:control_grant_add')}?app={app.pk}"
+    grant_url = (
+        ""
+        if app.grants.exists() or app.access_entries.exists()
+        else f"{reverse('admin:control_grant_add')}?app={app.pk}"
+    )
     return {
         **setup_context(request, access_key=issued.access_key, secret_key=issued.secret_key),
         "grant_url": grant_url,

@@ -7,6 +7,7 @@ from typing import Any
 from django import forms
 from django.contrib import admin
 from django.contrib.auth.models import Group
+from django.http import HttpRequest
 from rest_framework.authtoken.models import TokenProxy
 from unfold.widgets import UnfoldAdminPasswordWidget
 
@@ -19,7 +20,7 @@ admin.site.unregister(Group)  # Permissions come from roles, so groups have no e
 admin.site.unregister(TokenProxy)  # This page would show all tokens to every viewer, including those of super admins.
 
 
-_HELP = {"tenant": "Of a tenant admin, who sees and changes nothing else."}
+_HELP = {"tenant": "Required for a tenant admin or member. A member sees only the buckets that they are given."}
 
 
 class UserAddForm(ServiceForm):
@@ -69,14 +70,40 @@ class UserChangeForm(ServiceForm):
 
 @admin.register(AdminUser)
 class AdminUserAdmin(ConsoleAdmin):
-    list_display = ("username", "email", "role", "tenant", "is_active", "last_login")
+    list_display = ("username", "email", "role", "tenant", "signs_in_with", "is_active", "last_login")
     list_select_related = ("tenant",)
     list_filter = ("role", "is_active")
     search_fields = ("username", "email")
-    readonly_fields = ("username", "email", "role", "tenant", "is_active", "last_login", "date_joined")
+    readonly_fields = (
+        "username",
+        "email",
+        "role",
+        "tenant",
+        "is_active",
+        "signs_in_with",
+        "subject",
+        "groups_at_provider",
+        "app",
+        "last_login",
+        "date_joined",
+    )
     add_form_class = UserAddForm
     change_form_class = UserChangeForm
     removable = True
+
+    @admin.display(description="Signs in with")
+    def signs_in_with(self, user: AdminUser) -> str:
+        return user.issuer or "password"
+
+    @admin.display(description="Provider groups")
+    def groups_at_provider(self, user: AdminUser) -> str:
+        return ", ".join(user.provider_groups or ()) or "none"
+
+    def get_deleted_objects(self, objs: Any, request: HttpRequest) -> Any:
+        """Add a person's app to the confirmation page, because the service deletes it too."""
+        listed, *rest = super().get_deleted_objects(objs, request)
+        apps = [user.app for user in objs if user.app and not user.credential_id]
+        return ([*listed, *(f"App: {app}, with its permissions and access keys" for app in apps)], *rest)
 
     def remove(self, row: AdminUser, origin: AuditOrigin) -> None:
         admin_users.delete(row, origin=origin)

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 
 class HasDeploymentRole(BasePermission):
-    """Allows only deployment-wide roles, because responses cover all tenants. Tenant admins use the console."""
+    """Allows only deployment-wide roles, because responses cover all tenants. Other roles use the console."""
 
-    message = "Permission denied: your role TenantAdmin is for the console only. Ask a SuperAdmin."
+    message = "Permission denied: the roles TenantAdmin and Member are for the console only. Ask a SuperAdmin."
 
     def has_permission(self, request: Request, view: APIView) -> bool:
         if not request.user.is_authenticated:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from control.models import AdminUser, App, IamRole
+from control.services.accounts import bucket_access
 from control.services.accounts.limits import rates_of
 from control.services.iam import managed_policies
 from control.services.iam.policy_sources import policies_of
@@ -20,7 +21,7 @@ def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Prin
         app_id=app.pk,
         app_name=app.name,
         access_key=access_key,
-        grants=grants,
+        grants=(*grants, *bucket_access.grants_of(app)),
         path=app.path,
         tags=_tags(app),
         policies=_policies(app),
@@ -59,8 +60,12 @@ def load_role(role_id: str, accountless_tenant: str) -> Principal | None:
 
 
 def console_user_stamp(user: AdminUser) -> str:
-    """Return a string that identifies a console user together with the user's current role and tenant."""
-    return f"{user.pk}:{user.role}:{user.tenant_id or ''}"
+    """Return a string that identifies a console user together with the user's current role and tenant.
+
+    A member's stamp also changes with the password or secret key, so that a reset revokes their temporary credentials.
+    """
+    stamp = f"{user.pk}:{user.role}:{user.tenant_id or ''}"
+    return f"{stamp}:{user.secret_version}" if user.is_member else stamp
 
 
 def load_console_user(stamp: str) -> str | None:

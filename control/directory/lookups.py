@@ -89,12 +89,15 @@ class DjangoDirectory:
         self._roles: LookupCache[Principal] = cache(
             "roles", lambda role_id: self._readers.submit(load_role, role_id, accountless_tenant), capacity=capacity
         )
+        self._apps: LookupCache[Principal] = cache(
+            "apps", lambda app_id: self._readers.submit(load_app, int(app_id), accountless_tenant), capacity=capacity
+        )
         # Changes of console users are not announced, so these entries always expire within a second.
         console_users: LookupCache[str] = cache(
             "console users", lambda stamp: self._readers.submit(load_console_user, stamp), capacity=capacity
         )
         console_users.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._sessions = SessionResolver(key_ring, self.credential, self._roles.get, console_users.get)
+        self._sessions = SessionResolver(key_ring, self.credential, self._roles.get, console_users.get, self._apps.get)
         self._buckets: LookupCache[BucketRecord] = cache(
             "buckets",
             lambda name: self._readers.submit(load_bucket, name),
@@ -272,8 +275,10 @@ class DjangoDirectory:
             case InvalidationKind.CREDENTIAL:
                 self._credentials.drop(key)
             case InvalidationKind.APP:
+                self._apps.drop(key)
                 self._credentials.drop_where(lambda credential: str(credential.principal.app_id) == key)
             case InvalidationKind.TENANT:
+                self._apps.drop_where(lambda app: str(app.tenant_id) == key)
                 self._credentials.drop_where(lambda credential: str(credential.principal.tenant_id) == key)
                 self._roles.drop_where(lambda role: str(role.tenant_id) == key)
                 self._buckets.drop_where(lambda bucket: str(bucket.tenant_id) == key)
@@ -287,6 +292,7 @@ class DjangoDirectory:
     def invalidate_all(self) -> None:
         self._credentials.clear()
         self._roles.clear()
+        self._apps.clear()
         self._buckets.clear()
         self._encryption_keys.clear()
 
@@ -295,6 +301,7 @@ class DjangoDirectory:
         self.invalidate_all()
         self._credentials.cap_age(float("inf"))
         self._roles.cap_age(float("inf"))
+        self._apps.cap_age(float("inf"))
         self._buckets.cap_age(float("inf"))
         self._encryption_keys.cap_age(float("inf"))
 
@@ -303,6 +310,7 @@ class DjangoDirectory:
         self.invalidate_all()
         self._credentials.cap_age(DISCONNECTED_TTL_SECONDS)
         self._roles.cap_age(DISCONNECTED_TTL_SECONDS)
+        self._apps.cap_age(DISCONNECTED_TTL_SECONDS)
         self._buckets.cap_age(DISCONNECTED_TTL_SECONDS)
         self._encryption_keys.cap_age(DISCONNECTED_TTL_SECONDS)
 

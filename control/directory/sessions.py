@@ -33,15 +33,17 @@ class SessionResolver:
         credential: Callable[[str], Awaitable[Credential | None]],
         role: Callable[[str], Awaitable[Principal | None]],
         console_user: Callable[[str], Awaitable[str | None]],
+        app: Callable[[str], Awaitable[Principal | None]],
     ) -> None:
         """Create the resolver.
 
-        `credential`, `role` and `console_user` are cached lookups by access key, ID and stamp.
+        The callables are cached lookups: `credential` by access key, `role` and `app` by ID, `console_user` by stamp.
         """
         self._console_user = console_user
         self._key_ring = key_ring
         self._credential = credential
         self._role = role
+        self._app = app
         self._cache: dict[str, _CachedSession] = {}
 
     async def find(self, access_key: str, token: str) -> Credential | None:
@@ -68,6 +70,8 @@ class SessionResolver:
     async def _parent_principal(self, claims: SessionClaims) -> Principal | None:
         if claims.console_user and await self._console_user(claims.console_user) is None:
             return None
+        if claims.app_id:
+            return await self._app(str(claims.app_id))
         if claims.kind is PrincipalKind.ROLE:
             return await self._role(claims.behind)
         credential = await self._credential(claims.behind)

@@ -179,6 +179,8 @@ def user_row(user: AdminUser) -> dict[str, Any]:
         "active": user.is_active,
         "last_login": user.last_login,
         "created_at": user.date_joined,
+        "issuer": user.issuer or None,
+        "app": user.app.name if user.app else None,
     }
 
 

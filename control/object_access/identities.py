@@ -1,7 +1,7 @@
 """Issues temporary credentials that let a console user access a bucket as one of its tenant's apps or roles.
 
-Console users have no S3 permissions of their own and act with those of the selected identity. For read-only viewers, a
-session policy restricts access to listings and settings, excluding object contents.
+Administrators have no S3 permissions of their own and act with those of the selected identity. For read-only viewers, a
+session policy restricts access to listings and settings, excluding object contents. Members always act as their app.
 """
 
 from __future__ import annotations
@@ -44,12 +44,21 @@ class ActingIdentity:
     kind: PrincipalKind
     name: str
     behind: str
-    """An access key of the app, or the role's id."""
+    """An access key of the app, or the role's id. It is empty if `app_id` is set."""
+    app_id: int = 0
+    """The ID of a member's app, which needs no access key."""
 
     @property
     def value(self) -> str:
         """The string that represents the identity in forms and URLs."""
         return f"{'role' if self.kind is PrincipalKind.ROLE else 'app'}:{self.name}"
+
+
+def member_identity(member: AdminUser) -> ActingIdentity:
+    assert member.app is not None, "a member without an app cannot sign in"
+    if member.credential is not None:
+        return ActingIdentity(PrincipalKind.USER, member.app.name, member.credential.access_key)
+    return ActingIdentity(PrincipalKind.USER, member.app.name, "", member.app.pk)
 
 
 def list_identities(tenant_id: int) -> list[ActingIdentity]:
@@ -93,7 +102,8 @@ def signing_key(
     It is valid for `seconds`, but does not outlive the identity or the user's account and role.
     """
     now = int(time.time())
-    name = user.get_username()[:_NAME_LIMIT]
+    # Policies can test the source identity, and a member may have chosen their user name at a provider.
+    name = (identity.name if user.is_member else user.get_username())[:_NAME_LIMIT]
     claims = SessionClaims(
         access_key=new_key_id(TEMPORARY_KEY_PREFIX),
         secret_key=secrets.token_hex(20),
@@ -102,6 +112,7 @@ def signing_key(
         session=Session(name, now, now + seconds, source_identity=name),
         policies=None if user.can_change_objects else (_VIEWER_POLICY,),
         console_user=console_user_stamp(user),
+        app_id=identity.app_id,
     )
     return SigningKey(claims.access_key, claims.secret_key, seal_claims(key_ring, claims), region)
 

@@ -39,6 +39,8 @@ class SessionClaims:
     tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     console_user: str = ""
     """The issuing console user, with their role and tenant at the time. The session ends if any of these changes."""
+    app_id: int = 0
+    """The parent app of a member's session. `behind` is then empty, so earlier releases reject the session."""
 
 
 def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
@@ -58,6 +60,7 @@ def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
             "d": session.source_identity,
             "r": session.transitive_tags,
             **({"u": claims.console_user} if claims.console_user else {}),
+            **({"m": claims.app_id} if claims.app_id else {}),
         },
         separators=(",", ":"),
     )
@@ -90,6 +93,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         policies=None if payload["p"] is None else tuple(payload["p"]),
         tags={key: tuple(values) for key, values in payload["t"].items()},
         console_user=payload.get("u", ""),
+        app_id=payload.get("m", 0),
     )
 
 

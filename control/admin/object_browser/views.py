@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 from django.contrib.admin import ModelAdmin
 from django.core.exceptions import PermissionDenied
-from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
 from django.http.response import HttpResponseBase
 from django.template.response import TemplateResponse
 from django.urls import reverse
@@ -18,8 +18,10 @@ from django.views.generic import View
 from control.deployment import get_deployment
 from control.models import AdminUser, Bucket, BucketPhase
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
-from control.object_access.identities import ActingIdentity, get_identity, list_identities, signing_key
+from control.object_access.identities import ActingIdentity, get_identity, list_identities, member_identity, signing_key
+from control.object_access.member_folders import MemberFolders, member_principal, tenant_buckets
 from control.object_access.port import StoreAccess, StoreTimeout, browser_endpoint
+from control.object_access.signing import SigningKey
 from dataplane.errors import NoSuchResource
 
 logger = logging.getLogger(__name__)
@@ -27,6 +29,7 @@ logger = logging.getLogger(__name__)
 SESSION_SECONDS = 12 * 3600
 """The lifetime of the key that signs a page's URLs. It must cover the many requests of a playing video."""
 FOLDER, SEARCH = "control_folder", "control_search"
+_MEMBER_TEMPLATE = "control/admin/member_buckets.html"
 IDENTITY_PARAM = "as"
 """The query parameter that selects the acting identity. It is omitted for the default identity."""
 
@@ -34,6 +37,38 @@ IDENTITY_PARAM = "as"
 class Breadcrumb(NamedTuple):
     name: str
     url: str
+
+
+class FolderLink(NamedTuple):
+    bucket: str
+    prefix: str
+
+    @property
+    def name(self) -> str:
+        return f"{self.bucket}/{self.prefix}" if self.prefix else self.bucket
+
+    @property
+    def url(self) -> str:
+        url = reverse(f"admin:{FOLDER}", args=[self.bucket])
+        return f"{url}?{urlencode({'prefix': self.prefix})}" if self.prefix else url
+
+
+def require_store() -> StoreAccess:
+    access = get_deployment().store
+    if access is None:
+        raise StoreTimeout("This process does not serve objects.")
+    return access
+
+
+def console_key(request: HttpRequest, identity: ActingIdentity, seconds: int) -> SigningKey:
+    """Issue a temporary credential with which the signed-in user acts as the identity."""
+    user, region = cast(AdminUser, request.user), require_store().region
+    return signing_key(identity, user, region=region, key_ring=get_deployment().key_ring, seconds=seconds)
+
+
+def console_client(request: HttpRequest, bucket: str, key: SigningKey) -> BucketClient:
+    """Return a client whose requests count as coming from the user's browser."""
+    return BucketClient(bucket, key, require_store(), request.META.get("REMOTE_ADDR", ""))
 
 
 def may_write(request: HttpRequest) -> bool:
@@ -58,17 +93,25 @@ class BucketView(View):
     objects: BucketClient
     identity: ActingIdentity | None = None
     identities: list[ActingIdentity] = []
+    member_folders: MemberFolders | None = None
+    """The folders that the user can open if the user is a member, and None for administrators."""
 
     def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
         assert self.admin is not None
-        if not self.admin.has_view_permission(request):
+        user = cast(AdminUser, request.user)
+        if user.is_member:
+            rows = tenant_buckets(user)
+        elif self.admin.has_view_permission(request):
+            rows = self.admin.get_queryset(request).select_related("tenant").exclude(state=BucketPhase.CREATING)
+        else:
             raise PermissionDenied
-        rows = self.admin.get_queryset(request).select_related("tenant").exclude(state=BucketPhase.CREATING)
         row = rows.filter(name=kwargs.pop("bucket")).first()
         if row is None:
             raise Http404("There is no such bucket.")
         self.bucket = row
         try:
+            if user.is_member:
+                return self._dispatch_member(request, user, *args, **kwargs)
             self._select_identity(request)
             return super().dispatch(request, *args, **kwargs)
         except NoSuchResource as error:
@@ -79,10 +122,37 @@ class BucketView(View):
             logger.warning("The console got no reply from the store", exc_info=True)
             return self.refuse(request, HTTPStatus.SERVICE_UNAVAILABLE, str(error))
 
+    def _dispatch_member(self, request: HttpRequest, member: AdminUser, *args: Any, **kwargs: Any) -> HttpResponseBase:
+        """Serve a member, who cannot choose an identity. A bucket in which they can list nothing appears not to exist."""
+        self.identity = member_identity(member)
+        self.identities = [self.identity]
+        self.objects = self.bucket_client(request, SESSION_SECONDS)
+        folders = self.member_folders = MemberFolders(member_principal(member), self.bucket, self.objects)
+        if next(folders.listable(), None) is None:
+            raise Http404("There is no such bucket.")
+        try:
+            return super().dispatch(request, *args, **kwargs)
+        except GatewayError as error:
+            page = request.resolver_match.url_name if request.resolver_match else ""
+            if error.status != HTTPStatus.FORBIDDEN or request.method != "GET" or page not in (FOLDER, SEARCH):
+                raise
+            return self._lead_to_folders(request, folders)
+
+    def _lead_to_folders(self, request: HttpRequest, folders: MemberFolders) -> HttpResponse:
+        """Respond to a denied listing or search with the folders that the member can open instead."""
+        prefix = request.GET.get("prefix", "")
+        below = [each for each in folders.listable(prefix) if each != prefix]
+        if len(below) == 1:
+            query = {"prefix": below[0]} | ({"q": request.GET["q"]} if "q" in request.GET else {})
+            return HttpResponseRedirect(f"{request.path}?{urlencode(query)}")
+        context = {
+            "folder_links": [FolderLink(self.bucket.name, each) for each in below or folders.listable()],
+            "refusal": "" if below else "You do not have access to this. Ask an administrator if you need it.",
+        }
+        return self.render(request, _MEMBER_TEMPLATE, context, status=HTTPStatus.OK if below else HTTPStatus.FORBIDDEN)
+
     def _select_identity(self, request: HttpRequest) -> None:
-        access = get_deployment().store
-        if access is None:
-            raise StoreTimeout("This process does not serve objects.")
+        require_store()
         self.identities = list_identities(self.bucket.tenant_id)
         if chosen := request.GET.get(IDENTITY_PARAM):
             self.identity = get_identity(self.bucket.tenant_id, chosen)
@@ -106,19 +176,20 @@ class BucketView(View):
 
     def bucket_client(self, request: HttpRequest, seconds: int) -> BucketClient:
         """Return a client for the bucket whose presigned URLs are valid for at most `seconds`."""
-        access = get_deployment().store
-        assert access is not None
         assert self.identity is not None
-        user = cast(AdminUser, request.user)
-        key = signing_key(
-            self.identity, user, region=access.region, key_ring=get_deployment().key_ring, seconds=seconds
-        )
-        return BucketClient(self.bucket.name, key, access, request.META.get("REMOTE_ADDR", ""))
+        return console_client(request, self.bucket.name, console_key(request, self.identity, seconds))
+
+    def offers_writes(self, request: HttpRequest) -> bool:
+        """Return whether the page shows the controls that modify objects. The store still authorizes each request."""
+        if self.member_folders is None:
+            return may_write(request)
+        return self.member_folders.offers_writes(request.GET.get("key") or request.GET.get("prefix", ""))
 
     def refuse(self, request: HttpRequest, status: int, text: str) -> HttpResponse:
         status = max(status, HTTPStatus.BAD_REQUEST)  # A browser cannot follow an S3 redirect to another region.
         context = {"refusal": text, "denied": status == HTTPStatus.FORBIDDEN}
-        return self.render(request, "control/admin/objects_refused.html", context, status=status)
+        template = _MEMBER_TEMPLATE if cast(AdminUser, request.user).is_member else "control/admin/objects_refused.html"
+        return self.render(request, template, context, status=status)
 
     def render(
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
@@ -136,7 +207,7 @@ class BucketView(View):
                 "identity": self.identity,
                 "identities": self.identities,
                 "endpoint": store_endpoint(request, access) if access else "",
-                "may_write": may_write(request),
+                "may_write": self.offers_writes(request),
                 "sign_url": self.address("control_upload"),
                 "download_url": self.address("control_download"),
                 "deletion_url": self.address("control_deletion"),

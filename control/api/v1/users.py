@@ -18,7 +18,7 @@ from control.services.accounts import admin_users
 
 def _tenant_field() -> serializers.Field[Any, Any, Any, Any]:
     """Return an optional serializer field that refers to a tenant by name."""
-    options: dict[str, Any] = {"required": False, "allow_null": True, "help_text": "Of a `TenantAdmin`."}
+    options: dict[str, Any] = {"required": False, "allow_null": True, "help_text": "Of a `TenantAdmin` or `Member`."}
     return serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all(), **options)
 
 
@@ -31,7 +31,19 @@ class UserSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminUser]):
 
     class Meta:
         model = AdminUser
-        fields = ["id", "username", "email", "role", "tenant", "is_active", "last_login", "date_joined", "password"]
+        fields = [
+            "id",
+            "username",
+            "email",
+            "role",
+            "tenant",
+            "is_active",
+            "last_login",
+            "date_joined",
+            "issuer",
+            "app",
+            "password",
+        ]
         read_only_fields = ["is_active", "last_login", "date_joined"]
 
 
@@ -42,7 +54,18 @@ class UserChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminU
 
     class Meta:
         model = AdminUser
-        fields = ["id", "username", "email", "role", "tenant", "is_active", "last_login", "date_joined"]
+        fields = [
+            "id",
+            "username",
+            "email",
+            "role",
+            "tenant",
+            "is_active",
+            "last_login",
+            "date_joined",
+            "issuer",
+            "app",
+        ]
         read_only_fields = ["username", "last_login", "date_joined"]
 
 

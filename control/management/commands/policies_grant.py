@@ -16,13 +16,17 @@ class Command(ControlCommand):
     def arguments(self, parser: ArgumentParser) -> None:
         add_app(parser)
         parser.add_argument("--action", required=True, help="e.g. object:read, object:* or *")
-        parser.add_argument("--resource", required=True, help="BUCKET, BUCKET/KEY, a prefix ending in *, or *")
+        parser.add_argument(
+            "--resource", required=True, help="BUCKET, BUCKET/* for its objects, a prefix ending in *, or *"
+        )
 
     def run(self, **options: Any) -> None:
         from control.management.rows import grant_row
-        from control.services.accounts import grants
+        from control.services.accounts import grant_checks, grants
 
         grant, _ = grants.grant(
             app_of(options), action=options["action"], resource=options["resource"], origin=self.origin(options)
         )
         self.show(grant_row(grant))
+        if caution := grant_checks.caution(grant.action, grant.resource):
+            self.stderr.write(caution)

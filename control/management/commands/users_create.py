@@ -10,7 +10,7 @@ from typing import Any
 from control.management.output import ControlCommand
 from dataplane.errors import InvalidArgument
 
-ROLES = ("SuperAdmin", "ReadOnlyViewer", "TenantAdmin")
+ROLES = ("SuperAdmin", "ReadOnlyViewer", "TenantAdmin", "Member")
 PASSWORD_LIMIT_CHARACTERS = 1_024
 
 
@@ -22,7 +22,7 @@ class Command(ControlCommand):
         parser.add_argument("--username", required=True)
         parser.add_argument("--email", default="")
         parser.add_argument("--role", choices=ROLES, required=True)
-        parser.add_argument("--tenant-name", help="of a TenantAdmin, who sees and changes nothing else")
+        parser.add_argument("--tenant-name", help="the tenant of a TenantAdmin or Member")
         password = parser.add_mutually_exclusive_group()
         password.add_argument("--password", help="other users of this machine can see it; --password-stdin is safer")
         password.add_argument("--password-stdin", action="store_true", help="read the password from standard input")

@@ -7,6 +7,7 @@ from django.db import transaction
 from control.models import App, Grant
 from control.naming import validate_action, validate_resource
 from control.services import audit
+from control.services.accounts.grant_checks import require_matchable
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.errors import NoSuchResource, QuotaExceeded
@@ -24,6 +25,7 @@ def grant(app: App, *, action: str, resource: str, origin: AuditOrigin) -> tuple
         row = owner.grants.filter(action=action, resource=resource).first()
         if row is not None:
             return row, False
+        require_matchable(action, resource)  # A grant that an earlier version stored can still be repeated.
         if owner.grants.count() >= GRANTS_PER_APP_LIMIT:
             raise QuotaExceeded("The number of grants of an app", GRANTS_PER_APP_LIMIT)
         row = Grant.objects.create(app=owner, action=action, resource=resource)

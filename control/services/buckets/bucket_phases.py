@@ -127,6 +127,8 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalServices) -> bool:
             origin = AuditOrigin(entry.actor, entry.reason, entry.request_id)
             _record(origin, "bucket.delete", row, before=audit.snapshot(row, *AUDITED))
             publish_invalidation(InvalidationKind.BUCKET, row.name)
+            if row.access_entries.exists():  # Cached principals hold these entries as grants on the bucket's name.
+                publish_invalidation(InvalidationKind.TENANT, row.tenant_id)
             row.delete()
             return True
         OutboxEntry.objects.filter(pk=entry.pk).delete()

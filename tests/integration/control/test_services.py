@@ -235,7 +235,7 @@ def test_grants_of_an_app_are_bounded(app: App, origin: AuditOrigin) -> None:
 def test_a_deleted_app_takes_credentials_and_grants_along_and_says_so(
     app: App, issued: IssuedCredential, origin: AuditOrigin
 ) -> None:
-    grants.grant(app, action="object:read", resource="photos", origin=origin)
+    grants.grant(app, action="object:read", resource="photos/*", origin=origin)
     apps.delete(app, origin=origin)
     assert not Credential.objects.exists()
     assert not Grant.objects.exists()

@@ -1,0 +1,152 @@
+"""The page that gives someone access to a bucket or folder, and lists and removes such access."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+from typing import Any, Final
+
+from django import forms
+from django.contrib import messages
+from django.contrib.admin import ModelAdmin
+from django.core.exceptions import PermissionDenied
+from django.core.paginator import Paginator
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.http.response import HttpResponseBase
+from django.shortcuts import get_object_or_404
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.utils import timezone
+from django.views.generic import View
+
+from control.admin.base import origin_of
+from control.admin.object_browser.views import FolderLink
+from control.models import AccessLevel, Bucket, BucketPhase
+from control.services.accounts import bucket_access
+from control.services.accounts.bucket_access import GivenAccess, RecipientKind
+from dataplane.errors import DomainError, NoSuchResource
+
+ENTRIES_PER_PAGE: Final = 100
+MAX_SUGGESTIONS: Final = 500
+_RECIPIENTS: Final = {
+    RecipientKind.NEW_USER: ("A new person", "User name", "The account gets a password, which is shown once."),
+    RecipientKind.USER: ("An existing person", "User name", "A member of this bucket's tenant."),
+    RecipientKind.INVITATION: (
+        "A person, by invitation link",
+        "Who is the link for?",
+        "For someone who uses single sign-on or LDAP. The first member to accept the link gets the access.",
+    ),
+    RecipientKind.GROUP: (
+        "A group of the identity provider",
+        "Group name",
+        "Write it exactly as the provider reports it. Membership is updated at each sign-in.",
+    ),
+    RecipientKind.APP: ("An app", "App name", "The access applies to all of its access keys."),
+}
+"""For each kind of recipient: the choice, and the label and help text of the name field."""
+
+
+class GiveAccessForm(forms.Form):
+    recipient_type = forms.ChoiceField(choices=[(kind.value, kind.value) for kind in RecipientKind])
+    recipient = forms.CharField()
+    folder = forms.CharField(required=False, strip=False)
+    access = forms.ChoiceField(choices=AccessLevel.choices)
+
+
+class GiveAccessView(View):
+    admin: ModelAdmin[Any] | None = None
+    bucket: Bucket
+    may_change = False
+
+    def dispatch(self, request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponseBase:
+        assert self.admin is not None
+        if not self.admin.has_view_permission(request):
+            raise PermissionDenied
+        rows = self.admin.get_queryset(request).exclude(state=BucketPhase.CREATING)
+        self.bucket = get_object_or_404(rows, name=kwargs.pop("name"))
+        self.may_change = self.admin.has_change_permission(request, self.bucket)
+        return super().dispatch(request, *args, **kwargs)
+
+    def get(self, request: HttpRequest) -> HttpResponse:
+        return self._render({})
+
+    def post(self, request: HttpRequest) -> HttpResponse:
+        if not self.may_change:
+            raise PermissionDenied
+        try:
+            return self._remove(request.POST["remove"]) if "remove" in request.POST else self._give()
+        except DomainError as error:
+            return self._refuse(str(error))
+
+    def _give(self) -> HttpResponse:
+        form = GiveAccessForm(self.request.POST)
+        if not form.is_valid():
+            return self._refuse(" ".join(f"{form[name].label}: {errors[0]}" for name, errors in form.errors.items()))
+        values = form.cleaned_data
+        given = bucket_access.give(
+            self.bucket,
+            RecipientKind(values["recipient_type"]),
+            values["recipient"],
+            folder=values["folder"],
+            level=AccessLevel(values["access"]),
+            origin=origin_of(self.request),
+        )
+        if given.password or given.invitation_path:
+            return self._render({"given": given.entry, "secrets": self._secrets(given, values["recipient"])})
+        level, place = given.entry.get_level_display().lower(), f"{self.bucket.name}/{given.entry.folder}"
+        messages.success(self.request, f"Gave {values['recipient']} {level} access to {place}.")
+        return HttpResponseRedirect(self.request.get_full_path())
+
+    def _remove(self, number: str) -> HttpResponse:
+        is_number = number.isdecimal() and len(number) < 19
+        entry = self.bucket.access_entries.filter(pk=number).first() if is_number else None
+        if entry is None:
+            raise NoSuchResource("access entry", number[:20])
+        bucket_access.remove(entry, origin=origin_of(self.request))
+        messages.success(self.request, "The access was removed.")
+        return HttpResponseRedirect(self.request.get_full_path())
+
+    def _secrets(self, given: GivenAccess, name: str) -> list[tuple[str, str, str]]:
+        """Return what the recipient needs, each as element ID, label and value."""
+        if given.invitation_path:
+            return [("invitation-link", "Invitation link", self.request.build_absolute_uri(given.invitation_path))]
+        return [
+            ("console-address", "Console", self.request.build_absolute_uri(reverse("admin:index"))),
+            ("new-username", "User name", name),
+            ("new-password", "Password", given.password),
+        ]
+
+    def _refuse(self, error: str) -> HttpResponse:
+        typed = {} if "remove" in self.request.POST else {"values": self.request.POST}
+        return self._render({"error": error, **typed}, HTTPStatus.BAD_REQUEST)
+
+    def _suggestions(self) -> dict[str, list[tuple[str, str]]]:
+        """Return the names to suggest for each kind of recipient, each with a description."""
+        tenant = self.bucket.tenant
+        people = list(bucket_access.people_of(tenant).order_by("username")[:MAX_SUGGESTIONS])
+        groups = sorted({group for person in people for group in person.provider_groups or ()})
+        apps = tenant.apps.exclude(console_users__in=bucket_access.people_of(tenant)).order_by("name")
+        return {
+            "user": [(each.username, f"{each.email} ({each.issuer or 'local account'})".strip()) for each in people],
+            "group": [(group, "") for group in groups[:MAX_SUGGESTIONS]],
+            "app": [(app.name, "") for app in apps[:MAX_SUGGESTIONS]],
+        }
+
+    def _render(self, context: dict[str, Any], status: int = HTTPStatus.OK) -> HttpResponse:
+        assert self.admin is not None
+        request, folder = self.request, self.request.GET.get("prefix", "")
+        rows = bucket_access.entries().filter(bucket=self.bucket).order_by("folder", "pk")
+        page = Paginator(rows, ENTRIES_PER_PAGE).get_page(request.GET.get("page"))
+        defaults = {
+            **self.admin.admin_site.each_context(request),
+            "title": f"Access to {self.bucket.name}",
+            "bucket": self.bucket,
+            "back": FolderLink(self.bucket.name, folder),
+            "may_change": self.may_change,
+            "values": {"recipient_type": RecipientKind.NEW_USER, "folder": folder, "access": AccessLevel.READ},
+            "recipients": [(kind.value, *texts) for kind, texts in _RECIPIENTS.items()],
+            "suggestions": self._suggestions(),
+            "page": page,
+            "entries": [bucket_access.describe(entry) for entry in page],
+            "now": timezone.now(),
+        }
+        return TemplateResponse(request, "control/admin/give_access.html", defaults | context, status=status)
