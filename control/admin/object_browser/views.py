@@ -123,7 +123,7 @@ class BucketView(View):
             return self.refuse(request, HTTPStatus.SERVICE_UNAVAILABLE, str(error))
 
     def _dispatch_member(self, request: HttpRequest, member: AdminUser, *args: Any, **kwargs: Any) -> HttpResponseBase:
-        """Serve a member, who cannot choose an identity. A bucket in which they can list nothing appears not to exist."""
+        """Serve a member, who cannot choose an identity. A bucket with nothing to list appears not to exist."""
         self.identity = member_identity(member)
         self.identities = [self.identity]
         self.objects = self.bucket_client(request, SESSION_SECONDS)

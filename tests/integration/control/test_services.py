@@ -243,7 +243,7 @@ def test_a_deleted_app_takes_credentials_and_grants_along_and_says_so(
         "name": "uploader",
         "enabled": True,
         "access_keys": [issued.access_key],
-        "grants": ["object:read on photos"],
+        "grants": ["object:read on photos/*"],
     }
 
 
