@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Final
 
-from anvil.s3.protocol import read_parts, read_write_result
-from control.object_access.client import BucketClient, GatewayError
+from anvil.s3.protocol import objects_query, read_parts, read_write_result
+from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.previews import GENERIC_TYPES
 
 MIB: Final = 1024 * 1024
@@ -33,6 +33,12 @@ class BrowserUploads:
     """The origin of the uploading page."""
 
     def exists(self, key: str) -> bool:
+        """Return whether the key exists. A listing is preferred, because a 404 counts as an error in the statistics."""
+        try:
+            return any(each.key == key for each in self.objects.list_objects(objects_query(key, limit=1)).objects)
+        except GatewayError as refusal:
+            if refusal.status != HTTPStatus.FORBIDDEN:
+                raise
         try:
             self.objects.request("HEAD", key)
         except GatewayError as refusal:
@@ -86,9 +92,12 @@ class BrowserUploads:
                 raise
         return {}
 
-    def probe(self) -> dict[str, Any]:
-        """Return a URL with which the browser can test whether the S3 port is reachable."""
-        return {"url": self._url("HEAD", "")}
+    def probe(self, prefix: str) -> dict[str, Any]:
+        """Return a URL with which the browser can test whether the S3 port is reachable.
+
+        It lists the open folder, which may be the only part of the bucket that the identity can access.
+        """
+        return {"url": self._url("GET", "", *objects_query(prefix or None, delimiter=DELIMITER, limit=1).items())}
 
     def _url(self, method: str, key: str, *query: tuple[str, str]) -> str:
         return self.objects.url(

@@ -38,7 +38,7 @@ class UploadView(BucketJsonView):
         origin = request.headers.get("Origin") or page_origin(request)
         uploads = BrowserUploads(self.objects, store_endpoint(request, self.objects.access), origin)
         if step == "probe":
-            return JsonResponse(uploads.probe())
+            return JsonResponse(uploads.probe(key))
         if not may_write(request):
             raise PermissionDenied
         if not 0 < key_bytes <= MAX_KEY_BYTES or "\0" in key:

@@ -1,0 +1,119 @@
+"""Streams selected objects as a ZIP archive, reading each one with the permissions of the acting identity.
+
+An archive never looks complete when it is not. Any failure ends the stream before the central directory, unless the
+user has agreed to skip unreadable objects. In that case the archive lists them in a report.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Generator, Iterable, Iterator, Mapping
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from http import HTTPStatus
+from tempfile import SpooledTemporaryFile
+from typing import Final, NamedTuple
+
+from control.object_access.client import DELIMITER, BucketClient, GatewayError
+from control.object_access.listings import Entry
+from control.object_access.port import StoreResponse
+from control.object_access.zip_format import EntryNames, ZipWriter, read_spool
+
+REPORT_NAME: Final = "MISSING-FILES.txt"
+RANGE_BYTES: Final = 4 * 1024 * 1024
+"""The size of each read. The next one starts only when the browser has accepted the previous one."""
+_SPOOL_BYTES: Final = 1024 * 1024
+_RETRY_SECONDS: Final = (0.25, 1, 2, 4)
+"""The pauses before repeating a read that got a 503, for example from the tenant's rate limit."""
+_REASONS: Final[Mapping[int, str]] = {
+    HTTPStatus.BAD_REQUEST: "The store rejected the read. An object encrypted with SSE-C needs its owner's key.",
+    HTTPStatus.FORBIDDEN: "Access denied.",
+    HTTPStatus.NOT_FOUND: "The object no longer exists, or it is a link whose target is missing.",
+}
+"""The statuses that mean that one object is unreadable, with explanations for responses that have no message."""
+
+
+class ArchiveAborted(Exception):
+    """An archive cannot be completed, so its download must fail."""
+
+
+class _Content(NamedTuple):
+    modified: datetime
+    size: int
+    chunks: Iterable[bytes]
+
+
+def unreadable_reason(objects: BucketClient, entry: Entry) -> str:
+    """Return why the object cannot be read, or an empty string if it can. Raises `GatewayError` for a server error.
+
+    It reads one byte, because HEAD also succeeds for an archived object.
+    """
+    try:
+        _open(objects, entry, first_bytes=1)
+    except GatewayError as error:
+        if error.status not in _REASONS:
+            raise
+        return _reason(error)
+    return ""
+
+
+def stream_archive(
+    objects: BucketClient, entries: Iterable[Entry], base: str, *, skip_unreadable: bool
+) -> Generator[bytes, None, None]:
+    """Yield a ZIP archive of the entries, which are in key order, with names relative to the folder `base`."""
+    with SpooledTemporaryFile(_SPOOL_BYTES) as directory, SpooledTemporaryFile(_SPOOL_BYTES) as report:
+        writer, names = ZipWriter(directory), EntryNames(REPORT_NAME if skip_unreadable else "")
+        for entry in entries:
+            content = None
+            try:
+                content = _open(objects, entry, RANGE_BYTES)
+                yield from writer.entry(names.name(entry.key[len(base) :], is_directory=_is_directory(entry)), *content)
+            except GatewayError as error:
+                if content is not None or not skip_unreadable or error.status not in _REASONS:
+                    raise ArchiveAborted(f"Cannot read {entry.key!r} in {objects.bucket}: {error}") from error
+                report.write(f"{json.dumps(entry.key, ensure_ascii=False)}: {_reason(error)}\n".encode())
+                yield b""  # This lets the caller notice a cancelled download.
+        if report.tell():
+            yield from writer.entry(REPORT_NAME, datetime.now(UTC), report.tell(), read_spool(report))
+        yield from writer.finish()
+
+
+def _is_directory(entry: Entry) -> bool:
+    return entry.key.endswith(DELIMITER) and not entry.size
+
+
+def _reason(error: GatewayError) -> str:
+    return str(error) if error.code else _REASONS[error.status]
+
+
+def _open(objects: BucketClient, entry: Entry, first_bytes: int) -> _Content:
+    """Read the beginning of an object, and return its content with an iterator that reads the rest."""
+    if _is_directory(entry):
+        return _Content(entry.modified, 0, ())
+    if not entry.size:  # An empty object has no range to read, but a link is also listed with size 0.
+        headers = _read(objects, "HEAD", entry, {}).headers
+        if not int(headers["content-length"]):
+            return _Content(parsedate_to_datetime(headers["last-modified"]), 0, ())
+    first = _read(objects, "GET", entry, {"range": f"bytes=0-{first_bytes - 1}"})
+    size = int(first.headers["content-range"].rpartition("/")[2])
+
+    def chunks() -> Iterator[bytes]:
+        yield first.body
+        for start in range(len(first.body), size, RANGE_BYTES):
+            conditions = {"range": f"bytes={start}-{start + RANGE_BYTES - 1}", "if-match": first.headers["etag"]}
+            yield _read(objects, "GET", entry, conditions).body
+
+    return _Content(parsedate_to_datetime(first.headers["last-modified"]), size, chunks())
+
+
+def _read(objects: BucketClient, method: str, entry: Entry, headers: Mapping[str, str]) -> StoreResponse:
+    query = [("versionId", entry.version)] if entry.version else []
+    for seconds in _RETRY_SECONDS:
+        try:
+            return objects.request(method, entry.key, query=query, headers=headers)
+        except GatewayError as error:
+            if error.status != HTTPStatus.SERVICE_UNAVAILABLE:
+                raise
+        time.sleep(seconds)
+    return objects.request(method, entry.key, query=query, headers=headers)
