@@ -1,0 +1,71 @@
+"""Reads text files that users supply, in the encodings and with the line endings that common editors and shells write.
+
+It is in this package because the client, the file commands and the server all need it.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+from typing import Final
+
+from anvil.s3.errors import UsageError
+
+MAX_BYTES: Final = 16 * 2**20
+STANDARD_INPUT: Final = "-"
+
+
+class UnreadableText(UsageError):
+    """A file cannot be read, is too large or is not text. The message never includes the file's content."""
+
+    def __init__(self, name: str, reason: str) -> None:
+        super().__init__(f"cannot read {name}: {reason}")
+
+
+def read_text_file(path: str | Path, *, secret: bool = False) -> str:
+    """Return the text of a file, or of standard input if `path` is "-". Raise `UnreadableText` on failure.
+
+    See `decode_text` for the encodings and for `secret`.
+    """
+    name = str(path)
+    try:
+        if name == STANDARD_INPUT:
+            name = "standard input"
+            data = sys.stdin.buffer.read(MAX_BYTES + 1)
+        else:
+            with Path(path).open("rb") as file:
+                data = file.read(MAX_BYTES + 1)
+    except OSError as error:
+        raise UnreadableText(name, error.strerror or str(error)) from error
+    if len(data) > MAX_BYTES:
+        raise UnreadableText(name, f"it is larger than {MAX_BYTES // 2**20} MiB; check that it is the right file")
+    return decode_text(data, name, secret=secret)
+
+
+def read_secret_line() -> str:
+    """Return the first line of standard input without its line ending. It does not wait for the end of the input."""
+    data = sys.stdin.buffer.readline(MAX_BYTES)
+    if json.detect_encoding(data) not in ("utf-8", "utf-8-sig"):  # In UTF-16, the byte 0x0A does not end a line.
+        data += sys.stdin.buffer.read(MAX_BYTES)
+    return decode_text(data, "standard input", secret=True).partition("\n")[0].rstrip("\r")
+
+
+def decode_text(data: bytes, name: str, *, secret: bool = False) -> str:
+    """Decode UTF-8, UTF-16 or UTF-32, with or without a byte-order mark, or else Windows-1252. Lines end with LF.
+
+    A `secret` must be Unicode and keeps its line endings, because nobody would see that it had been misread.
+    `name` identifies the file in the message of `UnreadableText`.
+    """
+    encoding = json.detect_encoding(data)
+    # Valid multibyte sequences among invalid bytes indicate damaged UTF-8, not Windows-1252.
+    if encoding == "utf-8" and not secret and data.decode("utf-8", "ignore").isascii():
+        encoding = "cp1252"
+    try:
+        text = data.decode(encoding).lstrip("\ufeff")
+    except UnicodeDecodeError as error:
+        line = error.object[: error.start].decode(encoding, "replace").count("\n") + 1
+        raise UnreadableText(name, f"it is neither UTF-8 nor UTF-16 text (line {line}); save it as UTF-8") from None
+    if "\0" in text:
+        raise UnreadableText(name, "it contains zero bytes, so it is binary or mixes encodings; save it as UTF-8")
+    return text if secret else text.replace("\r\n", "\n").replace("\r", "\n")
