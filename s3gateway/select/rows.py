@@ -40,6 +40,7 @@ class JsonRowEncoder:
 
     def __init__(self, output: JsonOutput, names: Sequence[str], types: Sequence[str]) -> None:
         self._delimiter = output.record_delimiter
+        self._include_nulls = output.include_nulls
         self._columns = [
             (json.dumps(name, ensure_ascii=False), kind == JSON_TYPE) for name, kind in zip(names, types, strict=True)
         ]
@@ -54,9 +55,9 @@ class JsonRowEncoder:
             else:
                 # As in S3, missing fields are omitted, but an explicit JSON null is kept.
                 members = (
-                    f"{name}:{value if raw else _json(value)}"
+                    f"{name}:{value if raw and value is not None else _json(value)}"
                     for (name, raw), value in zip(self._columns, row, strict=True)
-                    if value is not None
+                    if value is not None or self._include_nulls
                 )
                 texts.append("{" + ",".join(members) + "}")
         return "".join(text + self._delimiter for text in texts).encode()

@@ -39,6 +39,8 @@ class CsvOutput:
 @dataclass(frozen=True, slots=True)
 class JsonOutput:
     record_delimiter: str = "\n"
+    include_nulls: bool = False
+    """Whether null columns are written instead of omitted. This is an extension of S3."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -101,7 +101,7 @@ def _output(element: Element) -> CsvOutput | JsonOutput:
     form = _one_of(element, ("CSV", "JSON"))
     record_delimiter = _characters(form, "RecordDelimiter", "\n", _MAX_DELIMITER_CHARACTERS)
     if form.name == "JSON":
-        return JsonOutput(record_delimiter)
+        return JsonOutput(record_delimiter, (form.text_of("IncludeNulls") or "").lower() == "true")
     quoting = (form.text_of("QuoteFields") or "ASNEEDED").upper()
     if quoting not in ("ALWAYS", "ASNEEDED"):
         raise S3Error("InvalidQuoteFields")

@@ -1,14 +1,16 @@
 /* The first rows of a Parquet file: the store itself reads them, by S3 Select. */
 
-import { element, reasonOf } from './console.js';
-import { MAX_ROWS, tableOf } from './table.js';
+import { reasonOf } from './console.js';
+import { objectMembers } from './json_text.js';
+import { MAX_ROWS, tablePreview } from './table.js';
 
 const MAX_BYTES = 16 * 1024 * 1024;
 const MAX_LETTERS = 1000;
 const SECONDS = 60;
 const QUESTION = `<SelectObjectContentRequest xmlns="http://s3.amazonaws.com/doc/2006-03-01/">
-  <Expression>SELECT * FROM S3Object LIMIT ${MAX_ROWS}</Expression><ExpressionType>SQL</ExpressionType>
-  <InputSerialization><Parquet/></InputSerialization><OutputSerialization><JSON/></OutputSerialization>
+  <Expression>SELECT * FROM S3Object LIMIT ${MAX_ROWS + 1}</Expression><ExpressionType>SQL</ExpressionType>
+  <InputSerialization><Parquet/></InputSerialization>
+  <OutputSerialization><JSON><IncludeNulls>true</IncludeNulls></JSON></OutputSerialization>
 </SelectObjectContentRequest>`;
 const decoder = new TextDecoder();
 
@@ -48,25 +50,21 @@ async function beginningOf(reply) {
   return new Uint8Array(await new Blob(pieces).arrayBuffer());
 }
 
-function textOf(value) {
-  if (value === null || value === undefined) return null;
-  const text = typeof value === 'string' ? value : JSON.stringify(value);
+/** Returns the text of a cell, given its JSON. Numbers stay as they are written. */
+function textOf(json = 'null') {
+  if (json === 'null') return null;
+  const text = json.startsWith('"') ? JSON.parse(json) : json;
   return text.length > MAX_LETTERS ? `${text.slice(0, MAX_LETTERS)}…` : text;
 }
 
-/** Numbers that JavaScript would round stay as they are written. */
-const exact = (name, value, context) => (
-  typeof value === 'number' && String(value) !== context?.source ? context?.source ?? value : value
-);
-
 function rowsOf(bytes) {
+  const records = new TextDecoder(); // A character may span two messages, so headers need a different decoder.
   const pieces = [];
   for (const { headers, payload } of messagesOf(bytes)) {
     if (headers[':message-type'] === 'error') throw new Error(headers[':error-message']);
-    if (headers[':event-type'] === 'Records') pieces.push(decoder.decode(payload, { stream: true }));
+    if (headers[':event-type'] === 'Records') pieces.push(records.decode(payload, { stream: true }));
   }
-  pieces.push(decoder.decode());
-  return pieces.join('').split('\n').slice(0, -1).map((line) => JSON.parse(line, exact));
+  return pieces.join('').split('\n').slice(0, -1).map(objectMembers);
 }
 
 /** Into `box`, whose `data-url` is a signed SelectObjectContent. */
@@ -75,11 +73,11 @@ export async function showParquet(box) {
   try {
     const reply = await fetch(url, { method: 'POST', body: QUESTION, signal: AbortSignal.timeout(SECONDS * 1000) });
     if (!reply.ok) throw new Error(reasonOf(await reply.text(), reply.status));
-    const rows = rowsOf(await beginningOf(reply));
-    const names = [...new Set(rows.flatMap(Object.keys))];
-    box.append(tableOf(names, rows.map((row) => names.map((each) => textOf(row[each]))), name));
-    const shown = rows.length === MAX_ROWS ? `The first ${MAX_ROWS} rows are shown.` : `${rows.length} rows are shown.`;
-    box.after(element('p', { class: 'anvil-subtle' }, shown));
+    const bytes = await beginningOf(reply);
+    const records = rowsOf(bytes);
+    const names = [...new Set(records.flatMap((record) => [...record.keys()]))];
+    const rows = records.slice(0, MAX_ROWS).map((record) => names.map((column) => textOf(record.get(column))));
+    box.append(...tablePreview({ names, rows, hasMore: records.length > MAX_ROWS || bytes.length > MAX_BYTES }, name));
   } catch (error) {
     box.append(error.name === 'TimeoutError' ? `The preview was stopped after ${SECONDS} seconds.` : error.message);
   }
