@@ -95,7 +95,9 @@ class Scanner:
             page = self.objects.list_versions(query)
             # Versions are listed newest first, so the reversed order leaves the newest match of each key.
             newest = {each.key: each for each in reversed(page.versions) if each.modified <= at}
-            entries = [Entry(key, each.size, each.modified, each.id) for key, each in newest.items() if not each.is_marker]
+            entries = [
+                Entry(key, each.size, each.modified, each.id) for key, each in newest.items() if not each.is_marker
+            ]
             entries += [Entry(key, is_folder=True) for key in page.folders if key != after.key]
             for entry in sorted(entries):
                 self._check_budget(after)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from typing import Any
 
 from django.contrib import messages
 from django.contrib.admin import ModelAdmin
@@ -14,10 +14,12 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from anvil.s3.protocol import ListedObject
 from control.admin.base import origin_of
-from control.admin.object_browser.deletions import DeletionView
+from control.admin.object_browser.archives import ArchiveCheckView, ArchiveView
+from control.admin.object_browser.deletions import DeletionCountView, DeletionView
+from control.admin.object_browser.listing import ListingPage
 from control.admin.object_browser.object_detail import OBJECT, ObjectView
+from control.admin.object_browser.pages import ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT
 from control.admin.object_browser.search import SearchView
 from control.admin.object_browser.uploads import UploadView
 from control.admin.object_browser.views import FOLDER, SEARCH, Breadcrumb, BucketView, may_write, store_endpoint
@@ -50,6 +52,9 @@ def object_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
         page("<str:bucket>/download/", DownloadView, DOWNLOAD),
         page("<str:bucket>/upload/", UploadView, UPLOAD),
         page("<str:bucket>/delete/", DeletionView, DELETION),
+        page("<str:bucket>/delete/count/", DeletionCountView, DELETION_COUNT),
+        page("<str:bucket>/zip/", ArchiveView, ARCHIVE),
+        page("<str:bucket>/zip/check/", ArchiveCheckView, ARCHIVE_CHECK),
     ]
 
 
@@ -81,45 +86,11 @@ class BucketsView(View):
         return TemplateResponse(request, "control/admin/objects_buckets.html", context)
 
 
-class FolderRow(NamedTuple):
-    name: str
-    url: str
-    key: str
-
-
-class FileRow(NamedTuple):
-    name: str
-    url: str
-    object: ListedObject
-
-
-class FolderView(BucketView):
-    """One page of a folder listing. The `prefix` parameter selects the folder, and `find` filters by name prefix."""
-
+class FolderView(ListingPage):
     def get(self, request: HttpRequest) -> HttpResponse:
         if request.GET.get("deleted"):
             return self._show_deleted(request)
-        prefix, find, after = (request.GET.get(name, "") for name in ("prefix", "find", "after"))
-        page = self.objects.list_folder(prefix + find, token=after, limit=PAGE_LENGTH)
-        folders = [FolderRow(each[len(prefix) :], self.address(FOLDER, prefix=each), each) for each in page.folders]
-        files = [
-            FileRow(each.key[len(prefix) :], self.address(OBJECT, key=each.key), each)
-            for each in page.objects
-            if each.key != prefix  # Skip the empty object that represents the folder itself.
-        ]
-        context = {
-            "prefix": prefix,
-            "find": find,
-            "after": after,
-            "crumbs": self.crumbs(prefix),
-            "folders": folders,
-            "files": files,
-            "deleted_url": self.address(FOLDER, prefix=prefix, deleted="1"),
-            "first_url": self.address(FOLDER, prefix=prefix, find=find),
-            "next_url": self.address(FOLDER, prefix=prefix, find=find, after=page.next_token)
-            if page.next_token
-            else "",
-        }
+        context = self.toolbar_context() | self.table_context()
         return self.render(request, "control/admin/objects_folder.html", context)
 
     def _show_deleted(self, request: HttpRequest) -> HttpResponse:

@@ -12,10 +12,13 @@ from django.views.decorators.csrf import csrf_protect
 
 from anvil.s3.protocol import Version
 from control.admin.base import origin_of
-from control.admin.object_browser.views import BucketView, may_write, page_origin, store_endpoint
+from control.admin.object_browser.pages import BrowserPage
+from control.admin.object_browser.views import FOLDER, may_write, page_origin, store_endpoint
 from control.object_access import audit_trail, details
 from control.object_access.client import DELIMITER, GatewayError
 from control.object_access.details import EDITABLE_HEADERS, METADATA_PREFIX, ObjectDetails
+from control.object_access.file_icons import icon_of
+from control.object_access.listings import parent_folder
 from control.object_access.locks import MODES, parse_lock_headers, set_legal_hold, set_retention
 from control.object_access.previews import TEXT_TYPE, download_name, preview_of
 
@@ -39,7 +42,9 @@ class VersionRow(NamedTuple):
     download_url: str
 
 
-class ObjectView(BucketView):
+class ObjectView(BrowserPage):
+    """An object's page or, with the `panel` parameter, its summary for the side panel of a folder."""
+
     shared_seconds = 0
     """The lifetime of the requested share link, or 0 if none was requested."""
 
@@ -58,6 +63,8 @@ class ObjectView(BucketView):
                 refusal = "Read-only viewers see names, sizes and dates, not what is in an object."
         context = {
             "refusal": refusal,
+            "is_old_version": any(each.id == version and not each.is_latest for each in versions),
+            "has_more_versions": len(versions) == details.MAX_VERSIONS,
             "download_url": self.address("control_download", key=key, version=version),
             "versions": [self._row(key, each) for each in versions],
             "shared_url": self._shared_url(request, key, version),
@@ -66,7 +73,8 @@ class ObjectView(BucketView):
         }
         if found is not None:
             context |= self._preview(request, found, version)
-        return self.render(request, "control/admin/object.html", context)
+        template = "object_panel.html" if request.GET.get("panel") else "object.html"
+        return self.render(request, f"control/admin/{template}", context)
 
     def _object_context(self, key: str, version: str, found: ObjectDetails | None) -> dict[str, Any]:
         tags = details.tags_if_allowed(self.objects, key, version) if found else None
@@ -75,6 +83,10 @@ class ObjectView(BucketView):
             "link_target": target,
             "link_url": self.address(OBJECT, key=target or ""),
             "key": key,
+            "icon": icon_of(key),
+            "prefix": parent_folder(key),
+            "folder_url": self.address(FOLDER, prefix=parent_folder(key)),
+            "page_url": self.address(OBJECT, key=key, version=version),
             "name": download_name(key),
             "version": version,
             "found": found,
@@ -155,6 +167,8 @@ class ObjectView(BucketView):
                 origin_of(request), f"object.{action}", self.bucket, key, identity=self.acting_as, version=version
             )
             messages.success(request, message)
+            if action == "delete_version" and not details.versions_if_allowed(self.objects, key):
+                return HttpResponseRedirect(self.address(FOLDER, prefix=parent_folder(key)))
         return HttpResponseRedirect(self.address(OBJECT, key=key, version=version if action in LOCK_ACTIONS else ""))
 
     def _apply_action(self, request: HttpRequest, key: str, version: str, action: str) -> str:
@@ -195,10 +209,11 @@ class ObjectView(BucketView):
 def _properties(found: ObjectDetails) -> list[tuple[str, str]]:
     """Return the label and value of each optional property that the object has."""
     headers = found.headers
+    version = headers.get("x-amz-version-id", "")
     shown = {
         "Type": found.content_type,
         "Storage class": headers.get("x-amz-storage-class", ""),
-        "Version": headers.get("x-amz-version-id", ""),
+        "Version": "" if version == "null" else version,
         "Encryption": headers.get("x-amz-server-side-encryption", ""),
         "Legal hold": headers.get("x-amz-object-lock-legal-hold", ""),
         "Restored": headers.get("x-amz-restore", ""),

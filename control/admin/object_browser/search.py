@@ -1,4 +1,4 @@
-"""The object browser's search page, which searches the current folder by words, tags, metadata, size and time."""
+"""The object browser's search page, which searches the current folder by name, words, tags, metadata, size and time."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
+from control.admin.object_browser.listing import ListingPage
 from control.admin.object_browser.object_detail import OBJECT
-from control.admin.object_browser.views import FOLDER, SEARCH, BucketView, may_write
+from control.admin.object_browser.views import SEARCH, may_write
 from control.admin.search_indexes import documents_built
 from control.object_access import audit_trail
 from control.object_access.client import DELIMITER, GatewayError
+from control.object_access.file_icons import icon_of
 from control.object_access.search_box import SearchBoxQuery, parse_search_box
 from control.object_access.searches import ConsoleHit, ConsoleSearchPage, create_index, get_index, search
 from dataplane.errors import InvalidArgument
@@ -38,9 +40,12 @@ class HitRow(NamedTuple):
     url: str
     hit: ConsoleHit
     labels: list[tuple[str, str]]
+    icon: str
 
 
-class SearchView(BucketView):
+class SearchView(ListingPage):
+    """A page with the matching names, followed by the other hits of the search API."""
+
     def get(self, request: HttpRequest) -> HttpResponse:
         prefix, query_text, token = (request.GET.get(name, "") for name in ("prefix", "q", "after"))
         index, index_refusal = None, ""
@@ -55,17 +60,19 @@ class SearchView(BucketView):
             query_text, prefix, token, any_word=request.GET.get(ANY_WORD_PARAM) == "1"
         )
         any_word = "1" if found and found.any_word else ""
+        table = self.table_context() if self.typed and not token else {}
+        named = {row.entry.key for row in table.get("entries", ())}
+        hits = [hit for hit in found.hits if hit.snippet or hit.key not in named] if found else []
         context = {
-            "prefix": prefix,
-            "typed": query_text,
+            **self.toolbar_context(),
+            **table,
             "after": token,
-            "crumbs": self.crumbs(prefix),
             "mistake": query_error,
             "has_words": bool(query.text),
             "found": found,
             "is_ranked": bool(query.text and found and not found.names_only),
             "notices": [text for code, text in found.notices.items() if code not in REWORDED_NOTICES] if found else [],
-            "rows": [self._row(hit, prefix) for hit in found.hits] if found else [],
+            "rows": [self._row(hit, prefix) for hit in hits],
             "index": index,
             "index_refusal": index_refusal,
             "built": built,
@@ -73,7 +80,6 @@ class SearchView(BucketView):
             "default_language": DEFAULT_LANGUAGE,
             "failed": [(key, self.address(OBJECT, key=key), why) for key, why in index.failed.items()] if index else [],
             "state_url": self.address(SEARCH, state="1"),
-            "names_url": self.address(FOLDER, prefix=prefix, find=query_text),
             "first_url": self.address(SEARCH, prefix=prefix, q=query_text),
             "next_url": self.address(
                 SEARCH, prefix=prefix, q=query_text, after=found.next_token, **{ANY_WORD_PARAM: any_word}
@@ -109,7 +115,8 @@ class SearchView(BucketView):
 
     def _row(self, hit: ConsoleHit, prefix: str) -> HitRow:
         folder, slash, name = hit.key[len(prefix) :].rpartition(DELIMITER)
-        return HitRow(name, folder + slash, self.address(OBJECT, key=hit.key), hit, [*hit.labels.items()][:MAX_LABELS])
+        labels = [*hit.labels.items()][:MAX_LABELS]
+        return HitRow(name, folder + slash, self.address(OBJECT, key=hit.key), hit, labels, icon_of(hit.key))
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:

@@ -1,179 +1,21 @@
-/* A folder's page: files are dropped on it or chosen, and their progress is shown. */
+/* The entry point of the folder and search pages. */
 
-import { checkReach, element, Refusal, sizeText, texts } from './console.js';
+import { listenForArchives } from './archive.js';
+import { checkReach } from './console.js';
 import { listenForDeletions } from './deletion.js';
+import { listenForDialogs } from './dialogs.js';
+import { listenForSearch } from './live_search.js';
+import { listenForPanel } from './panel.js';
 import { listenForSelection } from './selection.js';
-import { Cancelled, Exists, Transfer } from './transfer.js';
+import { listenForSharing } from './summary.js';
+import { listenForUploads } from './uploads.js';
 
-const PARALLEL_FILES = 2;
-const MAX_FILES = 10000;
-
-const list = document.getElementById('uploads');
-const summary = document.getElementById('upload-summary');
-const waiting = [];
-const existing = new Set(); // rows whose object is there already
-let running = 0;
-let done = 0;
-let failed = 0;
-
-class Row {
-  constructor(file, name) {
-    this.file = file;
-    this.name = name;
-    this.bar = element('progress', { max: file.size || 1, value: 0, 'aria-label': `Upload of ${name}` });
-    this.note = element('span', { class: 'anvil-subtle' }, 'Waiting');
-    this.button = element('button', { type: 'button', class: 'anvil-button', onclick: () => this.press() });
-    this.line = element('li', {}, element('bdi', { class: 'anvil-name' }, name), this.bar, this.note, this.button);
-    list.append(this.line);
-    this.offer('Cancel', () => this.cancel());
-    this.transfer = new Transfer(file, texts.prefix + name, (bytes, note) => {
-      this.bar.value = Math.min(bytes, file.size);
-      this.note.textContent = note || `${sizeText(bytes)} of ${sizeText(file.size)}`;
-    });
-  }
-
-  offer(label, action) {
-    this.button.textContent = label;
-    this.button.setAttribute('aria-label', `${label} ${this.name}`);
-    this.action = action;
-  }
-
-  press() {
-    this.action();
-  }
-
-  async cancel() {
-    const position = waiting.indexOf(this);
-    if (position >= 0) waiting.splice(position, 1);
-    this.line.remove();
-    await this.transfer.cancel();
-    settle();
-  }
-
-  async run(options) {
-    try {
-      await this.transfer.run(options);
-      done += 1;
-      this.bar.value = this.bar.max;
-      this.note.textContent = 'Done';
-      this.button.remove();
-    } catch (error) {
-      if (error instanceof Cancelled) return;
-      failed += 1;
-      this.note.textContent = error instanceof Exists ? 'An object of this name exists.' : error.message;
-      if (!(error instanceof Exists || error instanceof Refusal)) console.warn(error);
-      const replace = error instanceof Exists;
-      if (replace) existing.add(this);
-      this.offer(replace ? 'Replace' : 'Try again', () => {
-        failed -= 1;
-        existing.delete(this);
-        this.line.remove();
-        add(this.file, this.name, { replace });
-      });
-    }
-  }
-}
-
-function add(file, name, options = {}) {
-  const row = new Row(file, name);
-  row.options = options;
-  waiting.push(row);
-  next();
-}
-
-function next() {
-  list.hidden = !list.childElementCount;
-  while (running < PARALLEL_FILES && waiting.length) {
-    running += 1;
-    const row = waiting.shift();
-    row.run(row.options).finally(() => {
-      running -= 1;
-      next();
-      settle();
-    });
-  }
-}
-
-function settle() {
-  list.hidden = !list.childElementCount;
-  if (running || waiting.length) {
-    summary.textContent = `Uploading ${running + waiting.length} files`;
-  } else if (done && !failed) {
-    location.reload();
-  } else {
-    summary.textContent = failed ? `${done} uploaded, ${failed} not` : '';
-    if (existing.size > 1) {
-      const replaceAll = () => { for (const row of [...existing]) row.press(); };
-      summary.append(' ', element('button', { type: 'button', class: 'anvil-button', onclick: replaceAll }, 'Replace all'));
-    }
-  }
-}
-
-/** Files with their paths below what was dropped. */
-async function* filesOf(entry, path = '') {
-  if (entry instanceof File) {
-    yield [entry, entry.name]; // from a browser or program that knows no folders
-    return;
-  }
-  if (entry.isFile) {
-    yield [await new Promise((resolve, reject) => entry.file(resolve, reject)), path + entry.name];
-    return;
-  }
-  const reader = entry.createReader();
-  for (;;) {
-    const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
-    if (!entries.length) return;
-    for (const each of entries) yield* filesOf(each, `${path}${entry.name}/`);
-  }
-}
-
-async function drop(event) {
-  const items = [...event.dataTransfer.items].filter((item) => item.kind === 'file');
-  const entries = items.map((item) => item.webkitGetAsEntry?.() || item.getAsFile());
-  let count = 0;
-  for (const entry of entries) {
-    for await (const [file, name] of filesOf(entry)) {
-      count += 1;
-      if (count > MAX_FILES) {
-        summary.textContent = `Only the first ${MAX_FILES} files are uploaded at once.`;
-        return;
-      }
-      add(file, name);
-    }
-  }
-}
-
-function listen() {
-  const zone = document.getElementById('drop-zone');
-  for (const input of document.querySelectorAll('[data-upload]')) {
-    input.hasChangeListener = true; // else unfold adds one, which looks for a text field beside it
-    input.addEventListener('change', () => {
-      for (const file of input.files) add(file, file.webkitRelativePath || file.name);
-      input.value = '';
-    });
-  }
-  for (const button of document.querySelectorAll('[data-opens]')) {
-    button.addEventListener('click', () => document.getElementById(button.dataset.opens).click());
-  }
-  zone.addEventListener('dragover', (event) => {
-    if (!event.dataTransfer.types.includes('Files')) return;
-    event.preventDefault();
-    zone.classList.add('is-target');
-  });
-  zone.addEventListener('dragleave', (event) => {
-    if (!zone.contains(event.relatedTarget)) zone.classList.remove('is-target');
-  });
-  zone.addEventListener('drop', (event) => {
-    event.preventDefault();
-    zone.classList.remove('is-target');
-    drop(event);
-  });
-  window.addEventListener('beforeunload', (event) => {
-    if (running || waiting.length) event.preventDefault();
-  });
-}
-
-if (list) listen();
+listenForDialogs();
+listenForUploads();
 listenForSelection();
 listenForDeletions();
+listenForArchives();
+listenForSearch();
+listenForPanel();
+listenForSharing();
 checkReach();

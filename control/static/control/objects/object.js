@@ -1,15 +1,12 @@
-/* An object's page: texts and tables from the store are shown as text, links are copied. */
+/* The entry point of an object's page. */
 
-import '../copying.js';
 import { checkReach } from './console.js';
-import { showParquet } from './parquet.js';
-import { showText } from './text_preview.js';
+import { listenForDeletions } from './deletion.js';
+import { listenForDialogs } from './dialogs.js';
+import { listenForSharing, loadPreview } from './summary.js';
 
-const box = document.getElementById('text-preview');
-if (box) (box.dataset.kind === 'parquet' ? showParquet : showText)(box);
-for (const button of document.querySelectorAll('[data-asks]')) {
-  button.addEventListener('click', (event) => {
-    if (!confirm(button.dataset.asks)) event.preventDefault();
-  });
-}
+listenForDialogs();
+listenForDeletions();
+listenForSharing();
+loadPreview();
 checkReach();

@@ -1,43 +1,42 @@
-/* The boxes beside folders and objects, and downloads of what is selected. */
+/* The checkboxes of a listing, and the bar of actions for the selected rows. */
 
-import { element, texts } from './console.js';
+import { byId, on } from './console.js';
 
-const PAUSE_MILLISECONDS = 500;
-const KEPT_MILLISECONDS = 60000;
+const boxes = () => [...document.querySelectorAll('[data-selects]')];
 
-const boxes = (state = '') => [...document.querySelectorAll(`[data-key]${state}, [data-folder]${state}`)];
+export const selectedRows = () => boxes().filter((box) => box.checked).map((box) => box.closest('tr'));
 
-export const selected = () => boxes(':checked');
+/** Returns the object or folder that an element belongs to. Keys are URL-encoded, because HTML changes CR to LF. */
+export function itemOf(node) {
+  const { item, isFolder, version } = node.closest('[data-item]').dataset;
+  const key = decodeURIComponent(item);
+  return isFolder === undefined ? { key, version } : { folder: key };
+}
 
-/** Each in a frame of its own: the store answers with a file, and the page stays. */
-async function download() {
-  for (const box of selected().filter((each) => each.dataset.key !== undefined)) {
-    const url = new URL(texts.downloadUrl, location.href);
-    url.searchParams.set('key', box.dataset.key);
-    const frame = element('iframe', { src: url, hidden: '', title: 'Download' });
-    document.body.append(frame);
-    setTimeout(() => frame.remove(), KEPT_MILLISECONDS);
-    await new Promise((resolve) => setTimeout(resolve, PAUSE_MILLISECONDS)); // browsers drop downloads that begin at once
-  }
+export function updateSelectionBar() {
+  if (!byId('selection-bar')) return;
+  const count = selectedRows().length;
+  byId('selection-bar').hidden = !count;
+  byId('selection-count').textContent = `${count} selected`;
+  const all = byId('select-all');
+  if (!all) return;
+  all.checked = count === boxes().length;
+  all.indeterminate = count > 0 && !all.checked;
+}
+
+function select(range, checked) {
+  for (const box of range) box.checked = checked;
+  updateSelectionBar();
 }
 
 export function listenForSelection() {
-  const all = document.getElementById('select-all');
-  if (!all) return; // nothing is offered to who may only look
-  const buttons = [
-    [document.getElementById('download-selected'), '[data-key]:checked'],
-    [document.getElementById('delete-selected'), '[data-key]:checked, [data-folder]:checked'],
-  ];
-  const count = () => {
-    for (const [button, wanted] of buttons) {
-      if (button) button.disabled = !document.querySelector(wanted);
-    }
-    all.checked = boxes().length > 0 && boxes().every((box) => box.checked);
-  };
-  all.addEventListener('change', () => {
-    for (const box of boxes()) box.checked = all.checked;
+  let previous;
+  on('click', '#select-all', (all) => select(boxes(), all.checked));
+  on('click', '#select-none', () => select(boxes(), false));
+  on('click', '[data-selects]', (box, event) => {
+    const ends = [box, event.shiftKey && previous?.isConnected ? previous : box].map((end) => boxes().indexOf(end));
+    select(boxes().slice(Math.min(...ends), Math.max(...ends) + 1), box.checked);
+    previous = box;
   });
-  document.addEventListener('change', count);
-  document.getElementById('download-selected').addEventListener('click', download);
-  count();
+  window.addEventListener('pageshow', updateSelectionBar);
 }
