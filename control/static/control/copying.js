@@ -1,6 +1,6 @@
 /* A button with data-copies="ID" copies what stands in that element. */
 
-async function copy(text) {
+async function copy(text, container) {
   if (navigator.clipboard) {
     await navigator.clipboard.writeText(text);
     return;
@@ -8,18 +8,18 @@ async function copy(text) {
   const field = document.createElement('textarea'); // pages without TLS have no clipboard
   field.value = text;
   field.style.position = 'fixed';
-  document.body.append(field);
+  container.append(field); // Nothing outside an open modal dialog can be selected.
   field.select();
   document.execCommand('copy');
   field.remove();
 }
 
-for (const button of document.querySelectorAll('[data-copies]')) {
-  button.addEventListener('click', async () => {
-    const source = document.getElementById(button.dataset.copies);
-    await copy(source.value ?? source.textContent);
-    button.textContent = 'Copied';
-    button.removeAttribute('aria-label'); // it would go on saying "copy"
-    button.focus();
-  });
-}
+document.addEventListener('click', async (event) => {
+  const button = event.target.closest('[data-copies]');
+  if (!button) return;
+  const source = document.getElementById(button.dataset.copies);
+  await copy(source.value ?? source.textContent, button.parentElement);
+  button.textContent = 'Copied';
+  button.removeAttribute('aria-label'); // it would go on saying "copy"
+  button.focus();
+});
