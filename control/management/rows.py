@@ -42,7 +42,7 @@ APP_COLUMNS = ("tenant", "name", "enabled", "client_ids", "created_at")
 CREDENTIAL_COLUMNS = ("client_id", "tenant", "app", "enabled", "created_at", "rotated_at")
 KEY_COLUMNS = ("name", "tenant", "key_id", "enabled", "version", "created_at", "rotated_at")
 GRANT_COLUMNS = ("tenant", "app", "action", "resource", "created_at")
-BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public_read", "object_lock", "created_at")
+BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public", "object_lock", "created_at")
 REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at", "paused")
 WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused")
 USER_COLUMNS = ("username", "email", "role", "tenant", "active", "last_login", "created_at")
@@ -134,11 +134,16 @@ def grant_row(grant: Grant) -> dict[str, Any]:
 
 
 def bucket_row(bucket: Bucket) -> dict[str, Any]:
+    from control.services.buckets import public_access  # noqa: PLC0415 - other commands do not need the policy parser
+
+    sources = public_access.sources_of(bucket)
     return {
         "name": bucket.name,
         "tenant": bucket.tenant.name,
         "region": bucket.region.name,
         "state": bucket.state,
+        "public": bool(sources),
+        "public_through": list(sources),
         "public_read": bucket.public_read,
         "object_lock": bucket.object_lock,
         **audit.snapshot(bucket, *QUOTA_FIELDS),

@@ -149,8 +149,7 @@ def _evaluate_bucket_rules(rules: BucketRules, request: PolicyRequest, *, below:
             found is None or _policy_effect(rules, replace(request, actions=uncovered), below=below) is None
         ):
             found = None
-    closed = block.ignore_public_acls or block.restrict_public_buckets
-    return PolicyResult(effect, closed, found, block.ignore_public_acls)
+    return PolicyResult(effect, block.overrides_public_read, found, block.ignore_public_acls)
 
 
 def _policy_effect(rules: BucketRules, request: PolicyRequest, *, below: bool) -> Effect | None:

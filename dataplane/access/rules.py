@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
+from typing import Final
+
+from defusedxml.ElementTree import fromstring
 
 from dataplane.access.acl import Acl
 from dataplane.access.policy.document import Policy
@@ -21,8 +25,26 @@ class PublicAccessBlock:
     restrict_public_buckets: bool = False
     """Whether a public policy allows access only to the owning tenant."""
 
+    @property
+    def overrides_public_read(self) -> bool:
+        return self.ignore_public_acls or self.restrict_public_buckets
+
 
 NO_BLOCK = PublicAccessBlock()
+BLOCK_SETTINGS: Final = {
+    "BlockPublicAcls": "block_public_acls",
+    "IgnorePublicAcls": "ignore_public_acls",
+    "BlockPublicPolicy": "block_public_policy",
+    "RestrictPublicBuckets": "restrict_public_buckets",
+}
+"""The fields of `PublicAccessBlock` by XML element name."""
+
+
+@lru_cache(maxsize=256)
+def read_public_access(text: str) -> PublicAccessBlock:
+    """Parse a stored public access block, which the gateway has validated and normalized."""
+    root = fromstring(text)
+    return PublicAccessBlock(**{field: root.findtext(f"{{*}}{tag}") == "true" for tag, field in BLOCK_SETTINGS.items()})
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,6 @@ import asyncio
 import logging
 import time
 from collections.abc import Sequence
-from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
 from dataplane.access.acl import Acl, Ownership, read_acl
@@ -18,7 +17,7 @@ from dataplane.access.key_scope import key_scope
 from dataplane.access.policy.document import DENY_ALL, Policy, PolicyRequest
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.scope import KeyScope, scope_of_policy
-from dataplane.access.rules import NO_BLOCK, NO_RULES, BucketRules, PublicAccessBlock
+from dataplane.access.rules import NO_BLOCK, NO_RULES, BucketRules, PublicAccessBlock, read_public_access
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.identity import Entitlements
 from dataplane.errors import MalformedPolicy
@@ -27,8 +26,6 @@ from dataplane.ports import Directory
 from s3gateway.authorization.condition_values import NO_EXTRA_VALUES, ConditionValues, ExtraValues
 from s3gateway.http.client_address import origin_of
 from s3gateway.settings import GatewaySettings
-from s3gateway.shapes.public_access import parse_public_access
-from s3gateway.xml.reader import parse
 
 if TYPE_CHECKING:
     from s3gateway.authorization.context import RequestContext
@@ -71,11 +68,6 @@ async def parse_policy_async(text: str, bucket: str, *, accountless: bool) -> Po
     if len(text) <= _SHORT_POLICY:
         return parse_policy(text, bucket, accountless=accountless)
     return await asyncio.to_thread(parse_policy, text, bucket, accountless=accountless)
-
-
-@lru_cache(maxsize=256)
-def read_public_access(text: str) -> PublicAccessBlock:
-    return parse_public_access(parse(text.encode()))
 
 
 async def fetch_public_access(directory: Directory, bucket: BucketRecord) -> PublicAccessBlock:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 
-from dataplane.access.acl import is_public
 from dataplane.access.policy.parse import MAX_TEXT_BYTES
+from dataplane.access.public_status import public_sources
+from dataplane.access.rules import BucketRules
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import MalformedPolicy
 from s3gateway.authorization.policies import fetch_bucket_acl, fetch_public_access, parse_policy_async, read_policy
@@ -56,9 +57,9 @@ async def get_bucket_policy_status(call: Call) -> Response:
     bucket = call.bucket
     text = await call.directory.read_document(bucket, DocumentKind.POLICY)
     policy = None if text is None else await read_policy(text, bucket.name)
+    block, acl = await fetch_public_access(call.directory, bucket), await fetch_bucket_acl(call.directory, bucket)
     xml = XmlWriter("PolicyStatus")
-    is_open = bucket.public_read or (policy is not None and policy.is_public)
-    xml.flag("IsPublic", is_open or is_public(await fetch_bucket_acl(call.directory, bucket)))
+    xml.flag("IsPublic", bool(public_sources(BucketRules(policy, block, acl), public_read=bucket.public_read)))
     return xml_response(xml.document())
 
 

@@ -4,18 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from dataplane.access.rules import PublicAccessBlock
+from dataplane.access.rules import BLOCK_SETTINGS, PublicAccessBlock
 from s3gateway.http.errors import S3Error
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter
 
 _ROOT: Final = "PublicAccessBlockConfiguration"
-_SWITCHES: Final = {
-    "BlockPublicAcls": "block_public_acls",
-    "IgnorePublicAcls": "ignore_public_acls",
-    "BlockPublicPolicy": "block_public_policy",
-    "RestrictPublicBuckets": "restrict_public_buckets",
-}
 
 
 def parse_public_access(root: Element) -> PublicAccessBlock:
@@ -24,7 +18,7 @@ def parse_public_access(root: Element) -> PublicAccessBlock:
         raise S3Error("MalformedXML")
     found: dict[str, bool] = {}
     for element in root.children:
-        name, value = _SWITCHES.get(element.name), element.text.strip().lower()
+        name, value = BLOCK_SETTINGS.get(element.name), element.text.strip().lower()
         if name is None or name in found or value not in ("true", "false"):
             raise S3Error("MalformedXML")
         found[name] = value == "true"
@@ -33,6 +27,6 @@ def parse_public_access(root: Element) -> PublicAccessBlock:
 
 def public_access_document(block: PublicAccessBlock) -> bytes:
     xml = XmlWriter(_ROOT)
-    for element, name in _SWITCHES.items():
+    for element, name in BLOCK_SETTINGS.items():
         xml.flag(element, getattr(block, name))
     return xml.document()

@@ -25,12 +25,12 @@ from control.deployment import get_deployment
 from control.models import Bucket, Region, Tenant
 from control.relations import bucket_relations
 from control.services.accounts.limits import QUOTA_FIELDS
-from control.services.buckets import buckets
+from control.services.buckets import buckets, public_access
 from control.statistics.bucket_usage import attach_usage
 
 _FIELDS = [
     "id", "name", "tenant", "region", "public_read", "relations", "object_lock", *QUOTA_FIELDS, "stored_bytes",
-    "stored_versions", "profile", "state", "generation", "created_at",
+    "stored_versions", "profile", "state", "generation", "created_at", "public", "public_through",
 ]  # fmt: skip
 
 
@@ -45,7 +45,22 @@ class UsageFields(serializers.Serializer[Any]):
     )
 
 
-class BucketSerializer(StrictFieldsMixin, UsageFields, serializers.ModelSerializer[Bucket]):
+class PublicFields(serializers.Serializer[Any]):
+    """The effective public status of a bucket."""
+
+    public = serializers.SerializerMethodField(help_text="Whether the bucket is public, as in GetBucketPolicyStatus.")
+    public_through = serializers.SerializerMethodField(
+        help_text="The settings that make the bucket public: `public_read`, `policy` or `acl`."
+    )
+
+    def get_public(self, bucket: Bucket) -> bool:
+        return bool(public_access.sources_of(bucket))
+
+    def get_public_through(self, bucket: Bucket) -> list[str]:
+        return [source.value for source in public_access.sources_of(bucket)]
+
+
+class BucketSerializer(StrictFieldsMixin, UsageFields, PublicFields, serializers.ModelSerializer[Bucket]):
     name = serializers.CharField(max_length=63)
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     region = serializers.SlugRelatedField(slug_field="name", queryset=Region.objects.all())
@@ -58,7 +73,7 @@ class BucketSerializer(StrictFieldsMixin, UsageFields, serializers.ModelSerializ
         read_only_fields = ["public_read", *QUOTA_FIELDS, "profile", "state", "generation"]
 
 
-class BucketChangeSerializer(StrictFieldsMixin, UsageFields, serializers.ModelSerializer[Bucket]):
+class BucketChangeSerializer(StrictFieldsMixin, UsageFields, PublicFields, serializers.ModelSerializer[Bucket]):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
     region = serializers.SlugRelatedField[Region](slug_field="name", read_only=True)
     public_read = serializers.BooleanField(required=False)
@@ -91,7 +106,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
         return BucketChangeSerializer if self.action == "partial_update" else BucketSerializer
 
     def paginate_queryset(self, queryset: Any) -> Any:
-        page = super().paginate_queryset(queryset)
+        page = super().paginate_queryset(public_access.with_access_documents(queryset))
         attach_usage(page or ())
         return page
 

@@ -21,9 +21,10 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import BUCKET_COLUMNS, bucket_row
         from control.models import Bucket
+        from control.services.buckets.public_access import with_access_documents
         from control.services.lookup import get_region, get_tenant
 
-        found = Bucket.objects.select_related("tenant", "region").order_by("name")
+        found = with_access_documents(Bucket.objects.select_related("tenant", "region").order_by("name"))
         if options["tenant_name"] is not None:
             found = found.filter(tenant=get_tenant(options["tenant_name"]))
         if options["region"] is not None:

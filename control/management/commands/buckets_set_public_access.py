@@ -20,10 +20,15 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import bucket_row
-        from control.services.buckets import buckets
+        from control.services.buckets import buckets, public_access
         from control.services.lookup import get_bucket
 
         bucket = buckets.set_public_access(
             get_bucket(options["bucket"]), allowed=options["allow"], origin=self.origin(options)
         )
         self.show(bucket_row(bucket))
+        sources = public_access.sources_of(bucket)
+        if sources and not options["allow"]:
+            self.stderr.write(f"{bucket.name} is still public through {public_access.describe(sources)}.")
+        elif options["allow"] and not sources:
+            self.stderr.write(f"{bucket.name} stays private, because its public access block overrides this setting.")

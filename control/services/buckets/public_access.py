@@ -1,0 +1,75 @@
+"""Loads the stored access rules of buckets to report which of them are public."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Final
+
+from django.db.models import Exists, OuterRef, Prefetch, Q, QuerySet
+
+from control.models import Bucket, BucketDocument
+from dataplane.access.acl import Ownership, read_acl
+from dataplane.access.policy.parse import parse_policy
+from dataplane.access.public_status import PublicSource, public_sources
+from dataplane.access.rules import NO_BLOCK, BucketRules, read_public_access
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.errors import MalformedPolicy
+
+BATCH_SIZE: Final = 200
+"""The number of buckets whose documents are held in memory at a time."""
+_KINDS: Final = (DocumentKind.POLICY, DocumentKind.ACL, DocumentKind.PUBLIC_ACCESS_BLOCK, DocumentKind.OWNERSHIP)
+_PREFETCHED: Final = "access_documents"
+_SOURCE_NAMES: Final = {
+    PublicSource.PUBLIC_READ: "its public read setting",
+    PublicSource.POLICY: "its bucket policy",
+    PublicSource.ACL: "its ACL",
+}
+
+
+def with_access_documents(buckets: QuerySet[Bucket]) -> QuerySet[Bucket]:
+    """Prefetch what `sources_of` needs, so that a list costs one more query instead of one per bucket."""
+    documents = BucketDocument.objects.filter(kind__in=_KINDS).order_by()
+    return buckets.prefetch_related(Prefetch("documents", documents, to_attr=_PREFETCHED))
+
+
+def sources_of(
+    bucket: Bucket, *, policy: str | None = None, public_read: bool | None = None
+) -> tuple[PublicSource, ...]:
+    """Return the settings that make the bucket public. Pass `policy` or `public_read` to preview a change."""
+    rows = getattr(bucket, _PREFETCHED, None)
+    if rows is None:
+        rows = bucket.documents.filter(kind__in=_KINDS).order_by()
+    documents = {row.kind: row.text for row in rows}
+    if policy is not None:
+        documents[DocumentKind.POLICY] = policy
+    return public_sources(
+        _rules(bucket, documents), public_read=bucket.public_read if public_read is None else public_read
+    )
+
+
+def public_ids(buckets: QuerySet[Bucket]) -> Iterator[int]:
+    """Yield the IDs of the public buckets among `buckets`."""
+    has_rules = Exists(
+        BucketDocument.objects.filter(bucket=OuterRef("pk"), kind__in=(DocumentKind.POLICY, DocumentKind.ACL))
+    )
+    candidates = buckets.prefetch_related(None).filter(Q(public_read=True) | Q(has_rules)).order_by("pk")
+    after = 0
+    while batch := list(with_access_documents(candidates.filter(pk__gt=after))[:BATCH_SIZE]):
+        yield from (bucket.pk for bucket in batch if sources_of(bucket))
+        after = batch[-1].pk
+
+
+def describe(sources: tuple[PublicSource, ...]) -> str:
+    """Name the settings for use in a sentence, such as "its bucket policy and its ACL"."""
+    return " and ".join(_SOURCE_NAMES[source] for source in sources)
+
+
+def _rules(bucket: Bucket, documents: Mapping[str, str]) -> BucketRules:
+    policy = None
+    if text := documents.get(DocumentKind.POLICY):
+        with suppress(MalformedPolicy):  # The gateway grants nothing through a policy that it cannot parse.
+            policy = parse_policy(text, bucket.name, accountless=True)
+    block = documents.get(DocumentKind.PUBLIC_ACCESS_BLOCK)
+    acl = None if documents.get(DocumentKind.OWNERSHIP) == Ownership.ENFORCED else documents.get(DocumentKind.ACL)
+    return BucketRules(policy, read_public_access(block) if block else NO_BLOCK, read_acl(acl, "") if acl else ())
