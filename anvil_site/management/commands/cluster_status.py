@@ -62,7 +62,10 @@ class Command(ControlCommand):
     def _write_details(self, document: dict[str, Any]) -> None:
         if "healing" in document:
             self.stdout.write("")
-            stores = {f"stores {state}": numbers for state, numbers in document["stores"].items()}
+            stores = {
+                f"stores {'lost' if state == 'away' else state}": numbers
+                for state, numbers in document["stores"].items()
+            }
             self.show({**document["redundancy"], **document["healing"], **stores})
         notices = []
         if (database := document["database"]) is not None:
@@ -137,13 +140,13 @@ def _row(member: MemberView) -> dict[str, Any]:
 
 def _line(member: MemberView) -> dict[str, Any]:
     row = _row(member)
-    gib = member.free_bytes / (1 << 30), member.capacity_bytes / (1 << 30)
+    free = f"{in_units(member.free_bytes)} of {in_units(member.capacity_bytes)}"
     return {
         **row,
         "node": member.node_id,
         "address": next(iter(member.addresses), None),
         "cell": member.cell or None,
-        "free": f"{gib[0]:.0f} of {gib[1]:.0f} GiB",
+        "free": free if member.capacity_bytes else "unknown",
     }
 
 

@@ -9,12 +9,12 @@ import asyncio
 import logging
 from collections.abc import Mapping
 from dataclasses import replace
-from pathlib import Path
 from typing import Protocol
 
 from django.db import Error
 
 from anvil_site.databases.in_thread import in_thread
+from anvil_site.node.drives.stores import boot_id
 from control.services.topology import stores
 from dataplane.contracts.storage import StoreCondition
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
@@ -104,7 +104,7 @@ class StoreHeartbeat:
         self._region = region
         self._transport = transport
         self._interval_seconds = max(1.0, min(HEARTBEAT_INTERVAL_SECONDS, grace_seconds / 4))
-        self._machine = _boot_id()
+        self._machine = boot_id()
 
     def periodic_job(self) -> PeriodicJob:
         return PeriodicJob("see-stores", self.run, self._interval_seconds)
@@ -112,14 +112,3 @@ class StoreHeartbeat:
     async def run(self) -> None:
         spaces = known_spaces(await self._transport.spaces())
         await in_thread(lambda: stores.record_heartbeat(spaces, region=self._region, machine=self._machine))
-
-
-def _boot_id() -> str:
-    """Return the kernel's boot id, or "" if it is unavailable.
-
-    It defines the scope of device numbers, which all containers on the kernel share.
-    """
-    try:
-        return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    except OSError:
-        return ""

@@ -123,3 +123,14 @@ def _read_known(layout: StorageLayout) -> dict[str, str]:
     except (OSError, ValueError) as error:
         raise StorageError(f"{layout.known_stores} cannot be read: {error}") from error
     return {str(path): str(store_id) for path, store_id in document.items()}
+
+
+def boot_id() -> str:
+    """Return the kernel's boot id, or "" if it is unavailable.
+
+    It defines the scope of device numbers, which all containers on the kernel share.
+    """
+    try:
+        return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+    except OSError:
+        return ""

@@ -26,16 +26,18 @@ from anvil_site.databases.lock_waits import retry_on_lock_timeout
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
 from anvil_site.drive_calls import call_on_drives
 from anvil_site.durable_files import write_private
-from anvil_site.node.drives.stores import LocalStore
+from anvil_site.node.drives.stores import LocalStore, boot_id
 from anvil_site.storage_layout import StorageError, StorageLayout
 from control.models import AdminUser, Tenant
 from control.services.origin import AuditOrigin
 from control.services.provisioning import InitialSecrets, new_initial_secrets, provision_defaults
 from control.services.topology import nodes, regions, store_faults
+from control.services.topology.stores import record_initial_space
 from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
+from dataplane.transport.base import StoreSpace
 
 _MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node migrates at a time.
 _LOCK_RETRY_SECONDS = 0.2
@@ -200,7 +202,9 @@ def register(
     )
     for store in stores:
         if not store.fault:
-            nodes.register_store(store.store_id, node=node, origin=origin, capacity_bytes=_capacity_bytes(store.path))
+            space = _drive_space(store.path)
+            nodes.register_store(store.store_id, node=node, origin=origin, capacity_bytes=space.total_bytes)
+            record_initial_space(store.store_id, space, machine=boot_id())
     paths = {store.store_id: str(store.path) for store in stores}
     return tuple(
         StoreRecord(record.number, record.id, record.node_id, paths[record.id], record.weight, record.read_only)
@@ -223,6 +227,6 @@ def record_faults(node_id: str, stores: Sequence[StoreRecord], region: str) -> l
     return [lost.path or f"store {lost.number}" for lost in store_faults.list_faults(region) if lost.node_id == node_id]
 
 
-def _capacity_bytes(path: Path) -> int:
+def _drive_space(path: Path) -> StoreSpace:
     space = os.statvfs(path)
-    return space.f_blocks * space.f_frsize
+    return StoreSpace(space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize, device=path.stat().st_dev)

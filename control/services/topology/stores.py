@@ -153,11 +153,18 @@ def record_heartbeat(spaces: Mapping[int, StoreSpace], *, region: str, machine: 
     """
     for number, space in sorted(spaces.items()):
         Store.objects.filter(region__name=region, number=number).update(
-            last_seen_at=Now(),
-            capacity_bytes=space.total_bytes,
-            free_bytes=space.free_bytes,
-            drive=f"{machine}/{space.device}" if machine and space.device else "",
+            last_seen_at=Now(), **_space_fields(space, machine)
         )
+
+
+def record_initial_space(store_id: str, space: StoreSpace, *, machine: str) -> None:
+    """Record a new store's drive and space, so that capacity totals are meaningful before its first heartbeat."""
+    Store.objects.filter(store_id=store_id, last_seen_at=None).update(**_space_fields(space, machine))
+
+
+def _space_fields(space: StoreSpace, machine: str) -> dict[str, int | str]:
+    drive = f"{machine}/{space.device}" if machine and space.device else ""
+    return {"capacity_bytes": space.total_bytes, "free_bytes": space.free_bytes, "drive": drive}
 
 
 def conditions(region: str, *, grace_seconds: float) -> dict[int, StoreCondition]:
