@@ -16,14 +16,15 @@ from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
 from control.admin.base import count_label, origin_of
-from control.admin.repair import format_duration, is_super_admin
+from control.admin.repair import is_super_admin
 from control.deployment import get_deployment
 from control.management.cluster_rows import healing_row, redundancy_row
 from control.services import cluster_status
-from control.services.cluster_status import ClusterStatus, NodeStatus, store_condition
+from control.services.cluster_status import ClusterStatus, NodeStatus
 from control.services.origin import AuditOrigin
 from control.services.repair import repair_pause
 from control.services.topology import node_lifecycle
+from control.statistics.number_format import format_duration
 from dataplane.contracts.storage import StoreState
 from dataplane.errors import DomainError
 
@@ -41,7 +42,7 @@ _CONFIRMATIONS = {
     ),
     "remove": (
         "Remove {node}?",
-        "Stop it afterwards. It refuses to start until it is taken back.",
+        "Stop it afterwards. It refuses to start until it is reactivated.",
         "Remove",
     ),
 }
@@ -123,7 +124,7 @@ def _perform_action(action: str, given: Any, origin: AuditOrigin) -> str:
     match action:
         case "pause":
             repair_pause.pause(region, origin=origin)
-            return "All nodes follow within seconds and finish objects in progress."
+            return "All nodes pause within seconds, after finishing the repairs in progress."
         case "resume":
             repair_pause.resume(region, origin=origin)
             return "Repairs resume within seconds."
@@ -153,14 +154,14 @@ def _status_context(status: ClusterStatus) -> dict[str, Any]:
         "database": status.database,
         "redundancy": redundancy_row(status.redundancy),
         "to_repair": healing["missing"] + healing["corrupt"] + healing["unreachable"],
-        "left": format_duration(status.healing.left_seconds) if left.shards else "nothing to do",
+        "left": format_duration(status.healing.left_seconds) if left.shards else "None",
         "nodes": [_node_row(node, status) for node in status.nodes],
         "room_note": count_label(status.room.drives, "drive"),
     }
 
 
 def _node_row(node: NodeStatus, status: ClusterStatus) -> dict[str, Any]:
-    states = {store.number: store_condition(store) for store in status.repair.stores}
+    states = {store.number: store.label for store in status.repair.stores}
     return {
         "node": node,
         "kind": _label_style(node),

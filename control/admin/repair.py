@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
 from typing import Any
 
 from django.contrib import messages
@@ -17,11 +16,13 @@ from django.utils.timesince import timesince
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from control.admin.base import origin_of
+from control.admin.base import count_label, origin_of
 from control.deployment import get_deployment
+from control.management.repair_rows import scan_progress
 from control.models import AdminUser, Role
 from control.services.repair import repair, repair_status
 from control.services.repair.repair_status import format_blob_count
+from control.statistics.number_format import format_duration
 from dataplane.errors import DomainError
 
 NAME = "control_repair"
@@ -38,13 +39,13 @@ def repair_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
 def headline(status: repair_status.RepairStatus) -> dict[str, str]:
     """Return a one-sentence summary of the repair status, with a severity of `success`, `warning` or `danger`."""
     waiting = (
-        f"{format_blob_count(status.repairs_waiting)} {_pluralize(status.repairs_waiting, 'waits', 'wait')} for repair"
+        f"{format_blob_count(status.repairs_waiting)} {_pluralize(status.repairs_waiting, 'needs', 'need')} repair"
     )
     if status.unreadable:
         return {
             "kind": "danger",
             "text": f"{format_blob_count(status.unreadable)} cannot be read: too few shards are left or reachable.",
-            "more": f"{waiting} in all. Nothing is deleted: the objects become readable when their stores return.",
+            "more": f"{waiting} in total. Nothing is deleted: the objects become readable when their stores return.",
         }
     if status.without_spare:
         has = _pluralize(status.without_spare, "has", "have")
@@ -63,9 +64,7 @@ def headline(status: repair_status.RepairStatus) -> dict[str, str]:
         return {
             "kind": "warning",
             "text": "Some shards are unreachable.",
-            "more": (
-                "A store is unreachable. Its objects are degraded until it returns or its shards are rebuilt elsewhere."
-            ),
+            "more": ("A store is lost. Its objects are degraded until it returns or its shards are rebuilt elsewhere."),
         }
     if status.lost:
         return {
@@ -101,11 +100,11 @@ def repair_card() -> dict[str, Any]:
         summary = repair_status.summarize(get_deployment().regional.region)
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
-    text = f"{_SINGLE_STORE} {_MORE_STORES}" if summary.single_store else "Nothing waits for repair."
+    text = f"{_SINGLE_STORE} {_MORE_STORES}" if summary.single_store else "No objects need repair."
     if summary.waiting == repair_status.SUMMARY_LIMIT:
-        text = f"{summary.waiting:,} or more objects or parts wait for repair."
+        text = f"{summary.waiting:,} or more objects or parts need repair."
     elif summary.waiting:
-        text = f"{format_blob_count(summary.waiting)} {_pluralize(summary.waiting, 'waits', 'wait')} for repair."
+        text = f"{format_blob_count(summary.waiting)} {_pluralize(summary.waiting, 'needs', 'need')} repair."
     if summary.unreadable:
         text = f"Some objects cannot be read. {text}"
     if summary.lost:
@@ -155,7 +154,7 @@ class RepairView(View):
         try:
             if request.POST.get("action") == "requeue":
                 count = repair.requeue(origin=origin_of(request))
-                messages.success(request, f"{count:,} tasks will be retried.")
+                messages.success(request, f"{count_label(count, 'task')} will be retried.")
             else:
                 self._run(request)
         except DomainError as error:
@@ -168,7 +167,7 @@ class RepairView(View):
         if busy:
             messages.warning(request, f"Already running: {', '.join(busy)}. The others start within seconds.")
         else:
-            messages.success(request, "Requested; it starts within seconds.")
+            messages.success(request, "The scrub starts within seconds.")
 
 
 def _describe_stores(count: int, state: str) -> str:
@@ -184,26 +183,7 @@ def is_super_admin(request: HttpRequest) -> bool:
 
 
 def _scrub_text(scrub: repair_status.ScanStatus) -> str:
-    ended = f"last complete one ended {timesince(scrub.ended, depth=1)} ago" if scrub.ended else "none is complete yet"
-    match scrub.state:
-        case "never":
-            return "asked for" if scrub.requested else "not yet"
-        case "running" | "waiting":
-            share = "" if scrub.share is None else f", {scrub.share:.0%}"
-            left = f", {format_duration(scrub.left_seconds)} left" if scrub.left_seconds else ""
-            return f"{scrub.state}{share}{left}; {ended}"
-    return ended
-
-
-def format_duration(seconds: float | None) -> str:
-    """Format a duration in its two largest units, such as `3 h 20 min`."""
-    if seconds is None:
-        return "unknown"
-    whole = timedelta(seconds=round(seconds))
-    days, rest = whole.days, whole.seconds
-    hours, minutes = divmod(rest // 60, 60)
-    if days:
-        return f"{days} d {hours} h"
-    if hours:
-        return f"{hours} h {minutes} min"
-    return f"{minutes} min {rest % 60} s" if minutes else f"{rest} s"
+    if scrub.ended is None:
+        return scan_progress(scrub)
+    completed = f"completed {timesince(scrub.ended, depth=1)} ago"
+    return f"{scan_progress(scrub)}; last {completed}" if scrub.state in ("running", "waiting") else completed

@@ -20,7 +20,7 @@ from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
 from control.services.topology.lost_stores import down_nodes, loss_of
-from dataplane.contracts.storage import StoreState
+from control.services.topology.store_labels import store_label
 
 
 class RegionAddForm(ServiceForm):
@@ -115,16 +115,18 @@ class StoreAdmin(ConsoleAdmin):
         return [*repair_urls(self), *super().get_urls()]
 
     @label_column(
-        "State", {"works": "success", "read-only": "info", "lost": "danger", "leaving": "warning", "removed": "info"}
+        "State",
+        {
+            "healthy": "success",
+            "full": "warning",
+            "read-only": "info",
+            "lost": "danger",
+            "leaving": "warning",
+            "removed": "info",
+        },
     )
     def condition(self, store: Store) -> str:
-        if store.state == StoreState.REMOVED:
-            return "removed"
-        if loss_of(store, down_nodes()) is not None:
-            return "lost"
-        if store.state == StoreState.ACTIVE:
-            return "read-only" if store.read_only else "works"
-        return store.state
+        return store_label(store, is_lost=loss_of(store, down_nodes()) is not None)
 
     @admin.display(description="Path", ordering="path")
     def storage_path(self, store: Store) -> str:

@@ -5,14 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from control.services.repair.repair_status import QueueCounts, RepairStatus, ScanStatus, StoreStatus
-
-STORE_COLUMNS = (
-    "number", "state", "read_only", "last_seen", "free_bytes", "found_missing", "found_corrupt", "orphans_held",
-    "scrub", "scrub_share", "scrubbed", "orphans", "swept", "path",
-)  # fmt: skip
-QUEUE_COLUMNS = ("kind", "priority", "pending", "running", "failing", "dead", "oldest_seconds")
-FAILING_COLUMNS = ("id", "kind", "key", "attempts", "dead", "due", "error")
-ISSUE_COLUMNS = ("text", "advice")
+from control.sizes import in_units
+from control.statistics.number_format import format_duration
 
 
 def status_document(status: RepairStatus) -> dict[str, Any]:
@@ -50,6 +44,79 @@ def status_document(status: RepairStatus) -> dict[str, Any]:
         ],
         "concerns": [{"text": concern.text, "advice": concern.advice} for concern in status.concerns],
     }
+
+
+def summary_table(status: RepairStatus) -> dict[str, Any]:
+    """Return the summary with labels for people. `status_document` has the stable field names for scripts."""
+    return {
+        "Objects awaiting repair": status.repairs_waiting,
+        "Objects with no redundancy left": status.without_spare,
+        "Unreadable objects": status.unreadable,
+        "Unreachable shards": status.unreachable,
+        "Repairs per second": _rounded(status.repairs_per_second),
+        "Repair time left": format_duration(status.left_seconds) if status.repairs_waiting else None,
+        "Scan for missing shards": scan_progress(status.losses),
+        "Last complete scan": status.losses.ended,
+        "Rebalancing": scan_progress(status.rebalance),
+        "Re-encoded objects": status.rebalance.count("recoded"),
+        "Problems that need attention": len(status.concerns),
+    }
+
+
+def detail_tables(status: RepairStatus) -> list[list[dict[str, Any]]]:
+    """Return the tables of stores, queued tasks, failures and problems, with column headings as keys."""
+    stores = [
+        {
+            "store": store.number,
+            "state": store.label,
+            "last seen": store.last_seen,
+            "free": None if store.free_bytes is None else in_units(store.free_bytes),
+            "missing": store.found_missing,
+            "corrupt": store.found_corrupt,
+            "orphans kept": store.orphans_held,
+            "scrub": scan_progress(store.scrub),
+            "last scrub": store.scrub.ended,
+            "orphan scan": scan_progress(store.orphans),
+            "last orphan scan": store.orphans.ended,
+            "path": store.path or None,
+        }
+        for store in status.stores
+    ]
+    queue = [
+        {
+            "task": line.kind,
+            "priority": line.priority,
+            "pending": line.pending,
+            "running": line.running,
+            "retrying": line.failing,
+            "failed permanently": line.dead,
+            "longest wait": None if line.oldest_seconds is None else format_duration(line.oldest_seconds),
+        }
+        for line in status.queue
+    ]
+    failures = [
+        {
+            "id": task.id,
+            "task": task.kind,
+            "key": task.key,
+            "attempts": task.attempts,
+            "next attempt": "never" if task.dead else task.due,
+            "error": task.error,
+        }
+        for task in status.failing
+    ]
+    return [stores, queue, failures, [{"problem": each.text, "advice": each.advice} for each in status.concerns]]
+
+
+def scan_progress(scan: ScanStatus) -> str:
+    """Describe a scan's state, with its progress and remaining time while it is incomplete."""
+    if scan.state == "never":
+        return "requested" if scan.requested else "not started"
+    if scan.state not in ("running", "waiting"):
+        return scan.state
+    share = "" if scan.share is None else f", {scan.share:.0%}"
+    left = f", {format_duration(scan.left_seconds)} left" if scan.left_seconds else ""
+    return f"{scan.state}{share}{left}"
 
 
 def _store_row(store: StoreStatus) -> dict[str, Any]:

@@ -33,7 +33,7 @@ STORE_COLUMNS = (
     "capacity_bytes",
     "last_seen_at",
     "store_id",
-    "health",
+    "fault",
     "path",
     "database",
 )

@@ -115,8 +115,8 @@ class ClusterStatus:
         found += [each.text if each.away is None else f"{each.text} {each.advice}" for each in concerns]
         if self.database is not None:
             found += self.database.problems
-        if self.healing.short.shards:
-            found.append(f"{self.healing.short.shards:,} shards are missing, corrupt or unreachable.")
+        if shards := self.healing.short.shards:
+            found.append(f"{shards:,} {'shard is' if shards == 1 else 'shards are'} missing, corrupt or unreachable.")
         if text := str(self.redundancy):
             found.append(f"{text}.")
         return [trouble for trouble in found if trouble]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 from dataplane.runtime.sizes import format_size, scale_size
 
 _UNITS = ("bytes", "KB", "MB", "GB", "TB", "PB")
@@ -33,3 +35,17 @@ def short_count(number: float) -> str:
 def short_size(size: float) -> str:
     value, unit = scale_size(size, ("B", *_UNITS[1:]))
     return f"{round(value, 1):g} {unit}"
+
+
+def format_duration(seconds: float | None) -> str:
+    """Format a duration in its two largest units, such as `3 h 20 min`."""
+    if seconds is None:
+        return "unknown"
+    whole = timedelta(seconds=max(0, round(seconds)))
+    days, rest = whole.days, whole.seconds
+    hours, minutes = divmod(rest // 60, 60)
+    if days:
+        return f"{days} d {hours} h"
+    if hours:
+        return f"{hours} h {minutes} min"
+    return f"{minutes} min {rest % 60} s" if minutes else f"{rest} s"

@@ -15,26 +15,14 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
-        from control.management.repair_rows import (
-            FAILING_COLUMNS,
-            ISSUE_COLUMNS,
-            QUEUE_COLUMNS,
-            STORE_COLUMNS,
-            status_document,
-        )
-        from control.services.repair.repair_status import status
+        from control.management.repair_rows import detail_tables, status_document, summary_table
+        from control.services.repair import repair_status
 
-        document = status_document(status(get_deployment().regional.region))
+        status = repair_status.status(get_deployment().regional.region)
         if options["format"] != "table":
-            self.show(document)
+            self.show(status_document(status))
             return
-        self.show(document["summary"])
-        for title, columns in (
-            ("stores", STORE_COLUMNS),
-            ("queue", QUEUE_COLUMNS),
-            ("failing", FAILING_COLUMNS),
-            ("concerns", ISSUE_COLUMNS),
-        ):
-            if document[title]:
-                self.stdout.write("")
-                self.list(document[title], columns=columns)
+        self.show(summary_table(status))
+        for rows in filter(None, detail_tables(status)):
+            self.stdout.write("")
+            self.list(rows, columns=list(rows[0]))

@@ -10,7 +10,7 @@ from control.management.output import ControlCommand, printable
 
 class Command(ControlCommand):
     help = (
-        "List the stores with their path, state and health (ok, or why the store is lost), and whether they hold the "
+        "List the stores with their path, state and fault (why the store is lost), and whether they hold the "
         "embedded database or one of its mirrors."
     )
 
@@ -22,14 +22,20 @@ class Command(ControlCommand):
         from control.management.store_rows import StoreHealth
         from control.models import Store
         from control.services.lookup import get_region
+        from control.services.topology.store_labels import store_label
 
         stores = Store.objects.select_related("region", "node").order_by("region__name", "number")
         if options["region"] is not None:
             stores = stores.filter(region=get_region(options["region"]))
         health = StoreHealth()
         rows = [store_row(store, health) for store in stores]
+        if options["format"] != "table":
+            self.list(rows, columns=STORE_COLUMNS)
+            return
+        for store, row in zip(stores, rows, strict=True):
+            row["state"] = store_label(store, is_lost=bool(row["problem"]))
+            row["fault"] = row["health"] if row["problem"] else None
         self.list(rows, columns=STORE_COLUMNS)
-        if options["format"] == "table":
-            for row in rows:
-                if row["problem"]:
-                    self.stderr.write(printable(row["problem"]))
+        for row in rows:
+            if row["problem"]:
+                self.stderr.write(printable(row["problem"]))

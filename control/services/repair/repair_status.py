@@ -16,6 +16,7 @@ from control.models import Store
 from control.services.repair import repair, repair_pause, repair_rate
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.topology.lost_stores import LostStore, find_lost
+from control.services.topology.store_labels import store_label
 from dataplane.contracts.storage import StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE, orphans_name, scrub_name
@@ -74,6 +75,8 @@ class StoreStatus:
     orphans: ScanStatus
     path: str = ""
     lost: LostStore | None = None
+    label: str = ""
+    """The condition for display. See `store_label`."""
 
     @property
     def is_full(self) -> bool:
@@ -364,6 +367,7 @@ def _store_status(
         state="away" if away else store.state,
         read_only=store.read_only,
         last_seen=seen,
+        label=store_label(store, is_lost=lost is not None),
         capacity_bytes=store.capacity_bytes,
         free_bytes=store.free_bytes if seen and not away else None,
         found_missing=max(losses.count(f"{store.number}/missing"), scrub.count("missing")),

@@ -68,7 +68,7 @@ def test_headline_says_the_worst(client: Client, viewer_client: Client, url: str
     assert "unreachable" in text_of(client, url)
     assert "is lost: it has not been seen since" in text_of(client, url)
     TaskRow.objects.create(kind="RepairBlob", key="a", payload={}, priority=1)
-    assert "1 object or part waits for repair" in text_of(client, url)
+    assert "1 object or part needs repair" in text_of(client, url)
     TaskRow.objects.create(kind="RepairBlob", key="b", payload={}, priority=0, last_error="<b>no room</b>")
     assert "1 object or part has no redundancy left" in text_of(client, url)
     TaskRow.objects.create(kind="RepairBlob", key="c", payload={}, last_error="shard 0 is lost: too_few_good")
@@ -78,10 +78,10 @@ def test_headline_says_the_worst(client: Client, viewer_client: Client, url: str
 
 @pytest.mark.usefixtures("second_store")
 def test_first_page_leads_to_it(client: Client, url: str) -> None:
-    assert "Nothing waits for repair" in text_of(client, reverse("admin:index"))
+    assert "No objects need repair" in text_of(client, reverse("admin:index"))
     TaskRow.objects.create(kind="RepairBlob", key="a", payload={})
     shown = text_of(client, reverse("admin:index"))
-    assert "1 object or part waits for repair" in shown
+    assert "1 object or part needs repair" in shown
     assert f'href="{url}"' in shown
     Store.objects.filter(number=4).update(last_seen_at=now() - timedelta(hours=1))
     assert "1 store is lost" in text_of(client, reverse("admin:index"))
@@ -105,9 +105,9 @@ def test_buttons_are_for_super_admins(client: Client, viewer_client: Client, url
     assert not LeaseRow.objects.exists()
     assert TaskRow.objects.get().dead
 
-    assert b"Requested" in client.post(url, {"action": "run"}, follow=True).content
+    assert b"The scrub starts" in client.post(url, {"action": "run"}, follow=True).content
     assert {row.name for row in LeaseRow.objects.all()} == {"scrub/4", "losses", "orphans/4"}
-    assert b"1 tasks will be retried" in client.post(url, {"action": "requeue"}, follow=True).content
+    assert b"1 task will be retried" in client.post(url, {"action": "requeue"}, follow=True).content
     assert not TaskRow.objects.get().dead
     assert {entry.action for entry in AuditEntry.objects.filter(actor="user:ada")} == {
         "repair.run",
