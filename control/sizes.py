@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from dataplane.runtime.sizes import format_size
+from dataplane.runtime.sizes import BINARY_UNITS, format_size
 
 _SIZE: Final = re.compile(r"(\d+)\s*([KMGT]i?B|B)?", re.IGNORECASE)
 _FACTORS: Final = {
@@ -38,6 +38,6 @@ def format_exact_size(size: int) -> str:
     return str(size)
 
 
-def in_units(size: int) -> str:
+def in_units(size: float) -> str:
     """Format an approximate size for display, such as 3.2 GiB."""
-    return format_size(size, ("bytes", "KiB", "MiB", "GiB", "TiB"), grouped=True)
+    return "1 byte" if size == 1 else format_size(size, ("bytes", *BINARY_UNITS[1:]), grouped=True)

@@ -8,7 +8,6 @@ from django import forms
 from django.contrib import admin
 from django.db import transaction
 from django.http import HttpRequest
-from django.template.defaultfilters import filesizeformat
 from django.urls import URLPattern, reverse
 from django.utils.html import format_html
 from unfold.widgets import UnfoldBooleanSwitchWidget
@@ -25,6 +24,7 @@ from control.models import Bucket
 from control.relations import bucket_relations
 from control.services.buckets import buckets
 from control.services.origin import AuditOrigin
+from control.sizes import in_units
 
 
 class BucketAddForm(ServiceForm):
@@ -138,6 +138,4 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
     @admin.display(description="Size")
     def size(self, row: Bucket) -> str | None:
         usage = usage_of(row)
-        return (
-            None if usage is None else format_with_quota(filesizeformat(usage.bytes), row.quota_bytes, filesizeformat)
-        )
+        return None if usage is None else format_with_quota(in_units(usage.bytes), row.quota_bytes, in_units)

@@ -14,10 +14,11 @@ from control.admin.usage import usage_of
 from control.deployment import get_deployment
 from control.models import Bucket, Node, Store, Tenant
 from control.services.topology.capacity import total_capacity
+from control.sizes import in_units
 from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, ChartSeries, draw, format_step_time, ticks
 from control.statistics.forecast import format_forecast
 from control.statistics.history import SPANS, HistoryPoint, HistorySpan, StatisticsHistory, history_of, merge_points
-from control.statistics.number_format import count_text, seconds_text, size_text
+from control.statistics.number_format import count_text, seconds_text
 from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 from dataplane.telemetry.traffic import REGION, bucket_subject, node_subject, tenant_subject
@@ -144,11 +145,11 @@ def _charts(history: StatisticsHistory, subject: ChartSubject, now: datetime) ->
                 "Stored",
                 [
                     ChartSeries(
-                        "stored", [point.stored_bytes for point in points], "is-first", size_text(subject.stored_bytes)
+                        "stored", [point.stored_bytes for point in points], "is-first", in_units(subject.stored_bytes)
                     )
                 ],
                 SIZE,
-                note=f"of {size_text(quota)} allowed, {format_forecast(levels, quota, now)}" if quota else "",
+                note=f"of {in_units(quota)} allowed, {format_forecast(levels, quota, now)}" if quota else "",
                 empty="Nothing is stored yet.",
             )
         )
@@ -158,13 +159,9 @@ def _charts(history: StatisticsHistory, subject: ChartSubject, now: datetime) ->
         drawn.append(
             draw(
                 "Drives",
-                [
-                    ChartSeries(
-                        "used", [point.used_bytes for point in points], "is-first", size_text(subject.used_bytes)
-                    )
-                ],
+                [ChartSeries("used", [point.used_bytes for point in points], "is-first", in_units(subject.used_bytes))],
                 SIZE,
-                note=f"of {size_text(subject.capacity_bytes)}, {format_forecast(levels, subject.capacity_bytes, now)}",
+                note=f"of {in_units(subject.capacity_bytes)}, {format_forecast(levels, subject.capacity_bytes, now)}",
                 top=subject.capacity_bytes,
             )
         )
@@ -205,9 +202,9 @@ def _request_charts(points: Sequence[HistoryPoint], total: HistoryPoint, span: H
             "Transferred",
             [
                 ChartSeries(
-                    "in", [point.received_bytes for point in points], "is-first", size_text(total.received_bytes)
+                    "in", [point.received_bytes for point in points], "is-first", in_units(total.received_bytes)
                 ),
-                ChartSeries("out", [point.sent_bytes for point in points], "is-second", size_text(total.sent_bytes)),
+                ChartSeries("out", [point.sent_bytes for point in points], "is-second", in_units(total.sent_bytes)),
             ],
             SIZE,
             empty=f"No bytes in or out in the last {span.name}.",
@@ -236,7 +233,7 @@ def _row(point: HistoryPoint, form: str) -> dict[str, str]:
         "server errors": count_text(point.server_errors),
         "p50": "" if p50 is None else seconds_text(p50),
         "p99": "" if p99 is None else seconds_text(p99),
-        "in": size_text(point.received_bytes),
-        "out": size_text(point.sent_bytes),
-        "stored": "" if point.stored_bytes is None else size_text(point.stored_bytes),
+        "in": in_units(point.received_bytes),
+        "out": in_units(point.sent_bytes),
+        "stored": "" if point.stored_bytes is None else in_units(point.stored_bytes),
     }

@@ -7,7 +7,6 @@ from typing import Any
 from django.db import DatabaseError, InterfaceError
 from django.db.models import QuerySet, Sum
 from django.http import HttpRequest
-from django.template.defaultfilters import filesizeformat
 from django.urls import reverse
 
 from control.admin.base import count_label
@@ -18,6 +17,7 @@ from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
 from control.services.topology.capacity import total_capacity
+from control.sizes import in_units
 from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 
@@ -73,7 +73,7 @@ def _usage_totals(rows: QuerySet[BucketUsageRow]) -> dict[str, int] | None:
 def _stored_card(usage: dict[str, int] | None) -> dict[str, Any]:
     if usage is None:
         return _card("Stored", "unknown", "the regional database is unreachable", "bucket")
-    return _card("Stored", filesizeformat(usage["bytes"]), count_label(usage["versions"], "object version"), "bucket")
+    return _card("Stored", in_units(usage["bytes"]), count_label(usage["versions"], "object version"), "bucket")
 
 
 def _free_space_card() -> dict[str, Any]:
@@ -84,8 +84,8 @@ def _free_space_card() -> dict[str, Any]:
         return _card("Free space", "unknown", "stores are measured within a minute of their start", "store")
     if capacity.drives < len(stores):
         where = f"{where}, {count_label(capacity.drives, 'drive')}"
-    note = f"of {filesizeformat(capacity.capacity_bytes)} on {where}"
-    card = _card("Free space", filesizeformat(capacity.free_bytes), note, "store")
+    note = f"of {in_units(capacity.capacity_bytes)} on {where}"
+    card = _card("Free space", in_units(capacity.free_bytes), note, "store")
     return card | {"used_percent": capacity.used_percent, "full_percent": FULL_PERCENT}
 
 

@@ -6,7 +6,6 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin
-from django.template.defaultfilters import filesizeformat
 from django.urls import URLPattern
 from unfold.widgets import UnfoldAdminSelectWidget
 
@@ -21,6 +20,7 @@ from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
 from control.services.topology.lost_stores import down_nodes, loss_of
 from control.services.topology.store_labels import store_label
+from control.sizes import in_units
 
 
 class RegionAddForm(ServiceForm):
@@ -143,8 +143,8 @@ class StoreAdmin(ConsoleAdmin):
 
     @admin.display(description="Free", ordering="free_bytes")
     def free(self, store: Store) -> str:
-        return filesizeformat(store.free_bytes) if store.last_seen_at else "unknown"
+        return in_units(store.free_bytes) if store.last_seen_at else "unknown"
 
     @admin.display(description="Capacity", ordering="capacity_bytes")
     def capacity(self, store: Store) -> str:
-        return filesizeformat(store.capacity_bytes) if store.capacity_bytes else "unknown"
+        return in_units(store.capacity_bytes) if store.capacity_bytes else "unknown"

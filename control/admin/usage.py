@@ -9,13 +9,12 @@ from django import forms
 from django.core.exceptions import ValidationError
 from django.db import DatabaseError, InterfaceError
 from django.db.models import Sum
-from django.template.defaultfilters import filesizeformat
 from unfold.widgets import UnfoldAdminTextInputWidget
 
 from control.admin.base import count_label
 from control.deployment import get_deployment
 from control.models import Tenant
-from control.sizes import format_exact_size, parse_size
+from control.sizes import format_exact_size, in_units, parse_size
 from control.statistics.bucket_usage import USAGE_UNAVAILABLE, attach_usage, usage_of
 from dataplane.metadata.models import BucketUsageRow
 
@@ -52,7 +51,7 @@ def format_tenant_usage(tenant: Tenant) -> str | None:
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return None
     versions = format_with_quota(count_label(usage["versions"] or 0, "version"), tenant.quota_objects, "{:,}".format)
-    return f"{format_with_quota(filesizeformat(usage['bytes'] or 0), tenant.quota_bytes, filesizeformat)}; {versions}"
+    return f"{format_with_quota(in_units(usage['bytes'] or 0), tenant.quota_bytes, in_units)}; {versions}"
 
 
 def format_with_quota(held: object, quota: int | None, formatter: Any) -> str:

@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
+from control.sizes import in_units
 from control.statistics.history import HistorySpan
-from control.statistics.number_format import count_text, seconds_text, short_count, short_size, size_text
+from control.statistics.number_format import count_text, seconds_text, short_count, short_size
 
 SeriesValues = Sequence[float | None]
 
@@ -29,7 +30,7 @@ class ChartUnit:
 
 
 COUNT: Final = ChartUnit(count_text, short_count, 1000, 10)
-SIZE: Final = ChartUnit(size_text, short_size, 1024, 1024)
+SIZE: Final = ChartUnit(in_units, short_size, 1024, 1024)
 SECONDS: Final = ChartUnit(seconds_text, seconds_text, 1000, 0.01)
 
 

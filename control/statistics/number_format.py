@@ -4,18 +4,11 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from dataplane.runtime.sizes import format_size, scale_size
-
-_UNITS = ("bytes", "KB", "MB", "GB", "TB", "PB")
+from dataplane.runtime.sizes import BINARY_UNITS, scale_size
 
 
 def count_text(number: float) -> str:
     return f"{number:,.0f}"
-
-
-def size_text(size: float) -> str:
-    """Format a size like Django's `filesizeformat`."""
-    return "1 byte" if size == 1 else format_size(size, _UNITS, grouped=True)
 
 
 def seconds_text(seconds: float) -> str:
@@ -33,7 +26,7 @@ def short_count(number: float) -> str:
 
 
 def short_size(size: float) -> str:
-    value, unit = scale_size(size, ("B", *_UNITS[1:]))
+    value, unit = scale_size(size, BINARY_UNITS)
     return f"{round(value, 1):g} {unit}"
 
 

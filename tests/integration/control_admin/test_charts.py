@@ -45,7 +45,7 @@ def test_each_page_shows_its_own_requests(client: Client, viewer_client: Client,
             shown = reader.get(page).content.decode()
             assert f"<strong>4,{321 + number}</strong>" in shown, page
             assert "server <strong>3</strong>" in shown
-            assert "<strong>5.0 MB</strong>" in shown
+            assert "<strong>5.0 MiB</strong>" in shown
 
 
 def test_longer_spans_have_what_is_older(client: Client) -> None:

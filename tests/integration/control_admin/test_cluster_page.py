@@ -91,8 +91,8 @@ def test_degraded_objects_and_full_stores_are_seen_at_once(client: Client, url: 
 def test_a_shared_drive_counts_once(client: Client, url: str) -> None:
     for page in (reverse("admin:index"), url):
         shown = client.get(page).content.decode().replace("\xa0", " ")
-        assert "20.0 GB" in shown and "of 80.0 GB" in shown
-        assert "100.0 GB" not in shown and "400.0 GB" not in shown
+        assert "20.0 GiB" in shown and "of 80.0 GiB" in shown
+        assert "100.0 GiB" not in shown and "400.0 GiB" not in shown
 
 
 def test_a_viewer_only_looks(viewer_client: Client, url: str) -> None:

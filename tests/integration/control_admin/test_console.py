@@ -217,14 +217,14 @@ def test_buckets_show_what_they_hold_asked_for_once(
 
     with django_assert_num_queries(1, using="regional"):
         shown = cells(client.get(page("bucket_changelist")).content.decode())
-    assert shown[shown.index("full") :].index("4321") < shown[shown.index("full") :].index("3.0 MB")
+    assert shown[shown.index("full") :].index("4321") < shown[shown.index("full") :].index("3.0 MiB")
     assert {"0", "0 bytes", "1 byte"} <= set(shown)
-    assert not {"8765", "5.0 MB"} & set(shown)
+    assert not {"8765", "5.0 MiB"} & set(shown)
 
     with django_assert_num_queries(2, using="regional"):  # the other is for its charts
         shown = cells(client.get(page("bucket_change", full.pk)).content.decode())
-    assert {"4321", "3.0 MB"} <= set(shown)
-    assert not {"8765", "5.0 MB"} & set(cells(client.get(page("bucket_change", abroad.pk)).content.decode()))
+    assert {"4321", "3.0 MiB"} <= set(shown)
+    assert not {"8765", "5.0 MiB"} & set(cells(client.get(page("bucket_change", abroad.pk)).content.decode()))
 
 
 def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client, issued: IssuedCredential) -> None:
@@ -236,7 +236,7 @@ def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client,
     url, quota = page("bucket_change", bucket.pk), page("bucket_quota", bucket.name)
     seen = {"what": "form", "seen": client.get(quota).context["seen"]}
     client.post(quota, {**seen, "bytes": "10 MiB", "objects": "5000"})
-    assert {"3.0 MB of 10.0 MB allowed", "4321 of 5,000 allowed"} <= set(cells(client.get(url).content.decode()))
+    assert {"3.0 MiB of 10.0 MiB allowed", "4321 of 5,000 allowed"} <= set(cells(client.get(url).content.decode()))
     shown = client.get(quota)
     assert 'value="10MiB"' in shown.content.decode()
     seen["seen"] = shown.context["seen"]
@@ -247,7 +247,7 @@ def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client,
     client.post(url, {"enabled": "on", "bucket_limit": "7", "quota_bytes": "1GiB", "parallel_requests": "9"})
     tenant.refresh_from_db()
     assert (tenant.quota_bytes, tenant.parallel_requests, tenant.requests_per_second) == (1 << 30, 9, None)
-    assert "3.0 MB of 1.0 GB allowed; 4,321 versions" in cells(client.get(url).content.decode())
+    assert "3.0 MiB of 1.0 GiB allowed; 4,321 versions" in cells(client.get(url).content.decode())
     refused = client.post(url, {"bucket_limit": "8", "request_burst": "9"}).content.decode()
     assert "it needs requests per second" in refused
     tenant.refresh_from_db()

@@ -6,10 +6,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from control.sizes import in_units
 from control.statistics.charts import COUNT, SECONDS, SIZE, ChartSeries, axis_max, draw
 from control.statistics.forecast import format_forecast
 from control.statistics.history import SPANS, HistoryPoint, aggregate
-from control.statistics.number_format import seconds_text, short_count, size_text
+from control.statistics.number_format import seconds_text, short_count
 
 NOW = datetime(2026, 5, 20, 14, 25, tzinfo=UTC)
 GB = 1 << 30
@@ -77,6 +78,6 @@ def test_chart_without_values_says_what_will_be_there() -> None:
 
 
 def test_numbers_read_as_people_write_them() -> None:
-    assert [size_text(size) for size in (1, 999, 1536, 3 * GB)] == ["1 byte", "999 bytes", "1.5 KB", "3.0 GB"]
+    assert [in_units(size) for size in (1, 999, 1536, 3 * GB)] == ["1 byte", "999 bytes", "1.5 KiB", "3.0 GiB"]
     assert [seconds_text(each) for each in (0.0021, 0.171, 1.5, 92.7)] == ["2.1 ms", "171 ms", "1.5 s", "92.7 s"]
     assert [short_count(number) for number in (50, 2000, 2_500_000)] == ["50", "2k", "2.5M"]
