@@ -53,6 +53,7 @@ TEMPLATES = [
         "DIRS": [BASE_DIR / "control" / "templates"],  # These override some of unfold's templates.
         "APP_DIRS": True,
         "OPTIONS": {
+            "builtins": ["control.template_filters"],
             "context_processors": [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",
