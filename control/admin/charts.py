@@ -24,6 +24,7 @@ from dataplane.metadata.models import BucketUsageRow
 from dataplane.telemetry.traffic import REGION, bucket_subject, node_subject, tenant_subject
 
 _PERIODS = {
+    "hour": ("%H:%M", lambda moment: moment),
     "day": ("%H:00", lambda moment: (moment.date(), moment.hour)),
     "month": ("%Y-%m-%d", lambda moment: moment.date()),
     "year": ("%Y-%m", lambda moment: (moment.year, moment.month)),
@@ -99,15 +100,15 @@ class ChartedAdmin:
 
 def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
     """Return the context of charts.html for the subject that `find` returns."""
-    span = SPANS.get(request.GET.get("span", ""), SPANS["day"])
     now = datetime.now(UTC)
     try:
         subject = find()
         if subject is None:
             return {}
-        history = history_of(subject.name, span, now)
+        history = history_of(subject.name, SPANS.get(request.GET.get("span", "")), now)
     except (DatabaseError, InterfaceError):
         return {"charts_silent": True}
+    span = history.span
     _add_current_usage(history, subject, now)
     charts = _charts(history, subject, now)
     starts = [point.starts for point in history.points]
@@ -158,7 +159,7 @@ def _charts(history: StatisticsHistory, subject: ChartSubject, now: datetime) ->
         levels.append((now, subject.used_bytes))
         drawn.append(
             draw(
-                "Drives",
+                "Drive usage",
                 [ChartSeries("used", [point.used_bytes for point in points], "is-first", in_units(subject.used_bytes))],
                 SIZE,
                 note=f"of {in_units(subject.capacity_bytes)}, {format_forecast(levels, subject.capacity_bytes, now)}",
@@ -180,7 +181,7 @@ def _request_charts(points: Sequence[HistoryPoint], total: HistoryPoint, span: H
             "Errors",
             [
                 ChartSeries(
-                    "client", [point.client_errors for point in points], "is-warning", count_text(total.client_errors)
+                    "client", [point.client_errors for point in points], "is-first", count_text(total.client_errors)
                 ),
                 ChartSeries(
                     "server", [point.server_errors for point in points], "is-bad", count_text(total.server_errors)
@@ -207,7 +208,7 @@ def _request_charts(points: Sequence[HistoryPoint], total: HistoryPoint, span: H
                 ChartSeries("out", [point.sent_bytes for point in points], "is-second", in_units(total.sent_bytes)),
             ],
             SIZE,
-            empty=f"No bytes in or out in the last {span.name}.",
+            empty=f"No data transferred in the last {span.name}.",
         ),
     ]
 

@@ -138,13 +138,14 @@ class Tick:
 
 
 def ticks(starts: Sequence[datetime], span: HistorySpan) -> list[Tick]:
-    """Return the time axis ticks: every six hours for a day, weekly for a month, and quarterly for a year."""
+    """Return the time axis ticks: every 15 minutes, six hours, week or quarter, depending on the span."""
     found = []
     for step, start in enumerate(starts):
         percent = 100 * step / len(starts)
         if not 3 <= percent <= 93:
             continue
-        if span.name == "day" and start.minute == 0 and start.hour % 6 == 0:
+        is_quarter_day = start.minute == 0 and start.hour % 6 == 0
+        if (span.name == "hour" and start.minute % 15 == 0) or (span.name == "day" and is_quarter_day):
             found.append(Tick(percent, f"{start:%H:%M}"))
         elif span.name == "month" and start.hour == 0 and start.weekday() == 0:
             found.append(Tick(percent, f"{start:%b} {start.day}"))
@@ -154,6 +155,6 @@ def ticks(starts: Sequence[datetime], span: HistorySpan) -> list[Tick]:
 
 
 def format_step_time(start: datetime, span: HistorySpan) -> str:
-    if span.name == "day":
+    if span.name in ("hour", "day"):
         return f"{start:%H:%M}"
     return f"{start:%b} {start.day}, {start:%H:%M}" if span.name == "month" else f"{start:%b} {start.day}"

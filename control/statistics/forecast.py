@@ -40,10 +40,10 @@ def format_forecast(levels: Sequence[UsageSample], limit: int | None, now: datet
         return ""
     left = days_left(levels, limit, now)
     if left is None:
-        return f"full in: not enough data yet, {MIN_HISTORY.days} days are needed"
+        return f"forecast needs {MIN_HISTORY.days} days of data"
     if left == 0:
         return "full"
     if left > MAX_DAYS:
         return "not filling up"
     days = max(1, round(left))
-    return f"full in {days:,} day{'' if days == 1 else 's'} at this growth"
+    return f"full in {days:,} day{'' if days == 1 else 's'} at this rate"

@@ -1,4 +1,4 @@
-"""Loads the statistics of a region, node, tenant or bucket in equal steps over a day, a month or a year."""
+"""Loads the statistics of a region, node, tenant or bucket in equal steps over an hour, day, month or year."""
 
 from __future__ import annotations
 
@@ -9,7 +9,13 @@ from typing import Any, Final
 
 from control.deployment import get_deployment
 from dataplane.metadata.models import StatisticsRow
-from dataplane.metadata.statistics.statistics_rows import DAY_MINUTES, HOURS_MINUTES, MINUTES, interval_start
+from dataplane.metadata.statistics.statistics_rows import (
+    DAY_MINUTES,
+    HOURS_MINUTES,
+    MINUTES,
+    REQUEST_MINUTES,
+    interval_start,
+)
 from dataplane.telemetry.traffic import percentile
 
 
@@ -28,6 +34,7 @@ class HistorySpan:
 SPANS: Final[Mapping[str, HistorySpan]] = {
     span.name: span
     for span in (
+        HistorySpan("hour", 60 // REQUEST_MINUTES, REQUEST_MINUTES),
         HistorySpan("day", 24 * 60 // MINUTES, MINUTES),
         HistorySpan("month", 31 * DAY_MINUTES // HOURS_MINUTES, HOURS_MINUTES),
         HistorySpan("year", 365, DAY_MINUTES),
@@ -85,15 +92,20 @@ class StatisticsHistory:
         return merge_points(self.points, lambda _: 0)[0]
 
 
-def history_of(subject: str, span: HistorySpan, now: datetime | None = None) -> StatisticsHistory:
+def history_of(subject: str, span: HistorySpan | None, now: datetime | None = None) -> StatisticsHistory:
     """Return the history of a subject, named as in `dataplane.telemetry.traffic`.
 
+    Without a span, it covers the last day, or the last hour if the subject has no earlier requests.
     Raises django.db.Error if the regional database is unavailable.
     """
     query = StatisticsRow.objects.filter(subject=subject).order_by("starts")
     rows = get_deployment().regional.report(query.values_list("starts", *_COUNTERS, *_GAUGES, "latencies"))
     points = [_point(row) for row in rows]
-    return aggregate(points, span, now or datetime.now(UTC))
+    now = now or datetime.now(UTC)
+    if span is None:
+        hour_start = SPANS["hour"].starts(now)[0]
+        span = SPANS["day" if any(point.requests and point.starts < hour_start for point in points) else "hour"]
+    return aggregate(points, span, now)
 
 
 def _point(row: Any) -> HistoryPoint:

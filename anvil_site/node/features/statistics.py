@@ -15,7 +15,7 @@ from anvil_site.node.features.trace import TraceCollector
 from control.statistics import sources
 from control.statistics.sources import DriveUsage
 from dataplane.errors import DomainError
-from dataplane.metadata.statistics.statistics_rows import MINUTES, StatisticsRows, interval_start
+from dataplane.metadata.statistics.statistics_rows import REQUEST_MINUTES, StatisticsRows, interval_start
 from dataplane.metadata.statistics.trace_rows import TraceRows
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.lease_state import HeldLease
@@ -77,7 +77,7 @@ class TrafficWriter:
         self._has_traffic.clear()
         now = self._clock.now()
         for subject, sums in self.traffic.take(self._node_id).items():
-            self._unwritten.setdefault((interval_start(now, MINUTES), subject), RequestTotals()).add(sums)
+            self._unwritten.setdefault((interval_start(now, REQUEST_MINUTES), subject), RequestTotals()).add(sums)
         if not self._unwritten:
             return
         try:

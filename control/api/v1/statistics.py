@@ -18,7 +18,9 @@ from control.statistics.subjects import history_rows, resolve_subject
 
 class StatisticsQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     span = serializers.ChoiceField(
-        list(SPANS), default="day", help_text="In steps of ten minutes, four hours or a day, the current one last."
+        list(SPANS),
+        default="day",
+        help_text="In steps of a minute, ten minutes, four hours or a day, the current one last.",
     )
     bucket = serializers.CharField(required=False, default="", help_text="Of this bucket only.")
     tenant = serializers.CharField(required=False, default="", help_text="Of this tenant's buckets only.")

@@ -7,13 +7,13 @@ from typing import Any
 
 from control.management.output import ControlCommand
 
-SPANS = ("day", "month", "year")
+SPANS = ("hour", "day", "month", "year")
 
 
 class Command(ControlCommand):
     help = (
-        "Show requests, errors, latency and stored bytes of a day, a month or a year: of the region, or of one bucket, "
-        "tenant or node. The table leaves out times without requests."
+        "Show requests, errors, latency and stored bytes of an hour, a day, a month or a year: of the region, or of "
+        "one bucket, tenant or node. The table leaves out times without requests."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:

@@ -14,7 +14,7 @@ for (const plot of document.querySelectorAll('.anvil-plot')) {
   const show = (event) => {
     const box = plot.getBoundingClientRect();
     const step = Math.min(texts.length - 1, Math.max(0, Math.floor(((event.clientX - box.left) / box.width) * texts.length)));
-    said.textContent = `${moments[step]}: ${texts[step] || 'nothing'}`;
+    said.textContent = `${moments[step]}: ${texts[step] || 'no data'}`;
     said.hidden = pointer.hidden = false;
     const place = ((step + 0.5) / texts.length) * box.width;
     pointer.style.left = `${place}px`;

@@ -1,7 +1,7 @@
 """Writes statistics and downsamples them as they age.
 
-Ten-minute rows are merged into four-hour rows after a day, and those into daily rows after a month. A subject has at
-most about 700 rows, and only for intervals with activity.
+Requests are counted per minute. Those rows are merged into ten-minute rows after an hour, into four-hour rows after a
+day, and into daily rows after a month. A subject has at most about 780 rows, and only for intervals with activity.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from dataplane.metadata.database.tables import BUCKET_USAGE, JOURNAL_CURSOR, STA
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.telemetry.traffic import REGION, RequestTotals, bucket_subject, tenant_subject
 
+REQUEST_MINUTES: Final = 1
 MINUTES: Final = 10
 HOURS_MINUTES: Final = 240
 DAY_MINUTES: Final = 1440
@@ -46,11 +47,12 @@ class _DownsampleStep(NamedTuple):
 
 
 DOWNSAMPLE_STEPS: Final = (
+    _DownsampleStep(REQUEST_MINUTES, MINUTES, timedelta(minutes=61)),
     _DownsampleStep(MINUTES, HOURS_MINUTES, timedelta(hours=25)),
     _DownsampleStep(HOURS_MINUTES, DAY_MINUTES, timedelta(days=32)),
     _DownsampleStep(DAY_MINUTES, 0, timedelta(days=367)),
 )
-"""The downsampling steps. Their ages slightly exceed the day, month and year that the charts show."""
+"""The downsampling steps. Their ages slightly exceed the hour, day, month and year that the charts show."""
 
 DOWNSAMPLE_BATCH_SIZE: Final = 20_000
 """The number of rows downsampled per transaction, which takes a few hundred milliseconds."""
@@ -79,7 +81,7 @@ ADD = statement(
     f"""
     INSERT INTO {STATISTICS} AS s
         (subject, starts, minutes, requests, client_errors, server_errors, received_bytes, sent_bytes, latencies)
-    SELECT subject, date_bin(interval '{MINUTES} minutes', moment, {EPOCH}), {MINUTES},
+    SELECT subject, date_bin(interval '{REQUEST_MINUTES} minutes', moment, {EPOCH}), {REQUEST_MINUTES},
         requests, client_errors, server_errors, received_bytes, sent_bytes, latencies::real[]
     FROM unnest(%(subject)s::text[], %(moment)s::timestamptz[], %(requests)s::bigint[], %(client_errors)s::bigint[],
         %(server_errors)s::bigint[], %(received_bytes)s::bigint[], %(sent_bytes)s::bigint[], %(latencies)s::text[])

@@ -59,7 +59,7 @@ def test_longer_spans_have_what_is_older(client: Client) -> None:
 def test_new_store_says_what_will_be_there(client: Client, bucket: Bucket) -> None:
     for page in ("/admin/", f"/admin/control/bucket/{bucket.pk}/change/"):
         shown = client.get(page).content.decode()
-        assert "within a minute of the first one" in shown
+        assert "within a minute of the first request" in shown
         assert "Nothing is stored yet." in shown
 
 
