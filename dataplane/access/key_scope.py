@@ -35,8 +35,7 @@ def key_scope(
         own = principal.policies.scope(question, bucket.name, own)
     is_foreign = principal is None or principal.tenant_id != bucket.tenant_id
     found = KeyScope() if is_foreign else own
-    closed = rules.block.ignore_public_acls or rules.block.restrict_public_buckets
-    if bucket.public_read and action == OBJECT_READ and not closed:
+    if bucket.public_read and action == OBJECT_READ and not rules.block.overrides_public_read:
         # The caller's policies may still deny access.
         is_sure = principal is None or principal.policies is None
         found = KeyScope(ALL_KEYS) if is_sure else KeyScope(found.sure, difference(ALL_KEYS, found.sure))

@@ -19,15 +19,13 @@ from anvil_site.backup.targets.base import BackupFailed
 from control.models import Bucket, EncryptionKey
 from control.services.buckets import bucket_documents
 from dataplane.access.acl import Ownership, is_public, read_acl, without_public, write_acl
-from dataplane.access.rules import NO_BLOCK, PublicAccessBlock
+from dataplane.access.rules import NO_BLOCK, PublicAccessBlock, read_public_access
 from dataplane.contracts.buckets import DocumentKind, Versioning
 from dataplane.contracts.seals import SealKind
 from dataplane.metadata.models import BucketStateRow
 from s3gateway.http.errors import S3Error
 from s3gateway.routing.addressing import check_key
 from s3gateway.shapes.default_encryption import SSE_S3_DEFAULT, DefaultEncryption, read_default_encryption
-from s3gateway.shapes.public_access import parse_public_access
-from s3gateway.xml.reader import parse
 
 _INVALID_KEY: Final = "its key is reserved or invalid"
 _DEFAULT_LOCK: Final = ("default_lock_mode", "default_lock_days", "default_lock_years")
@@ -115,7 +113,7 @@ class BucketRules:
 
 
 def _block(document: str | None) -> PublicAccessBlock:
-    return NO_BLOCK if document is None else parse_public_access(parse(document.encode()))
+    return NO_BLOCK if document is None else read_public_access(document)
 
 
 def _is_valid(key: str) -> bool:

@@ -33,19 +33,15 @@ def with_access_documents(buckets: QuerySet[Bucket]) -> QuerySet[Bucket]:
     return buckets.prefetch_related(Prefetch("documents", documents, to_attr=_PREFETCHED))
 
 
-def sources_of(
-    bucket: Bucket, *, policy: str | None = None, public_read: bool | None = None
-) -> tuple[PublicSource, ...]:
-    """Return the settings that make the bucket public. Pass `policy` or `public_read` to preview a change."""
+def sources_of(bucket: Bucket, *, policy: str | None = None) -> tuple[PublicSource, ...]:
+    """Return the settings that make the bucket public. Pass `policy` to preview a change."""
     rows = getattr(bucket, _PREFETCHED, None)
     if rows is None:
         rows = bucket.documents.filter(kind__in=_KINDS).order_by()
     documents = {row.kind: row.text for row in rows}
     if policy is not None:
         documents[DocumentKind.POLICY] = policy
-    return public_sources(
-        _rules(bucket, documents), public_read=bucket.public_read if public_read is None else public_read
-    )
+    return public_sources(_rules(bucket, documents), public_read=bucket.public_read)
 
 
 def public_ids(buckets: QuerySet[Bucket]) -> Iterator[int]:

@@ -39,10 +39,10 @@ def test_size_stays_until_it_is_measured_again() -> None:
 @pytest.mark.parametrize(
     ("levels", "text"),
     [
-        ([], "full in: not enough data yet, 3 days are needed"),
-        ([(1, 10 * GB)], "full in: not enough data yet, 3 days are needed"),
-        ([(10, 10 * GB), (0, 20 * GB)], "full in 80 days at this growth"),
-        ([(300, 0), (40, 10 * GB), (10, 15 * GB), (0, 40 * GB)], "full in 60 days at this growth"),
+        ([], "forecast needs 3 days of data"),
+        ([(1, 10 * GB)], "forecast needs 3 days of data"),
+        ([(10, 10 * GB), (0, 20 * GB)], "full in 80 days at this rate"),
+        ([(300, 0), (40, 10 * GB), (10, 15 * GB), (0, 40 * GB)], "full in 60 days at this rate"),
         ([(10, 20 * GB), (0, 20 * GB)], "not filling up"),
         ([(10, 20 * GB), (0, 10 * GB)], "not filling up"),
         ([(10, 20 * GB), (0, 100 * GB)], "full"),
