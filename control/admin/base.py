@@ -21,6 +21,10 @@ from django.views.decorators.csrf import csrf_protect
 from unfold.admin import ModelAdmin
 from unfold.decorators import display
 
+from control.admin.confirmation import (
+    ConfirmationRequired,
+    confirmation_page,
+)
 from control.admin.tenancy import TenantScopedAdmin
 from control.models import AdminUser
 from control.request_ids import request_id_of
@@ -75,7 +79,10 @@ class _NonAtomicAdmin(StockModelAdmin):  # type: ignore[type-arg]
         form_url: str = "",
         extra_context: dict[str, Any] | None = None,
     ) -> Any:
-        return self._changeform_view(request, object_id, form_url, extra_context)  # type: ignore[attr-defined]
+        try:
+            return self._changeform_view(request, object_id, form_url, extra_context)  # type: ignore[attr-defined]
+        except ConfirmationRequired as required:
+            return confirmation_page(request, required.confirmation)
 
     @method_decorator(csrf_protect)
     def delete_view(
@@ -132,6 +139,9 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
     add_form_class: type[ServiceForm] | None = None
     change_form_class: type[ServiceForm] | None = None
     removable = False
+    deletion_warning = ""
+    """The consequences of deleting a row, shown on the confirmation page."""
+    delete_confirmation_template = "control/admin/delete_confirmation.html"
     actions = None  # Bulk actions are disabled, because each change needs its own service call and audit entry.
     list_per_page = 50
     show_full_result_count = False
@@ -151,6 +161,9 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
     def render_change_form(self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
         hidden_buttons = {"show_save_and_continue": False, "show_save_and_add_another": False}
         return super().render_change_form(request, context | hidden_buttons, *args, **kwargs)
+
+    def render_delete_form(self, request: HttpRequest, context: dict[str, Any]) -> Any:
+        return super().render_delete_form(request, context | {"deletion_warning": self.deletion_warning})
 
     def remove(self, row: Any, origin: AuditOrigin) -> None:
         raise PermissionError(f"{self.model.__name__} rows cannot be deleted manually")

@@ -21,7 +21,13 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
+from control.admin.confirmation import (
+    confirmation_page,
+    is_confirmed,
+)
 from control.admin.object_browser.views import FOLDER, BucketView, may_write
+from control.admin.setting_confirmations import confirmation_for
+from control.bucket_settings.cli_json import is_json, json_to_xml, unwrap
 from control.bucket_settings.elements import UnreadableDocument
 from control.bucket_settings.fields import (
     SettingsTab,
@@ -102,7 +108,7 @@ class SettingsView(BucketView):
             raise PermissionDenied
         stored, submitted, root = self.stored(), request.POST.get("document", ""), None
         if request.POST.get("seen") != _digest(stored):
-            refusal = "Somebody else has changed these settings meanwhile. This is how they are now."
+            refusal = "Your change was not saved, because someone else changed these settings. Review them and retry."
             return self._render_tab(request, stored, refusal=refusal, status=HTTPStatus.CONFLICT)
         try:
             if request.POST.get("what") == FORM:
@@ -110,13 +116,21 @@ class SettingsView(BucketView):
                 submitted = "" if self.tab.removable and is_empty_document(self.tab, root) else self.tab.write(root)
             elif request.POST.get("what") == DELETION:
                 submitted = ""
-            self.save(request, submitted)
+            document = unwrap(submitted)
+            if self.tab.operation and is_json(document):
+                document = json_to_xml(self.tab.operation, document)
+            question = confirmation_for(self.bucket, self.tab, stored, document, removes_rule="remove" in request.POST)
+            if question is not None and not is_confirmed(request):
+                return confirmation_page(request, question)
+            self.save(request, document)
         except GatewayError as refusal:
             message = f"{refusal.code}: {refusal}" if refusal.code else str(refusal)
             return self._render_tab(request, stored, submitted, root, refusal=message, status=refusal.status)
         except (UnreadableDocument, DomainError) as error:
             return self._render_tab(request, stored, submitted, root, refusal=str(error), status=HTTPStatus.BAD_REQUEST)
-        messages.success(request, f"{self.tab.title} of {self.bucket.name} was saved.")
+        messages.success(
+            request, f"{self.tab.title} settings {'saved' if document else 'deleted'} for {self.bucket.name}."
+        )
         return HttpResponseRedirect(self.address(url_name(self.tab.name)))
 
     def stored(self) -> str:
@@ -170,7 +184,7 @@ class SettingsView(BucketView):
             except UnreadableDocument:
                 root, is_readable = tab.read(tab.empty), False
         context = {
-            "title": f"{tab.title} of {self.bucket.name}",
+            "title": f"{tab.title} settings for {self.bucket.name}",
             "tab": tab,
             "refusal": refusal,
             "seen": _digest(stored),

@@ -16,6 +16,11 @@ from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
 from control.admin.base import count_label, origin_of
+from control.admin.confirmation import (
+    Confirmation,
+    confirmation_page,
+    is_confirmed,
+)
 from control.admin.repair import is_super_admin
 from control.deployment import get_deployment
 from control.management.cluster_rows import healing_row, redundancy_row
@@ -82,7 +87,7 @@ class ClusterView(View):
             raise PermissionDenied
         action = request.POST.get("action", "")
         try:
-            if action in _CONFIRMATIONS and "sure" not in request.POST:
+            if action in _CONFIRMATIONS and not is_confirmed(request):
                 return self._confirm(request, action)
             messages.success(request, _perform_action(action, request.POST, _origin(request)))
         except DomainError as error:
@@ -91,7 +96,6 @@ class ClusterView(View):
 
     def _confirm(self, request: HttpRequest, action: str) -> HttpResponse:
         """Render the confirmation page for an action. Raises `DomainError` if the node cannot be found."""
-        assert self.admin is not None
         question, consequence, button = _CONFIRMATIONS[action]
         named = request.POST.get("node", "")
         node = node_lifecycle.get_node(named, region=get_deployment().regional.region) if action != "pause" else None
@@ -99,18 +103,15 @@ class ClusterView(View):
             now = str(cluster_status.status().redundancy)
         except (DatabaseError, InterfaceError):
             now = ""  # The action itself will report the database error.
-        context = {
-            **self.admin.admin_site.each_context(request),
-            "title": "Cluster",
-            "question": question.format(node=(node.hostname or node.node_id) if node else ""),
-            "consequence": consequence,
-            "button": button,
-            "redundancy": now,
-            "action": action,
-            "node": named,
-            "reason": request.POST.get("reason", ""),
-        }
-        return TemplateResponse(request, "control/admin/cluster_question.html", context)
+        question = question.format(node=(node.hostname or node.node_id) if node else "")
+        return confirmation_page(
+            request,
+            Confirmation(question, consequence, button),
+            "control/admin/cluster_question.html",
+            redundancy=now,
+            action=action,
+            reason=request.POST.get("reason", ""),
+        )
 
 
 def _origin(request: HttpRequest) -> AuditOrigin:

@@ -43,6 +43,7 @@ class EncryptionKeyAdmin(ConsoleAdmin):
     add_form_class = KeyAddForm
     change_form_class = KeyChangeForm
     removable = True
+    deletion_warning = "Objects that are encrypted with this key can never be read again."
     tenant_paths = ("tenant",)
 
     @admin.display(description="Versions")

@@ -64,6 +64,7 @@ class RemoteAdmin(ConsoleAdmin):
     add_form_class = RemoteAddForm
     change_form_class = RemoteChangeForm
     removable = True
+    deletion_warning = "Nothing more will be replicated to this endpoint."
     tenant_paths = ("tenant",)
     editable_by_tenants = False  # Only operators may choose where nodes send requests.
 

@@ -58,6 +58,7 @@ class TaskAdmin(ConsoleAdmin):
     ordering = ("id",)
     change_form_class = TaskChangeForm
     removable = True
+    deletion_warning = "The task's work will not be done."
 
     def remove(self, row: TaskRow, origin: AuditOrigin) -> None:
         tasks.discard(row.pk, origin=origin)

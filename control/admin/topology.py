@@ -12,6 +12,10 @@ from unfold.widgets import UnfoldAdminSelectWidget
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
 from control.admin.charts import ChartedAdmin
 from control.admin.cluster import cluster_urls
+from control.admin.confirmation import (
+    Confirmation,
+    require_confirmation,
+)
 from control.admin.log_lines import log_urls
 from control.admin.repair import repair_urls
 from control.admin.trace import trace_urls
@@ -72,12 +76,12 @@ class StoreChangeForm(ServiceForm):
         required=False,
         widget=UnfoldAdminSelectWidget,
         choices=[
-            ("", "no change"),
-            ("remove", "remove: its shards move to other stores"),
-            ("force", "remove, even if too few stores are left for some shards"),
-            ("keep", "keep: end the removal"),
+            ("", "No change"),
+            ("remove", "Remove the store and move its shards"),
+            ("force", "Remove the store even if too few stores remain"),
+            ("keep", "Cancel the removal"),
         ],
-        help_text="Its state is leaving, then removed once it has no shards. Only then take out its drive.",
+        help_text="Do not take out the drive until the store's state has changed from leaving to removed.",
     )
 
     class Meta:
@@ -85,11 +89,16 @@ class StoreChangeForm(ServiceForm):
         fields = ["read_only", "fixed_weight"]
         labels = {"fixed_weight": "Weight"}
         help_texts = {
-            "read_only": "It takes no new shards; reads and deletes continue.",
-            "fixed_weight": "Twice the weight, twice the shards. Empty: its capacity in TiB.",
+            "read_only": "The store accepts no new shards. Reads and deletes continue.",
+            "fixed_weight": "Stores receive shards in proportion to their weight. The default is the capacity in TiB.",
         }
 
     def change(self, row: Store, given: dict[str, Any], origin: AuditOrigin) -> Store:
+        if given["removal"] in ("remove", "force"):
+            consequence = f"The shards in {row.path or 'this store'} move to the other stores."
+            if given["removal"] == "force":
+                consequence += " If too few stores remain, objects may have less redundancy."
+            require_confirmation(self.request, Confirmation(f"Remove store {row.number}?", consequence, "Remove store"))
         row = stores.reweight(row, given["fixed_weight"], origin=origin)
         row = stores.set_read_only(row, read_only=given["read_only"], origin=origin)
         match given["removal"]:

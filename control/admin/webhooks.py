@@ -50,6 +50,7 @@ class WebhookAdmin(CredentialIssueAdmin):
     add_form_class = WebhookAddForm
     change_form_class = WebhookChangeForm
     removable = True
+    deletion_warning = "No more events will be sent to this endpoint."
     tenant_paths = ("tenant",)
     editable_by_tenants = False  # Only operators may choose where nodes send requests.
 

@@ -82,6 +82,8 @@ class SettingsTab:
     """The S3 subresource, such as `lifecycle` in `GET /bucket?lifecycle`."""
     empty: str
     """The document to start from if the bucket has no such configuration."""
+    operation: str = ""
+    """The S3 operation that stores an XML document. Its model defines the JSON that the tab also accepts."""
     fields: tuple[SettingField, ...] = ()
     rules: RuleGroup | None = None
     removable: bool = True

@@ -10,25 +10,26 @@ from control.bucket_settings.fields import RuleGroup, SettingField, SettingKind,
 from control.bucket_settings.policies import read_policy, write_policy
 from control.bucket_settings.quotas import read_quota, write_quota
 
-_STATUS: Final = {"Enabled": "on", "Disabled": "off"}
-_PROTOCOLS: Final = {"": "that of the request", "https": "https", "http": "http"}
+_STATUS: Final = {"Enabled": "Enabled", "Disabled": "Disabled"}
+_PROTOCOLS: Final = {"": "Same as the request", "https": "https", "http": "http"}
 
 VERSIONING: Final = SettingsTab(
     name="versioning",
     title="Versioning",
     about="With versioning, objects that are overwritten or deleted can be restored. Old versions take space until a "
-    "lifecycle rule or a person deletes them.",
+    "lifecycle rule or a user deletes them.",
     parameter="versioning",
+    operation="PutBucketVersioning",
     empty="<VersioningConfiguration/>",
     removable=False,
     fields=(
         SettingField(
             "status",
-            "Versioning is",
+            "Status",
             ("Status",),
             SettingKind.CHOICE,
-            {"Enabled": "on: every version is kept", "Suspended": "suspended: new objects replace each other"},
-            unset="off",
+            {"Enabled": "Enabled: keep every version", "Suspended": "Suspended: keep no new versions"},
+            unset="Disabled",
         ),
     ),
 )
@@ -36,8 +37,10 @@ VERSIONING: Final = SettingsTab(
 LIFECYCLE: Final = SettingsTab(
     name="lifecycle",
     title="Lifecycle",
-    about="Rules that delete objects, old versions and abandoned uploads after some days. They are carried out daily.",
+    about="Lifecycle rules delete objects, old versions and incomplete uploads after a number of days. New and "
+    "changed rules are applied within an hour. Objects become due at midnight UTC.",
     parameter="lifecycle",
+    operation="PutBucketLifecycleConfiguration",
     empty="<LifecycleConfiguration/>",
     example="<LifecycleConfiguration><Rule><Filter><Prefix>logs/</Prefix></Filter><Status>Enabled</Status>"
     "<Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>",
@@ -47,14 +50,14 @@ LIFECYCLE: Final = SettingsTab(
         new="<LifecycleConfiguration><Rule><ID/><Filter><Prefix/></Filter><Status>Enabled</Status></Rule>"
         "</LifecycleConfiguration>",
         fields=(
-            SettingField("id", "Name", ("ID",), help="Empty: one is made up."),
-            SettingField("status", "Rule is", ("Status",), SettingKind.CHOICE, _STATUS),
+            SettingField("id", "Name", ("ID",), help="Generated if left empty."),
+            SettingField("status", "Status", ("Status",), SettingKind.CHOICE, _STATUS),
             SettingField(
                 "prefix",
-                "Objects whose names begin with",
+                "Prefix",
                 ("Filter/Prefix", "Filter/And/Prefix", "Prefix"),
                 kept=True,
-                help="For example logs/. Empty: all objects.",
+                help="For example, logs/. Leave empty for all objects.",
             ),
             SettingField("days", "Delete objects after (days)", ("Expiration/Days",), SettingKind.NUMBER),
             SettingField(
@@ -66,23 +69,23 @@ LIFECYCLE: Final = SettingsTab(
             ),
             SettingField(
                 "newer-versions",
-                "but keep the newest (number)",
+                "Old versions to keep",
                 ("NoncurrentVersionExpiration/NewerNoncurrentVersions",),
                 SettingKind.NUMBER,
             ),
             SettingField(
                 "abort-days",
-                "Abort unfinished uploads after (days)",
+                "Abort incomplete uploads after (days)",
                 ("AbortIncompleteMultipartUpload/DaysAfterInitiation",),
                 SettingKind.NUMBER,
             ),
             SettingField(
                 "expired-marker",
-                "Remove delete markers without versions",
+                "Remove expired delete markers",
                 ("Expiration/ExpiredObjectDeleteMarker",),
                 SettingKind.CHOICE,
-                {"": "no", "true": "yes"},
-                help="Not together with deleting objects after days.",
+                {"": "No", "true": "Yes"},
+                help="Cannot be combined with “Delete objects after”.",
             ),
         ),
     ),
@@ -91,8 +94,9 @@ LIFECYCLE: Final = SettingsTab(
 CORS: Final = SettingsTab(
     name="cors",
     title="CORS",
-    about="Which web pages may read or write objects from a browser. Pages of the store's own address need no rule.",
+    about="CORS rules let web pages from other origins read or write this bucket's objects in a browser.",
     parameter="cors",
+    operation="PutBucketCors",
     empty="<CORSConfiguration/>",
     example="<CORSConfiguration><CORSRule><AllowedOrigin>https://www.example.com</AllowedOrigin>"
     "<AllowedMethod>GET</AllowedMethod></CORSRule></CORSConfiguration>",
@@ -106,7 +110,7 @@ CORS: Final = SettingsTab(
                 "Origins",
                 ("AllowedOrigin",),
                 SettingKind.LINES,
-                help="One on a line: https://www.example.com, https://*.example.com, or * for all.",
+                help="One per line: https://www.example.com, https://*.example.com, or * for all.",
             ),
             SettingField(
                 "methods",
@@ -120,16 +124,16 @@ CORS: Final = SettingsTab(
                 "Request headers",
                 ("AllowedHeader",),
                 SettingKind.LINES,
-                help="That the page's scripts may send, one on a line. * for all; uploads need it.",
+                help="Headers that scripts may send, one per line. Use * to allow all, for example for uploads.",
             ),
             SettingField(
                 "exposed",
                 "Response headers",
                 ("ExposeHeader",),
                 SettingKind.LINES,
-                help="That its scripts may read, one on a line: ETag for uploads in parts.",
+                help="Headers that scripts may read, one per line. Multipart uploads need ETag.",
             ),
-            SettingField("age", "Browsers remember it for (seconds)", ("MaxAgeSeconds",), SettingKind.NUMBER),
+            SettingField("age", "Preflight cache time (seconds)", ("MaxAgeSeconds",), SettingKind.NUMBER),
             SettingField("id", "Name", ("ID",)),
         ),
     ),
@@ -138,43 +142,42 @@ CORS: Final = SettingsTab(
 POLICY: Final = SettingsTab(
     name="policy",
     title="Policy",
-    about="Statements that allow or deny actions in this bucket, also to other tenants and to everybody. A Deny always "
-    "wins. What apps of the bucket's tenant may do by their grants needs no statement.",
+    about="The bucket policy allows or denies access for apps, other tenants and anonymous users. A Deny overrides "
+    "every Allow. Apps that already have a grant need no statement.",
     parameter="policy",
     empty='{"Version": "2012-10-17"}',
-    example='{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", '
-    '"Resource": "arn:aws:s3:::BUCKET/*"}]}',
+    example='{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": '
+    '{"AWS": "arn:aws:iam::TENANT:user/APP"}, "Action": "s3:GetObject", "Resource": "arn:aws:s3:::BUCKET/*"}]}',
     read=read_policy,
     write=write_policy,
     rules=RuleGroup(
         noun="statement",
         tags=("Statement",),
-        new='{"Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "s3:GetObject", '
-        '"Resource": "arn:aws:s3:::{bucket}/*"}]}',
+        new='{"Statement": [{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::{bucket}/*"}]}',
         fields=(
             SettingField("sid", "Name", ("Sid",), help="Letters and digits."),
             SettingField("effect", "Effect", ("Effect",), SettingKind.CHOICE, {"Allow": "Allow", "Deny": "Deny"}),
             SettingField(
                 "principals",
-                "Who",
+                "Principals",
                 ("Principal/AWS",),
                 SettingKind.LINES,
-                help="One on a line: * for everybody, a tenant's name for all of it, or an ARN such as "
-                "arn:aws:iam::TENANT:user/APP.",
+                help="One per line: a tenant's name, or an ARN such as "
+                "arn:aws:iam::TENANT:user/APP. Allowing * makes the bucket public.",
             ),
             SettingField(
                 "actions",
-                "May do",
+                "Actions",
                 ("Action",),
                 SettingKind.LINES,
-                help="One on a line: s3:GetObject reads, s3:PutObject writes, s3:ListBucket lists; s3:* is everything.",
+                help="One per line: s3:GetObject reads, s3:PutObject writes, s3:ListBucket lists; s3:* is everything.",
             ),
             SettingField(
                 "resources",
-                "With",
+                "Resources",
                 ("Resource",),
                 SettingKind.LINES,
-                help="One on a line: arn:aws:s3:::BUCKET is the bucket itself, arn:aws:s3:::BUCKET/* its objects.",
+                help="One per line: arn:aws:s3:::BUCKET is the bucket itself, arn:aws:s3:::BUCKET/* its objects.",
             ),
         ),
     ),
@@ -184,33 +187,35 @@ OBJECT_LOCK: Final = SettingsTab(
     name="object-lock",
     title="Object lock",
     about="With object lock, versions can be protected against deletion until a date. It needs versioning, and cannot "
-    "be switched off again.",
+    "be disabled later.",
     parameter="object-lock",
+    operation="PutObjectLockConfiguration",
     empty="<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>",
     removable=False,
     switch="Enable object lock",
     fields=(
         SettingField(
             "mode",
-            "New versions are protected",
+            "Default retention",
             ("Rule/DefaultRetention/Mode",),
             SettingKind.CHOICE,
             {
-                "": "only where the upload says so",
-                "GOVERNANCE": "GOVERNANCE: people with a special permission can lift it",
-                "COMPLIANCE": "COMPLIANCE: nobody can lift it",
+                "": "None",
+                "GOVERNANCE": "Governance: privileged users can override it",
+                "COMPLIANCE": "Compliance: nobody can override it",
             },
         ),
-        SettingField("days", "for (days)", ("Rule/DefaultRetention/Days",), SettingKind.NUMBER),
-        SettingField("years", "or for (years)", ("Rule/DefaultRetention/Years",), SettingKind.NUMBER),
+        SettingField("days", "Period in days", ("Rule/DefaultRetention/Days",), SettingKind.NUMBER),
+        SettingField("years", "Or period in years", ("Rule/DefaultRetention/Years",), SettingKind.NUMBER),
     ),
 )
 
 EVENTS: Final = SettingsTab(
     name="events",
     title="Events",
-    about="Webhooks that are told when objects are created, deleted or changed.",
+    about="Event notifications call a webhook when objects are created, deleted or changed.",
     parameter="notification",
+    operation="PutBucketNotificationConfiguration",
     empty="<NotificationConfiguration/>",
     removable=False,
     rules=RuleGroup(
@@ -223,7 +228,7 @@ EVENTS: Final = SettingsTab(
                 "Webhook",
                 ("Topic", "Queue", "CloudFunction"),
                 suggests="webhooks",
-                help="Its ARN.",
+                help="The webhook's ARN.",
             ),
             SettingField(
                 "events",
@@ -240,11 +245,9 @@ EVENTS: Final = SettingsTab(
                     "s3:LifecycleTransition": "archived by a lifecycle rule",
                 },
             ),
-            SettingField("prefix", "Names begin with", ("Filter/S3Key/FilterRule[Name=prefix]/Value",)),
-            SettingField(
-                "suffix", "Names end with", ("Filter/S3Key/FilterRule[Name=suffix]/Value",), help="For example .jpg"
-            ),
-            SettingField("id", "Name", ("Id",), help="Empty: one is made up."),
+            SettingField("prefix", "Prefix", ("Filter/S3Key/FilterRule[Name=prefix]/Value",)),
+            SettingField("suffix", "Suffix", ("Filter/S3Key/FilterRule[Name=suffix]/Value",), help="For example .jpg"),
+            SettingField("id", "Name", ("Id",), help="Generated if left empty."),
         ),
     ),
 )
@@ -252,30 +255,31 @@ EVENTS: Final = SettingsTab(
 ENCRYPTION: Final = SettingsTab(
     name="encryption",
     title="Encryption",
-    about="How new objects are encrypted where the upload does not say it.",
+    about="Default encryption applies to new objects whose upload does not specify an encryption method.",
     parameter="encryption",
+    operation="PutBucketEncryption",
     empty="<ServerSideEncryptionConfiguration/>",
     fields=(
         SettingField(
             "algorithm",
-            "With",
+            "Method",
             ("Rule/ApplyServerSideEncryptionByDefault/SSEAlgorithm",),
             SettingKind.CHOICE,
-            {"AES256": "the server's key (SSE-S3)", "aws:kms": "an encryption key of the tenant (SSE-KMS)"},
+            {"AES256": "Server key (SSE-S3)", "aws:kms": "Named encryption key (SSE-KMS)"},
         ),
         SettingField(
             "key",
             "Encryption key",
             ("Rule/ApplyServerSideEncryptionByDefault/KMSMasterKeyID",),
             suggests="keys",
-            help="Only for SSE-KMS: its name, as alias/NAME, or its id.",
+            help="For SSE-KMS only. Enter alias/NAME or the key's ID.",
         ),
         SettingField(
             "blocked",
-            "Keys that clients bring (SSE-C)",
+            "Customer-provided keys (SSE-C)",
             ("Rule/BlockedEncryptionTypes/EncryptionType",),
             SettingKind.CHOICE,
-            {"": "are allowed", "SSE-C": "are refused"},
+            {"": "Allowed", "SSE-C": "Blocked"},
         ),
     ),
 )
@@ -291,8 +295,9 @@ def _normalize_website(root: Element) -> None:
 WEBSITE: Final = SettingsTab(
     name="website",
     title="Website",
-    about="Serves the bucket as a website, where the deployment has a domain for websites. Its objects must be public.",
+    about="Serve the bucket as a static website. This requires a website domain and public objects.",
     parameter="website",
+    operation="PutBucketWebsite",
     empty="<WebsiteConfiguration/>",
     example="<WebsiteConfiguration><IndexDocument><Suffix>index.html</Suffix></IndexDocument></WebsiteConfiguration>",
     tidy=_normalize_website,
@@ -301,9 +306,9 @@ WEBSITE: Final = SettingsTab(
         SettingField("error", "Error page", ("ErrorDocument/Key",), help="For example 404.html"),
         SettingField(
             "host",
-            "Or redirect everything to the host",
+            "Or redirect all requests to",
             ("RedirectAllRequestsTo/HostName",),
-            help="Leave the other fields empty then.",
+            help="A host name. If you set it, leave the index and error pages empty.",
         ),
         SettingField("protocol", "Protocol", ("RedirectAllRequestsTo/Protocol",), SettingKind.CHOICE, _PROTOCOLS),
     ),
@@ -313,20 +318,20 @@ WEBSITE: Final = SettingsTab(
         parent="RoutingRules",
         new="<WebsiteConfiguration><RoutingRules><RoutingRule/></RoutingRules></WebsiteConfiguration>",
         fields=(
-            SettingField("prefix", "Paths that begin with", ("Condition/KeyPrefixEquals",)),
+            SettingField("prefix", "Match prefix", ("Condition/KeyPrefixEquals",)),
             SettingField(
                 "status",
-                "Or requests that fail with",
+                "Match error status",
                 ("Condition/HttpErrorCodeReturnedEquals",),
                 SettingKind.NUMBER,
-                help="An error such as 404.",
+                help="For example, 404.",
             ),
-            SettingField("new-prefix", "Replace that beginning with", ("Redirect/ReplaceKeyPrefixWith",)),
+            SettingField("new-prefix", "Replace the prefix with", ("Redirect/ReplaceKeyPrefixWith",)),
             SettingField("key", "Or replace the whole path with", ("Redirect/ReplaceKeyWith",)),
-            SettingField("host", "Host", ("Redirect/HostName",), help="Empty: the same."),
+            SettingField("host", "Host", ("Redirect/HostName",), help="Leave empty to keep the host."),
             SettingField("protocol", "Protocol", ("Redirect/Protocol",), SettingKind.CHOICE, _PROTOCOLS),
             SettingField(
-                "code", "Status code", ("Redirect/HttpRedirectCode",), SettingKind.NUMBER, help="301 where it is empty."
+                "code", "Status code", ("Redirect/HttpRedirectCode",), SettingKind.NUMBER, help="The default is 301."
             ),
         ),
     ),
@@ -356,26 +361,27 @@ def _normalize_logging(root: Element) -> None:
 LOGGING: Final = SettingsTab(
     name="logging",
     title="Logging",
-    about="Writes an access log of every request into another bucket of the tenant, some minutes later.",
+    about="Access logs record every request. They are delivered to a bucket of the same tenant within minutes.",
     parameter="logging",
+    operation="PutBucketLogging",
     empty="<BucketLoggingStatus/>",
     removable=False,
     tidy=_normalize_logging,
     fields=(
         SettingField(
             "target",
-            "Log into the bucket",
+            "Target bucket",
             ("LoggingEnabled/TargetBucket",),
             suggests="buckets",
-            help="Empty: no log is written.",
+            help="Leave empty to disable logging.",
         ),
-        SettingField("prefix", "Names of logs begin with", ("LoggingEnabled/TargetPrefix",), kept=True),
+        SettingField("prefix", "Target prefix", ("LoggingEnabled/TargetPrefix",), kept=True),
         SettingField(
             "folders",
             "Folders",
             ("LoggingEnabled/TargetObjectKeyFormat/PartitionedPrefix/PartitionDateSource",),
             SettingKind.CHOICE,
-            {"": "none", "EventTime": "by the day of the requests", "DeliveryTime": "by the day of the log"},
+            {"": "None", "EventTime": "By request date", "DeliveryTime": "By delivery date"},
         ),
     ),
 )
@@ -383,16 +389,20 @@ LOGGING: Final = SettingsTab(
 QUOTA: Final = SettingsTab(
     name="quota",
     title="Quota",
-    about="What the bucket may hold. Writes beyond it are refused.",
+    about="A quota limits the bucket's size. Writes that would exceed it are rejected.",
     parameter="",
     empty="{}",
     removable=False,
     read=read_quota,
     write=write_quota,
     fields=(
-        SettingField("bytes", "Size", ("quota_bytes",), help="For example 10GiB. Empty: unlimited."),
+        SettingField("bytes", "Size", ("quota_bytes",), help="For example, 10GiB. Leave empty for no limit."),
         SettingField(
-            "objects", "Objects", ("quota_objects",), SettingKind.NUMBER, help="Versions and delete markers count, too."
+            "objects",
+            "Objects",
+            ("quota_objects",),
+            SettingKind.NUMBER,
+            help="Includes old versions and delete markers.",
         ),
     ),
 )
@@ -400,8 +410,9 @@ QUOTA: Final = SettingsTab(
 REPLICATION: Final = SettingsTab(
     name="replication",
     title="Replication",
-    about="Rules that copy new versions to other buckets.",
+    about="Replication rules copy new versions to other buckets.",
     parameter="replication",
+    operation="PutBucketReplication",
     empty="<ReplicationConfiguration/>",
 )
 

@@ -71,7 +71,7 @@ def test_what_stops_or_moves_everything_is_asked_before(client: Client, url: str
     ):
         shown = client.post(url, {"action": action, "node": "node-1", "reason": "a <switch>"}).content.decode()
         assert question in shown and f'name="action" value="{action}"' in shown
-        assert ("a &lt;switch&gt;" in shown) == (action == "pause")
+        assert ('maxlength="200" value="a &lt;switch&gt;"' in shown) == (action == "pause")
     assert Region.objects.get(name="us-east-1").healing_paused_at is None
     assert Node.objects.get(node_id="node-1").state == "active"
 

@@ -34,9 +34,13 @@ def test_a_store_is_changed_through_its_service(client: Client, store: Store) ->
     assert (store.read_only, store.state) == (True, "active")
     assert AuditEntry.objects.order_by("-pk")[0].action == "store.set_read_only"
 
-    refused = client.post(page(store), {"read_only": "on", "removal": "remove"})
+    assert "Remove store 1?" in client.post(page(store), {"removal": "force"}).content.decode()
+    store.refresh_from_db()
+    assert (store.read_only, store.state) == (True, "active")
+
+    refused = client.post(page(store), {"read_only": "on", "removal": "remove", "sure": "yes"})
     assert "5 stores would be left" in refused.content.decode()
-    assert client.post(page(store), {"read_only": "on", "removal": "force"}).status_code == 302
+    assert client.post(page(store), {"read_only": "on", "removal": "force", "sure": "yes"}).status_code == 302
     store.refresh_from_db()
     assert store.state == "leaving"
     assert client.post(page(store), {"removal": "keep"}).status_code == 302

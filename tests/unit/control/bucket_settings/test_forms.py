@@ -96,9 +96,10 @@ def test_filters_of_events_stand_beside_each_other() -> None:
     assert "Filter" not in filled("events", changed, r0_suffix="")
 
 
-def test_offered_statement_of_a_policy_is_added_as_it_is() -> None:
+def test_a_new_statement_has_no_principal_until_one_is_entered() -> None:
     assert filled("policy") == ""
-    assert json.loads(filled("policy", add=True)) == {
+    assert "Principal" not in filled("policy", add=True)
+    assert json.loads(filled("policy", new_principals="*")) == {
         "Version": "2012-10-17",
         "Statement": [
             {
