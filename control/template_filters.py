@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from django import template
 
+from control.models import Bucket
+from control.services.buckets import public_access
 from control.sizes import in_units
 
 register = template.Library()
@@ -13,3 +15,9 @@ register = template.Library()
 def filesizeformat(size: float | None) -> str:
     """Format a size in binary units. This replaces Django's filter, which labels 1,024 bytes as 1 KB."""
     return in_units(size or 0).replace(" ", "\N{NO-BREAK SPACE}")
+
+
+@register.filter
+def public_through(bucket: object) -> str:
+    """Name the settings that make a bucket public, or return "" if it is private or the page has no bucket."""
+    return public_access.describe(public_access.sources_of(bucket)) if isinstance(bucket, Bucket) else ""

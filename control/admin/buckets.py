@@ -5,49 +5,89 @@ from __future__ import annotations
 from typing import Any
 
 from django import forms
-from django.contrib import admin
+from django.contrib import admin, messages
 from django.db import transaction
-from django.http import HttpRequest
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern, reverse
 from django.utils.html import format_html
-from unfold.widgets import UnfoldBooleanSwitchWidget
+from unfold.widgets import UnfoldAdminIntegerFieldWidget, UnfoldBooleanSwitchWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
 from control.admin.bucket_settings import settings_urls, tab_links
 from control.admin.charts import ChartedAdmin
+from control.admin.confirmation import (
+    Confirmation,
+    require_confirmation,
+)
 from control.admin.object_browser.folders import object_urls
 from control.admin.object_browser.views import FOLDER
 from control.admin.tenancy import tenant_of
-from control.admin.usage import attach_usage, format_with_quota, usage_of
+from control.admin.usage import SizeField, attach_usage, format_with_quota, usage_of
 from control.deployment import get_deployment
-from control.models import Bucket
+from control.models import Bucket, BucketPhase
+from control.object_access.identities import list_identities
 from control.relations import bucket_relations
-from control.services.buckets import buckets
+from control.services.accounts import limits
+from control.services.buckets import buckets, public_access
 from control.services.origin import AuditOrigin
 from control.sizes import in_units
+from dataplane.contracts.buckets import Versioning
+from dataplane.metadata.models import BucketStateRow
 
 
 class BucketAddForm(ServiceForm):
+    enable_versioning = forms.BooleanField(
+        required=False,
+        label="Versioning",
+        help_text="Keep old versions, so that overwritten and deleted objects can be restored.",
+        widget=UnfoldBooleanSwitchWidget,
+    )
+    enable_lock = forms.BooleanField(
+        required=False,
+        label="Object lock",
+        help_text="Allow versions to be protected from deletion. This enables versioning and cannot be disabled later.",
+        widget=UnfoldBooleanSwitchWidget,
+    )
+    quota_bytes = SizeField(label="Size quota", help_text="For example, 10GiB. Leave empty for no limit.")
+    quota_objects = forms.IntegerField(
+        required=False,
+        label="Object quota",
+        help_text="Includes old versions and delete markers. Leave empty for no limit.",
+        widget=UnfoldAdminIntegerFieldWidget,
+    )
+
     class Meta:
         model = Bucket
         fields = ["name", "tenant", "region"]
+        help_texts = {"name": "Use 3 to 63 lowercase letters, digits, hyphens and dots. New buckets are private."}
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Bucket:
-        return buckets.create(
+        quota = {field: given[field] for field in limits.QUOTA_FIELDS}
+        limits.check(quota)
+        row = buckets.create(
             given["name"],
             tenant_id=given["tenant"].pk,
             region=given["region"].name,
-            object_lock=False,
+            object_lock=given["enable_lock"],
+            versioned=given["enable_versioning"],
             origin=origin,
             regional=get_deployment().regional,
         )
+        row = buckets.set_quota(row, quota, origin=origin)
+        enabled = BucketStateRow.objects.filter(pk=row.pk, versioning=Versioning.ENABLED)
+        if given["enable_versioning"] and not enabled.exists():
+            messages.warning(
+                self.request, "Another request created this bucket without versioning. Enable it on the Versioning tab."
+            )
+        return row
 
 
 class BucketChangeForm(ServiceForm):
     relations = forms.BooleanField(
         required=False,
         label="Relationships",
-        help_text="Apps of the tenant have access where relationships allow it.",
+        help_text="Let relationships grant the tenant's apps access to this bucket.",
         widget=UnfoldBooleanSwitchWidget,
     )
 
@@ -57,38 +97,66 @@ class BucketChangeForm(ServiceForm):
         if tenant_of(self.request) is not None:  # The profile affects the capacity that all tenants share.
             profile = self.fields["profile"]
             profile.disabled = True
-            profile.help_text = "How its objects are protected against lost drives. A SuperAdmin can change it."
+            profile.help_text = "The profile protects objects against drive failures. A SuperAdmin can change it."
 
     class Meta:
         model = Bucket
         fields = ["public_read", "profile"]
+        labels = {"profile": "Erasure coding profile"}
         help_texts = {
-            "public_read": "Anonymous clients can read its objects.",
+            "public_read": "Let anyone download objects without signing in. A policy or ACL can also allow this.",
             "profile": (
-                "Erasure coding profile, such as 4+2: six shards, of which two may be lost. Empty: chosen by the "
-                "number of stores."
+                "For example, 4+2 stores six shards, of which two can be lost. Leave empty to choose the profile by "
+                "the number of stores."
             ),
         }
 
     @transaction.atomic
     def change(self, row: Bucket, given: dict[str, Any], origin: AuditOrigin) -> Bucket:
+        if given["public_read"] and not row.public_read:
+            consequence = "Anyone who can reach this server will be able to download its objects without signing in."
+            require_confirmation(self.request, Confirmation(f"Make {row.name} public?", consequence, "Make public"))
         row = bucket_relations.set_enabled(row, on=given["relations"], origin=origin)
         row = buckets.set_profile(row, given["profile"] or buckets.DEFAULT_PROFILE, origin=origin)
         return buckets.set_public_access(row, allowed=given["public_read"], origin=origin)
 
 
+class AccessFilter(admin.SimpleListFilter):
+    title = "access"
+    parameter_name = "access"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
+        return [("public", "Public"), ("private", "Private")]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Bucket]) -> QuerySet[Bucket]:
+        if self.value() not in ("public", "private"):
+            return queryset
+        public = list(public_access.public_ids(queryset))
+        return queryset.filter(pk__in=public) if self.value() == "public" else queryset.exclude(pk__in=public)
+
+
+def _settings_url(row: Bucket) -> str:
+    return reverse("admin:control_bucket_change", args=[row.pk])
+
+
+def _objects_url(row: Bucket) -> str:
+    return _settings_url(row) if row.state == BucketPhase.CREATING else reverse(f"admin:{FOLDER}", args=[row.name])
+
+
 @admin.register(Bucket)
 class BucketAdmin(ChartedAdmin, ConsoleAdmin):
-    list_display = ("name", "tenant", "region", "versions", "size", "access", "created_at", "browse")
-    list_filter = ("public_read", "state", "region", "tenant")
+    list_display = ("objects_link", "access", "size", "versions", "tenant", "region", "created_at", "settings_link")
+    list_display_links = None
+    list_filter = ("state", "region", "tenant")
     list_select_related = ("tenant", "region")
     search_fields = ("name", "tenant__name")
     readonly_fields = (
-        "browse", "name", "tenant", "region", "versions", "size", "access", "lock", "state", "created_at",
+        "name", "tenant", "region", "versions", "size", "access", "lock", "state", "created_at",
     )  # fmt: skip
     add_form_class = BucketAddForm
     change_form_class = BucketChangeForm
     removable = True
+    deletion_warning = "The bucket must be empty. Its settings are deleted, and any tenant can then use its name."
     tenant_paths = ("tenant",)
     change_form_outer_before_template = "control/admin/bucket_before.html"
 
@@ -98,14 +166,31 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
     def render_change_form(self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
         row = kwargs.get("obj")
         tabs = [] if row is None else tab_links(row, "")
-        return super().render_change_form(request, context | {"tabs": tabs}, *args, **kwargs)
+        return super().render_change_form(request, context | {"tabs": tabs, "bucket": row}, *args, **kwargs)
 
     def get_urls(self) -> list[URLPattern]:
         return [*object_urls(self), *settings_urls(self), *super().get_urls()]
 
-    @admin.display(description="Objects")
-    def browse(self, row: Bucket) -> str:
-        return format_html('<a href="{}">browse</a>', reverse(f"admin:{FOLDER}", args=[row.name]))
+    def get_queryset(self, request: HttpRequest) -> QuerySet[Bucket]:
+        return public_access.with_access_documents(super().get_queryset(request))
+
+    def get_list_filter(self, request: HttpRequest) -> Any:
+        return [AccessFilter, *super().get_list_filter(request)]
+
+    def response_add(self, request: HttpRequest, obj: Bucket, post_url_continue: str | None = None) -> HttpResponse:
+        """Open the new bucket's objects, or its settings if the tenant has no identity that could list them."""
+        messages.success(request, f"The bucket {obj.name} was created.")
+        return HttpResponseRedirect(_objects_url(obj) if list_identities(obj.tenant_id) else _settings_url(obj))
+
+    @admin.display(description="Name", ordering="name")
+    def objects_link(self, row: Bucket) -> str:
+        return format_html('<a class="anvil-link" href="{}">{}</a>', _objects_url(row), row.name)
+
+    @admin.display(description="Actions")
+    def settings_link(self, row: Bucket) -> str:
+        return format_html(
+            '<a class="anvil-link" href="{}" aria-label="Settings for {}">Settings</a>', _settings_url(row), row.name
+        )
 
     def remove(self, row: Bucket, origin: AuditOrigin) -> None:
         buckets.delete(row, origin=origin, regional=get_deployment().regional)
@@ -122,18 +207,18 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
             attach_usage([row])
         return row
 
-    @label_column("Read by", {"everybody": "warning", "its apps": "info"}, ordering="public_read")
+    @label_column("Access", {"public": "warning"})
     def access(self, row: Bucket) -> str:
-        return "everybody" if row.public_read else "its apps"
+        return "public" if public_access.sources_of(row) else "private"
 
     @admin.display(description="Object lock")
     def lock(self, row: Bucket) -> str:
-        return "possible" if row.object_lock else "off"
+        return "Enabled" if row.object_lock else "Disabled"
 
     @admin.display(description="Versions")
     def versions(self, row: Bucket) -> str | None:
         usage = usage_of(row)
-        return None if usage is None else format_with_quota(usage.versions, row.quota_objects, "{:,}".format)
+        return None if usage is None else format_with_quota(f"{usage.versions:,}", row.quota_objects, "{:,}".format)
 
     @admin.display(description="Size")
     def size(self, row: Bucket) -> str | None:

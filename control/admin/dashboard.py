@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from django.contrib import admin
 from django.db import DatabaseError, InterfaceError
 from django.db.models import QuerySet, Sum
 from django.http import HttpRequest
@@ -16,21 +17,25 @@ from control.admin.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
+from control.services.buckets.public_access import public_ids
 from control.services.topology.capacity import total_capacity
 from control.sizes import in_units
 from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 
 LAST_CHANGES = 10
-FULL_PERCENT = 90
 
 
 def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     """Add the overview's data to the template context. This is django-unfold's DASHBOARD_CALLBACK."""
+    bucket_admin = admin.site.get_model_admin(Bucket)
+    context["offers_first_bucket"] = (
+        bucket_admin.has_add_permission(request) and not bucket_admin.get_queryset(request).exists()
+    )
     if (tenant_id := tenant_of(request)) is not None:
         return context | _tenant_context(request, Tenant.objects.get(pk=tenant_id))
     usage = _usage_totals(BucketUsageRow.objects.all())
-    context["cards"] = [_stored_card(usage), _free_space_card(), _buckets_card(), _tenants_card()]
+    context["cards"] = [_stored_card(usage), _free_space_card(), _buckets_card(Bucket.objects.all()), _tenants_card()]
     context |= setup_context(request)
     context["setup_is_open"] = usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS
     context["redundancy"] = repair_card()
@@ -48,8 +53,8 @@ def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
     return {
         "cards": [
             _stored_card(usage),
-            _card("Buckets", f"{len(buckets):,}", f"of {tenant.bucket_limit:,} allowed", "bucket"),
-            _card("Apps", f"{tenant.apps.count():,}", f"{count_label(keys, 'key')} in use", "app"),
+            _buckets_card(tenant.buckets.all(), tenant.bucket_limit),
+            _card("Apps", f"{tenant.apps.count():,}", count_label(keys, "credential"), "app"),
         ],
         **setup_context(request),
         "setup_is_open": usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS,
@@ -78,24 +83,28 @@ def _stored_card(usage: dict[str, int] | None) -> dict[str, Any]:
 
 def _free_space_card() -> dict[str, Any]:
     """Return the card that shows the free space for new shards. Stores that are being removed do not count."""
-    stores = list(Store.objects.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0, last_seen_at__isnull=False))
-    capacity, where = total_capacity(stores), count_label(len(stores), "store")
+    stores = list(
+        Store.objects.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0).exclude(last_seen_at=None, drive="")
+    )
+    capacity = total_capacity(stores)
     if not capacity.capacity_bytes:
         return _card("Free space", "unknown", "stores are measured within a minute of their start", "store")
+    note = f"of {in_units(capacity.capacity_bytes)} on {count_label(capacity.drives, 'drive')}"
     if capacity.drives < len(stores):
-        where = f"{where}, {count_label(capacity.drives, 'drive')}"
-    note = f"of {in_units(capacity.capacity_bytes)} on {where}"
+        note = f"{note}, shared by {len(stores):,} stores"
     card = _card("Free space", in_units(capacity.free_bytes), note, "store")
-    return card | {"used_percent": capacity.used_percent, "full_percent": FULL_PERCENT}
+    return card | {"capacity": capacity}
 
 
-def _buckets_card() -> dict[str, Any]:
-    public = Bucket.objects.filter(public_read=True).count()
-    note = f"{public:,} readable by everyone" if public else "none is public"
-    return _card("Buckets", f"{Bucket.objects.count():,}", note, "bucket", "?public_read__exact=1" if public else "")
+def _buckets_card(buckets: QuerySet[Bucket], limit: int | None = None) -> dict[str, Any]:
+    total, public = buckets.count(), sum(1 for _ in public_ids(buckets))
+    note = f"{public:,} public" if public else "all private" if total else "none yet"
+    if limit is not None:
+        note = f"{note}, {limit:,} allowed"
+    return _card("Buckets", f"{total:,}", note, "bucket", "?access=public" if public else "") | {"warns": bool(public)}
 
 
 def _tenants_card() -> dict[str, Any]:
     keys = Credential.objects.filter(enabled=True).count()
-    note = f"{count_label(App.objects.count(), 'app')}, {count_label(keys, 'key')} in use"
+    note = f"{count_label(App.objects.count(), 'app')}, {count_label(keys, 'credential')}"
     return _card("Tenants", f"{Tenant.objects.count():,}", note, "tenant")

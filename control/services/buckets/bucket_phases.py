@@ -76,11 +76,11 @@ def claim(
     return bucket
 
 
-def make_ready(bucket: Bucket, *, regional: RegionalServices) -> Bucket:
+def make_ready(bucket: Bucket, *, regional: RegionalServices, versioned: bool = False) -> Bucket:
     """Create the bucket's regional state, then make the bucket visible. The call is idempotent."""
     regional.buckets.ensure(
         bucket.pk,
-        versioning=Versioning.ENABLED if bucket.object_lock else Versioning.UNVERSIONED,
+        versioning=Versioning.ENABLED if versioned or bucket.object_lock else Versioning.UNVERSIONED,
         object_lock=bucket.object_lock,
     )
     hit("control.bucket_state_made")

@@ -41,13 +41,15 @@ def create(
     tenant_id: int,
     region: str,
     object_lock: bool,
+    versioned: bool = False,
     documents: Mapping[DocumentKind, str] = EMPTY_DOCUMENTS,
     origin: AuditOrigin,
     regional: RegionalServices,
 ) -> Bucket:
     """Create a bucket by claiming its name and setting up its regional state.
 
-    A creation interrupted by a crash is completed by a repeat of the request or by the outbox.
+    A creation interrupted by a crash is completed by a repeat of the request or by the outbox. `versioned` is not part
+    of the claim, so it has no effect if the outbox or another request sets up the regional state first.
 
     Raises `InvalidBucketName`, `InvalidArgument` (for the region), `BucketAlreadyExists`, `BucketAlreadyOwnedByYou` or
     `TooManyBuckets`, and `OperationAborted` while a deletion or conflicting creation is pending.
@@ -70,7 +72,7 @@ def create(
                 if violated_constraint(error) == "bucket_name_unique":
                     continue
                 raise
-            return bucket_phases.make_ready(bucket, regional=regional)
+            return bucket_phases.make_ready(bucket, regional=regional, versioned=versioned)
         if holder.tenant_id != tenant_id:
             raise BucketAlreadyExists(name)
         if holder.state == BucketPhase.READY:
@@ -79,7 +81,7 @@ def create(
             break
         if dict(holder.documents.values_list("kind", "text")) != documents:
             break
-        return bucket_phases.make_ready(holder, regional=regional)
+        return bucket_phases.make_ready(holder, regional=regional, versioned=versioned)
     raise OperationAborted(f"the bucket {name!r}")
 
 

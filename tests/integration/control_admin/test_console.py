@@ -72,7 +72,7 @@ def test_bare_address_leads_to_the_console(client: Client) -> None:
 def test_first_page_counts_and_tells_the_last_changes(client: Client, issued: IssuedCredential) -> None:
     text = client.get(reverse("admin:index")).content.decode()
     assert "Free space" in text
-    assert "1 app, 1 key in use" in text
+    assert "1 app, 1 credential" in text
     assert "acme/web" in text
 
 
@@ -168,7 +168,7 @@ def test_bucket_lives_in_both_databases(client: Client, issued: IssuedCredential
     client.post(page("bucket_add"), {"name": "photos-of-acme", "tenant": tenant.pk, "region": region.pk})
     bucket = Bucket.objects.get(name="photos-of-acme")
     assert bucket.state == "ready"
-    client.post(page("bucket_change", bucket.pk), {"public_read": "on", "relations": "on"})
+    client.post(page("bucket_change", bucket.pk), {"public_read": "on", "relations": "on", "sure": "yes"})
     bucket.refresh_from_db()
     assert bucket.public_read is True
     assert bucket.documents.get().kind == "relations"
@@ -217,14 +217,14 @@ def test_buckets_show_what_they_hold_asked_for_once(
 
     with django_assert_num_queries(1, using="regional"):
         shown = cells(client.get(page("bucket_changelist")).content.decode())
-    assert shown[shown.index("full") :].index("4321") < shown[shown.index("full") :].index("3.0 MiB")
+    assert shown[shown.index("full") :].index("4,321") < shown[shown.index("full") :].index("3.0 MiB")
     assert {"0", "0 bytes", "1 byte"} <= set(shown)
-    assert not {"8765", "5.0 MiB"} & set(shown)
+    assert not {"8,765", "5.0 MiB"} & set(shown)
 
     with django_assert_num_queries(2, using="regional"):  # the other is for its charts
         shown = cells(client.get(page("bucket_change", full.pk)).content.decode())
-    assert {"4321", "3.0 MiB"} <= set(shown)
-    assert not {"8765", "5.0 MiB"} & set(cells(client.get(page("bucket_change", abroad.pk)).content.decode()))
+    assert {"4,321", "3.0 MiB"} <= set(shown)
+    assert not {"8,765", "5.0 MiB"} & set(cells(client.get(page("bucket_change", abroad.pk)).content.decode()))
 
 
 def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client, issued: IssuedCredential) -> None:
@@ -236,7 +236,7 @@ def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client,
     url, quota = page("bucket_change", bucket.pk), page("bucket_quota", bucket.name)
     seen = {"what": "form", "seen": client.get(quota).context["seen"]}
     client.post(quota, {**seen, "bytes": "10 MiB", "objects": "5000"})
-    assert {"3.0 MiB of 10.0 MiB allowed", "4321 of 5,000 allowed"} <= set(cells(client.get(url).content.decode()))
+    assert {"3.0 MiB of 10.0 MiB allowed", "4,321 of 5,000 allowed"} <= set(cells(client.get(url).content.decode()))
     shown = client.get(quota)
     assert 'value="10MiB"' in shown.content.decode()
     seen["seen"] = shown.context["seen"]
