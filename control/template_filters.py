@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from django import template
 
+from control.menu import page_title
 from control.models import Bucket
 from control.services.buckets import public_access
 from control.sizes import in_units
@@ -21,3 +22,9 @@ def filesizeformat(size: float | None) -> str:
 def public_through(bucket: object) -> str:
     """Name the settings that make a bucket public, or return "" if it is private or the page has no bucket."""
     return public_access.describe(public_access.sources_of(bucket)) if isinstance(bucket, Bucket) else ""
+
+
+@register.filter
+def menu_title(url: object) -> str:
+    """Return the menu's title for a URL, so that a page's heading matches its menu entry."""
+    return page_title(str(url))

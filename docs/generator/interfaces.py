@@ -16,9 +16,9 @@ from django.contrib import admin
 from django.contrib.admin import ModelAdmin
 
 from anvil_cli import COMMANDS
-from anvil_site.settings.admin_site import _NAVIGATION as NAVIGATION
 from control.api.openapi import resource_name
 from control.management.command_names import cli_name
+from control.menu import ADMIN_MENU
 from docs.generator.commands import own_commands
 from docs.generator.markdown import code, page, table
 
@@ -177,10 +177,12 @@ def unplaced() -> list[str]:
 def interfaces_page() -> str:
     console, commands, rest = _all()
     titles = {
-        name.removeprefix("control_").removeprefix("metadata_").removesuffix("_changelist"): title
-        for lines in NAVIGATION.values()
-        for title, _, name in lines
-    }
+        each.url_name.removeprefix("control_").removeprefix("metadata_").removesuffix("_changelist"): (
+            each.title if each.title == entry.title else f"{entry.title} > {each.title}"
+        )
+        for entry in ADMIN_MENU
+        for each in entry.pages
+    } | {"objects": "Buckets > a bucket's name"}
     rows = [
         (thing.name, _cell(thing.console, console, titles), _cell(thing.commands, commands), _cell(thing.rest, rest))
         for thing in THINGS
