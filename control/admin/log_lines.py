@@ -46,7 +46,7 @@ class LogView(View):
         except DomainError as error:
             problem = str(error)
         except (DatabaseError, InterfaceError):
-            problem = "The regional database is unreachable. Each node has its lines on standard error."
+            problem = "The regional database is unreachable. Each node also logs to standard error."
         nodes = list(Node.objects.order_by("hostname", "node_id"))
         hosts = {node.node_id: node.hostname for node in nodes}
         shown = lines[:PAGE_SIZE]

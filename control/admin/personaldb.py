@@ -49,18 +49,18 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
         except BadEntry as fault:
             return f"Damaged: {fault}. Restore the regional database from a backup."
         return (
-            f"Entries {first} to {group.head_index} are as they were signed. "
-            "“anvil personaldb verify” checks a device's whole history, with changes that are objects."
+            f"Entries {first} to {group.head_index} match their signatures. "
+            "“anvil personaldb verify” checks a device's whole history, including changes stored as objects."
         )
 
-    @admin.display(description="Who sent changes lately")
+    @admin.display(description="Recent authors")
     def members(self, group: PersonalDbGroupRow) -> SafeString:
         last = {found.author: found for found in reversed(_entries(group, CHECKED_ENTRIES))}
         rows = ((author, _format_time(found), found.index) for author, found in sorted(last.items()))
         lines = format_html_join("", "<tr><td>{}</td><td>{}</td><td>entry {}</td></tr>", rows)
         return format_html("<table>{}</table>", lines)
 
-    @admin.display(description="Last entries")
+    @admin.display(description="Recent entries")
     def history(self, group: PersonalDbGroupRow) -> SafeString:
         rows = (
             (found.index, _format_time(found), found.author, found.kind.value)

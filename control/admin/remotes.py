@@ -19,16 +19,16 @@ class RemoteAddForm(ServiceForm):
     secret_key = forms.CharField(
         max_length=256,
         widget=UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"}),
-        help_text="Kept encrypted.",
+        help_text="The secret key is stored encrypted.",
     )
 
     class Meta:
         model = Remote
         fields = ["tenant", "name", "url", "region", "access_key"]
         help_texts = {
-            "name": "Replication rules name it as arn:minio:replication::NAME:BUCKET.",
+            "name": "Replication rules refer to it as arn:minio:replication::NAME:BUCKET.",
             "url": "http://HOST:PORT or https://HOST",
-            "region": f"For signatures; mostly {remotes.DEFAULT_REGION}.",
+            "region": f"The region used to sign requests, usually {remotes.DEFAULT_REGION}.",
         }
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Remote:
@@ -41,7 +41,7 @@ class RemoteChangeForm(ServiceForm):
         max_length=256,
         required=False,
         widget=UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"}),
-        help_text="Empty: it stays as it is.",
+        help_text="Leave empty to keep the current secret key.",
     )
 
     class Meta:

@@ -69,7 +69,7 @@ class IndexesView(View):
         try:
             context |= _text_context(_int_param(request, "texts")) | _vector_context(_int_param(request, "vectors"))
         except (DatabaseError, InterfaceError) as error:
-            context["refusal"] = f"The regional database cannot be asked: {error}"
+            context["refusal"] = f"The regional database is unreachable: {error}"
         return TemplateResponse(request, "control/admin/indexes.html", context)
 
 
@@ -87,7 +87,7 @@ def _text_context(after: int) -> dict[str, Any]:
 def _text_summary(row: TextIndexRow, bucket: Bucket) -> TextIndexSummary:
     serving = row.active or row.generation
     documents = IndexDocumentRow.objects.filter(index_id=row.pk, generation=serving or row.building or 0)
-    state = "Being built" if not serving else "Ready" if row.building in (None, serving) else "Being built again"
+    state = "Building" if not serving else "Ready" if row.building in (None, serving) else "Rebuilding"
     return TextIndexSummary(
         bucket.name,
         bucket.tenant.name,

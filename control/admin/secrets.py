@@ -54,9 +54,9 @@ def _next_steps(request: HttpRequest, issued: IssuedSecret) -> dict[str, Any]:
 def _title_and_values(issued: IssuedSecret) -> tuple[str, list[tuple[str, str, str]]]:
     """Return the page title and the values to display, each as element ID, label and value."""
     if isinstance(issued, IssuedWebhook):
-        return f"Webhook {issued.webhook}", [("webhook-secret", "Secret that signs its messages", issued.secret)]
+        return f"Webhook {issued.webhook}", [("webhook-secret", "Signing secret", issued.secret)]
     app = issued.credential.app
     return f"Credential of {app.tenant.name}/{app.name}", [
-        ("client-id", "Client id (S3 access key)", issued.access_key),
-        ("client-secret", "Client secret (S3 secret key)", issued.secret_key),
+        ("client-id", "Access key (client ID)", issued.access_key),
+        ("client-secret", "Secret key (client secret)", issued.secret_key),
     ]

@@ -36,7 +36,7 @@ class TaskChangeForm(ServiceForm):
     try_again = forms.BooleanField(
         required=False,
         widget=UnfoldBooleanSwitchWidget,
-        help_text="Immediately, with all attempts. To discard the task, delete it.",
+        help_text="Retry the task now and reset its attempt count. To discard the task, delete it.",
     )
 
     class Meta:
@@ -71,7 +71,7 @@ class TaskAdmin(ConsoleAdmin):
     def error(self, task: TaskRow) -> str:
         return (task.last_error or "")[:ERROR_SHOWN_CHARACTERS]
 
-    @admin.display(description="What it is to do")
+    @admin.display(description="Payload")
     def work(self, task: TaskRow) -> str:
         return _pretty(task.payload)
 
@@ -87,7 +87,7 @@ class LeaseAdmin(ConsoleAdmin):
     def state(self, lease: LeaseRow) -> str:
         return "held" if tasks.is_held(lease) else "free"
 
-    @admin.display(description="How far the work has come")
+    @admin.display(description="Progress")
     def progress(self, lease: LeaseRow) -> str:
         return _pretty(lease.cursor)
 

@@ -26,18 +26,18 @@ class TenantAddForm(ServiceForm):
 
 
 class TenantChangeForm(ServiceForm):
-    quota_bytes = SizeField(help_text="For example 10GiB, for all its buckets together. Empty: unlimited.")
+    quota_bytes = SizeField(help_text="The total for all buckets, such as 10GiB. Leave empty for no limit.")
     upload_bytes_per_second = SizeField(help_text="Per node, for example 100MiB. Faster uploads are throttled.")
-    download_bytes_per_second = SizeField(help_text="Likewise for downloads.")
+    download_bytes_per_second = SizeField(help_text="Per node. Faster downloads are throttled.")
 
     class Meta:
         model = Tenant
         fields = ["enabled", "bucket_limit", "email", *QUOTA_FIELDS, *RATE_FIELDS]
         help_texts = {
-            "quota_objects": "Versions and delete markers.",
-            "requests_per_second": "Of a node, on average.",
-            "request_burst": "Burst size. Empty: the requests of one second.",
-            "parallel_requests": "Of a node, at the same time.",
+            "quota_objects": "Includes old versions and delete markers.",
+            "requests_per_second": "The average rate allowed per node.",
+            "request_burst": "The number of requests allowed in a burst. The default is one second's worth.",
+            "parallel_requests": "The number of concurrent requests allowed per node.",
         }
 
     @transaction.atomic
@@ -80,7 +80,7 @@ class TenantAdmin(ChartedAdmin, ConsoleAdmin):
     def its_buckets(self, tenant: Tenant) -> str:
         return related_rows_link(tenant, "bucket", tenant.buckets.all(), "bucket")
 
-    @admin.display(description="Holds")
+    @admin.display(description="Usage")
     def held(self, tenant: Tenant) -> str | None:
         return format_tenant_usage(tenant)
 

@@ -51,7 +51,7 @@ class TraceView(View):
         except DomainError as error:
             return JsonResponse({"error": str(error)}, status=400)
         except (ValueError, TypeError, AttributeError, KeyError):
-            return JsonResponse({"error": "The question is not understood: load the page again."}, status=400)
+            return JsonResponse({"error": "The request is invalid. Reload the page."}, status=400)
         except (DatabaseError, InterfaceError):
             return JsonResponse({"error": "The regional database is unreachable."}, status=503)
         return JsonResponse({"after": after, "lines": lines, "left_out": dropped})

@@ -18,7 +18,7 @@ class WebhookAddForm(CredentialIssueForm):
     class Meta:
         model = Webhook
         fields = ["tenant", "name", "url"]
-        help_texts = {"name": "Buckets name it as arn:aws:sns:REGION:TENANT:NAME."}
+        help_texts = {"name": "Event notifications refer to it as arn:aws:sns:REGION:TENANT:NAME."}
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Webhook:
         self.issued = issued = webhooks.create(
@@ -32,7 +32,7 @@ class WebhookChangeForm(ServiceForm):
         model = Webhook
         fields = ["url", "enabled", "paused"]
         help_texts = {
-            "enabled": "Off: events are dropped, not queued.",
+            "enabled": "While the webhook is disabled, its events are discarded.",
             "paused": "Nothing is sent, and events are queued. A restore pauses all webhooks.",
         }
 

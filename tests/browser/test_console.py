@@ -125,7 +125,7 @@ def test_app_made_in_the_console_can_use_s3(
     await_text(console, f"tenant-{name}")
     console.get(admin_url(console, "control/app/add/"))
     fill(console, tenant=f"tenant-{name}", name="web")
-    await_text(console, "shown this once")
+    await_text(console, "shown only once")
     s3 = boto3.client(
         "s3",
         endpoint_url=node.url,

@@ -45,7 +45,7 @@ class GroupAddForm(ServiceForm):
 
 
 class GroupChangeForm(ServiceForm):
-    members = multi_select_field("Apps", help_text="What the policies of the group say, they say of each of them.")
+    members = multi_select_field("Apps", help_text="The group's policies apply to each of these apps.")
     attached = multi_select_field("Policies")
 
     class Meta:
@@ -119,7 +119,7 @@ class RoleAddForm(ServiceForm):
 class RoleChangeForm(ServiceForm):
     trust = document_field("Trust policy", help_text="Who may assume the role.")
     attached = multi_select_field("Policies")
-    bounded = select_field("Permissions boundary", help_text="What this policy does not allow, no other one allows.")
+    bounded = select_field("Permissions boundary", help_text="Other policies cannot allow more than this one does.")
 
     class Meta:
         model = IamRole

@@ -65,11 +65,9 @@ class PolicyAddForm(ServiceForm):
 
 
 class PolicyChangeForm(ServiceForm):
-    document = document_field(
-        "Document", help_text="A changed one is saved as a new version, which is in force from then on."
-    )
+    document = document_field("Document", help_text="Changes are saved as a new version, which becomes the default.")
     version = forms.ChoiceField(
-        label="Version in force", widget=UnfoldAdminSelectWidget, help_text="To go back to an earlier one."
+        label="Default version", widget=UnfoldAdminSelectWidget, help_text="Select an earlier version to roll back."
     )
 
     class Meta:
@@ -149,7 +147,7 @@ class IamPolicyVersionAdmin(ConsoleAdmin):
     def version(self, row: IamPolicyVersion) -> str:
         return f"v{row.number}"
 
-    @admin.display(description="In force", boolean=True)
+    @admin.display(description="Default", boolean=True)
     def in_force(self, row: IamPolicyVersion) -> bool:
         return row.number == row.policy.default_version
 
@@ -161,7 +159,7 @@ class IamPolicyVersionAdmin(ConsoleAdmin):
 class InlinePolicyAddForm(ServiceForm):
     owner = forms.CharField(
         widget=UnfoldAdminTextInputWidget(attrs={"readonly": True}),
-        help_text="Begin at the page of an app, a group or a role.",
+        help_text="To fill this in, open this form from the page of an app, group or role.",
     )
     text = document_field("Document", _POLICY_TEMPLATE)
 

@@ -58,7 +58,7 @@ async function next() {
     leftOut += said.left_out;
     lines.prepend(...said.lines.reverse().map(row));
     while (lines.children.length > SHOWN) lines.lastChild.remove();
-    const more = leftOut ? `, ${leftOut} more were too many to show` : '';
+    const more = leftOut ? `, ${leftOut} more not shown` : '';
     state.textContent = `Watching: ${seen} requests${more}.`;
     timer = setTimeout(next, 1000);
   } catch (error) {
