@@ -6,13 +6,16 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin
-from django.template.defaultfilters import filesizeformat
 from django.urls import URLPattern
 from unfold.widgets import UnfoldAdminSelectWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
 from control.admin.charts import ChartedAdmin
 from control.admin.cluster import cluster_urls
+from control.admin.confirmation import (
+    Confirmation,
+    require_confirmation,
+)
 from control.admin.log_lines import log_urls
 from control.admin.repair import repair_urls
 from control.admin.trace import trace_urls
@@ -20,7 +23,8 @@ from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
 from control.services.topology.lost_stores import down_nodes, loss_of
-from dataplane.contracts.storage import StoreState
+from control.services.topology.store_labels import store_label
+from control.sizes import in_units
 
 
 class RegionAddForm(ServiceForm):
@@ -72,12 +76,12 @@ class StoreChangeForm(ServiceForm):
         required=False,
         widget=UnfoldAdminSelectWidget,
         choices=[
-            ("", "no change"),
-            ("remove", "remove: its shards move to other stores"),
-            ("force", "remove, even if too few stores are left for some shards"),
-            ("keep", "keep: end the removal"),
+            ("", "No change"),
+            ("remove", "Remove the store and move its shards"),
+            ("force", "Remove the store even if too few stores remain"),
+            ("keep", "Cancel the removal"),
         ],
-        help_text="Its state is leaving, then removed once it has no shards. Only then take out its drive.",
+        help_text="Do not take out the drive until the store's state has changed from leaving to removed.",
     )
 
     class Meta:
@@ -85,11 +89,16 @@ class StoreChangeForm(ServiceForm):
         fields = ["read_only", "fixed_weight"]
         labels = {"fixed_weight": "Weight"}
         help_texts = {
-            "read_only": "It takes no new shards; reads and deletes continue.",
-            "fixed_weight": "Twice the weight, twice the shards. Empty: its capacity in TiB.",
+            "read_only": "The store accepts no new shards. Reads and deletes continue.",
+            "fixed_weight": "Stores receive shards in proportion to their weight. The default is the capacity in TiB.",
         }
 
     def change(self, row: Store, given: dict[str, Any], origin: AuditOrigin) -> Store:
+        if given["removal"] in ("remove", "force"):
+            consequence = f"The shards in {row.path or 'this store'} move to the other stores."
+            if given["removal"] == "force":
+                consequence += " If too few stores remain, objects may have less redundancy."
+            require_confirmation(self.request, Confirmation(f"Remove store {row.number}?", consequence, "Remove store"))
         row = stores.reweight(row, given["fixed_weight"], origin=origin)
         row = stores.set_read_only(row, read_only=given["read_only"], origin=origin)
         match given["removal"]:
@@ -115,16 +124,18 @@ class StoreAdmin(ConsoleAdmin):
         return [*repair_urls(self), *super().get_urls()]
 
     @label_column(
-        "State", {"works": "success", "read-only": "info", "lost": "danger", "leaving": "warning", "removed": "info"}
+        "State",
+        {
+            "healthy": "success",
+            "full": "warning",
+            "read-only": "info",
+            "lost": "danger",
+            "leaving": "warning",
+            "removed": "info",
+        },
     )
     def condition(self, store: Store) -> str:
-        if store.state == StoreState.REMOVED:
-            return "removed"
-        if loss_of(store, down_nodes()) is not None:
-            return "lost"
-        if store.state == StoreState.ACTIVE:
-            return "read-only" if store.read_only else "works"
-        return store.state
+        return store_label(store, is_lost=loss_of(store, down_nodes()) is not None)
 
     @admin.display(description="Path", ordering="path")
     def storage_path(self, store: Store) -> str:
@@ -141,8 +152,8 @@ class StoreAdmin(ConsoleAdmin):
 
     @admin.display(description="Free", ordering="free_bytes")
     def free(self, store: Store) -> str:
-        return filesizeformat(store.free_bytes) if store.last_seen_at else "unknown"
+        return in_units(store.free_bytes) if store.last_seen_at else "unknown"
 
     @admin.display(description="Capacity", ordering="capacity_bytes")
     def capacity(self, store: Store) -> str:
-        return filesizeformat(store.capacity_bytes) if store.capacity_bytes else "unknown"
+        return in_units(store.capacity_bytes) if store.capacity_bytes else "unknown"

@@ -71,7 +71,7 @@ def test_what_stops_or_moves_everything_is_asked_before(client: Client, url: str
     ):
         shown = client.post(url, {"action": action, "node": "node-1", "reason": "a <switch>"}).content.decode()
         assert question in shown and f'name="action" value="{action}"' in shown
-        assert ("a &lt;switch&gt;" in shown) == (action == "pause")
+        assert ('maxlength="200" value="a &lt;switch&gt;"' in shown) == (action == "pause")
     assert Region.objects.get(name="us-east-1").healing_paused_at is None
     assert Node.objects.get(node_id="node-1").state == "active"
 
@@ -91,8 +91,8 @@ def test_degraded_objects_and_full_stores_are_seen_at_once(client: Client, url: 
 def test_a_shared_drive_counts_once(client: Client, url: str) -> None:
     for page in (reverse("admin:index"), url):
         shown = client.get(page).content.decode().replace("\xa0", " ")
-        assert "20.0 GB" in shown and "of 80.0 GB" in shown
-        assert "100.0 GB" not in shown and "400.0 GB" not in shown
+        assert "20.0 GiB" in shown and "of 80.0 GiB" in shown
+        assert "100.0 GiB" not in shown and "400.0 GiB" not in shown
 
 
 def test_a_viewer_only_looks(viewer_client: Client, url: str) -> None:
