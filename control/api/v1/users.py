@@ -18,7 +18,7 @@ from control.services.accounts import admin_users, second_factors
 
 def _tenant_field() -> serializers.Field[Any, Any, Any, Any]:
     """Return an optional serializer field that refers to a tenant by name."""
-    options: dict[str, Any] = {"required": False, "allow_null": True, "help_text": "Of a `TenantAdmin`."}
+    options: dict[str, Any] = {"required": False, "allow_null": True, "help_text": "Of a `TenantAdmin` or `Member`."}
     return serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all(), **options)
 
 
@@ -33,7 +33,7 @@ class UserSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminUser]):
     class Meta:
         model = AdminUser
         fields = ["id", "username", "email", "role", "tenant", "is_active", "last_login", "date_joined", "password"]
-        fields += ["second_factor"]
+        fields += ["second_factor", "issuer", "app"]
         read_only_fields = ["is_active", "last_login", "date_joined"]
 
 
@@ -46,7 +46,7 @@ class UserChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminU
     class Meta:
         model = AdminUser
         fields = ["id", "username", "email", "role", "tenant", "is_active", "last_login", "date_joined"]
-        fields += ["second_factor"]
+        fields += ["second_factor", "issuer", "app"]
         read_only_fields = ["username", "last_login", "date_joined"]
 
 
