@@ -1,4 +1,4 @@
-"""The limit on failed sign-ins, shared by everything that checks a person's password or code.
+"""The limit on failed sign-ins, shared by the console's forms, `/api/v1/token/` and STS.
 
 An attempt holds one of a fixed number of slots in the shared cache for a minute. It takes the slot before the password
 is checked, so parallel attempts cannot exceed the limit, and a successful one gives the slot back.
@@ -11,7 +11,7 @@ import math
 import time
 import unicodedata
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from ipaddress import IPv6Address, IPv6Network, ip_address
 from typing import Final
 
@@ -35,10 +35,15 @@ class TooManyAttempts(Exception):
         self.wait_seconds = wait_seconds
 
 
+def sign_in_attempt(request: HttpRequest, username: str) -> AbstractContextManager[None]:
+    """Return `attempt_from` for the client's address as the listener reports it."""
+    return attempt_from(request.META.get("REMOTE_ADDR", ""), username)
+
+
 @contextmanager
-def sign_in_attempt(request: HttpRequest, username: str) -> Iterator[None]:
+def attempt_from(address: str, username: str) -> Iterator[None]:
     """Wrap the check of a password. The attempt counts as failed if the block raises. Raises `TooManyAttempts`."""
-    slots = [_take_slot(f"address:{_network_of(request)}", PER_ADDRESS)]
+    slots = [_take_slot(f"address:{_network_of(address)}", PER_ADDRESS)]
     try:
         slots.append(_take_slot(f"user:{_name_digest(username)}", PER_USER))
     except TooManyAttempts:
@@ -64,10 +69,10 @@ def _take_slot(subject: str, limit: int) -> str:
     raise TooManyAttempts(max(1, math.ceil(min(free_at.values(), default=now + WINDOW_SECONDS) - now)))
 
 
-def _network_of(request: HttpRequest) -> str:
-    """Return the client's address as the listener reports it, or its /64 for IPv6, where one host has many."""
+def _network_of(client: str) -> str:
+    """Return the client's address, or its /64 for IPv6, where one host has many."""
     try:
-        address = ip_address(request.META.get("REMOTE_ADDR", ""))
+        address = ip_address(client)
     except ValueError:
         return "unknown"
     if not isinstance(address, IPv6Address):

@@ -83,7 +83,7 @@ def _new_secret(request: HttpRequest, user: AdminUser) -> bytes:
 
 
 def _setup_context(request: HttpRequest, user: AdminUser) -> dict[str, str]:
-    import segno
+    import segno  # noqa: PLC0415 - only this page needs it
 
     key = base64.b32encode(_new_secret(request, user)).decode()
     # The host distinguishes several deployments in one app. A colon would be read as the end of the issuer.
