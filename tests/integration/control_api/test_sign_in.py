@@ -10,7 +10,8 @@ from django.db.models import F
 from django.test import Client
 
 from control.models import AdminUser, CacheEntry
-from tests.support.console import PASSWORD
+from control.services.accounts import apps, tenants
+from tests.support.console import KEY_RING, ORIGIN, PASSWORD
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 
@@ -61,3 +62,26 @@ def test_failed_attempts_for_a_user_are_limited_over_all_addresses() -> None:
 def test_the_addresses_of_one_ipv6_network_count_as_one() -> None:
     statuses = [attempt(API, "guess", f"2001:db8::{number + 1}").status_code for number in range(11)]
     assert statuses == [400] * 10 + [429]
+
+
+def test_the_spellings_of_a_name_share_one_limit() -> None:
+    for number, name in enumerate(["ADA", " Ada ", "\uff41da"] * 10):
+        Client().post(FORM, {"username": name, "password": "guess"}, REMOTE_ADDR=f"192.0.2.{number}")
+    assert attempt(FORM, PASSWORD, "198.51.100.1").status_code == 429
+
+
+def test_an_access_key_signs_in_within_the_limit_and_gets_no_token() -> None:
+    issued = apps.create(tenants.create("acme", origin=ORIGIN), "web", key_ring=KEY_RING, origin=ORIGIN)
+    browser, fields = Client(), {"username": issued.access_key, "password": issued.secret_key}
+    assert browser.post(FORM, fields).status_code == 302
+    assert "web@acme" in browser.get("/admin/second-factor/").text
+    assert Client().post(API, fields, "application/json").status_code == 403
+    for _ in range(9):
+        assert "do not match" in Client().post(FORM, fields | {"password": "guess"}).text
+    assert Client().post(FORM, fields).status_code == 429
+
+
+@pytest.mark.usefixtures("user")
+def test_the_sign_in_leads_only_to_pages_of_the_console() -> None:
+    for wanted, reached in (("/admin/control/app/", "/admin/control/app/"), ("//other.invalid/", "/admin/")):
+        assert Client().post(f"{FORM}?next={wanted}", {"username": "ada", "password": PASSWORD})["Location"] == reached
