@@ -92,6 +92,7 @@ nav:
   - Security:
       - security/access.md
       - security/identity.md
+      - security/sign-in.md
       - security/encryption.md
       - security/threat-model.md
       - security/hostile-input.md
@@ -109,6 +110,7 @@ nav:
           - decisions/metadata-snapshots.md
           - decisions/one-write-path.md
           - decisions/row-identity.md
+          - decisions/second-factor.md
           - decisions/schema-changes.md
           - decisions/text-passages.md
           - decisions/http-server.md
