@@ -10,7 +10,7 @@ from dataplane.telemetry.metrics import LISTENER_CONNECTIONS, LISTENER_REFUSALS,
 
 _REFUSALS = {
     reason: LISTENER_REFUSALS.labels(reason)
-    for reason in ("connections", "streams", "malformed", "too-large", "flood", "timeout")
+    for reason in ("connections", "streams", "malformed", "too-large", "flood", "timeout", "tls")
 }
 _CONNECTIONS = {protocol: LISTENER_CONNECTIONS.labels(protocol) for protocol in ("http1", "http2")}
 

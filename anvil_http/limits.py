@@ -46,6 +46,19 @@ class ListenerLimits:
     A larger buffer gains nothing and delays small responses behind large ones.
     """
 
+    # TLS
+    max_handshakes: int = 2048
+    """The maximum number of connections per worker and TLS port that are silent or in their handshake.
+
+    A connection has `first_bytes_seconds` to begin its handshake and `header_seconds` to complete it.
+    """
+    tls_linger_bytes: int = 1024 * MIB
+    """The replacement for `linger_bytes` when an upload over TLS is answered early.
+
+    Some clients read the response after a broken pipe, but not after the TLS error that a reset causes.
+    """
+    tls_linger_seconds: float = 30.0
+
     # HTTP/1.1
     header_seconds: float = 20.0
     """The timeout from a request's first byte to the end of its headers, which defends against Slowloris."""
@@ -167,11 +180,14 @@ def limits_for(
     descriptors: int | None = None,
 ) -> ListenerLimits:
     """Return the limits for a port shared by `workers` processes, each limited to `descriptors` open files."""
+    handshakes = _DEFAULTS.max_handshakes
     if descriptors is not None:
+        handshakes = max(16, min(handshakes, descriptors // 16))
         connections = max(16, min(connections, descriptors - RESERVED_DESCRIPTORS, descriptors // 2))
     return ListenerLimits(
         settled_streams=16 if workers > 1 else _DEFAULTS.settled_streams,
         max_connections=connections,
+        max_handshakes=handshakes,
         header_seconds=header_seconds,
         stall_seconds=stall_seconds,
         body_stall_seconds=stall_seconds * 2,

@@ -129,7 +129,9 @@ class _ProxiedCall:
         identity: Any = None
         method: Any = channel.stream_stream(head.raw_path.decode("latin-1"), identity, identity)
         self._call: Any = method(
-            metadata=grpc_wire.call_metadata(head.all_headers, stream.client_address, stream.scheme),
+            metadata=grpc_wire.call_metadata(
+                head.all_headers, stream.client_address, stream.scheme, stream.tls_version
+            ),
             timeout=grpc_wire.find_timeout(head.headers),
         )
 

@@ -183,7 +183,7 @@ def cached_method(head: RequestHead) -> GrpcMethod | None:
 
 def resolve_method(stream: Http2Stream, handler: Any) -> GrpcMethod:
     head = stream.head
-    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme))
+    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme, stream.tls_version))
     method = head.kept[_METHOD] = GrpcMethod(
         behavior=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
         decode=handler.request_deserializer,

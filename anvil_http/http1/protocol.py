@@ -44,7 +44,7 @@ class _RequestRejected(Exception):
 class Http1Protocol(HttpToolsProtocol):
     """The protocol for one HTTP/1.1 connection.
 
-    A connection is idle, reading headers (`_head_since`), serving a request, lingering (`_linger_until`) or ignoring
+    A connection is idle, reading headers (`_head_since`), serving a request, lingering (`_lingering`) or ignoring
     all input (`_ignoring_input`).
     """
 
@@ -90,7 +90,8 @@ class Http1Protocol(HttpToolsProtocol):
         """The declared length of the body, and the number of bytes received so far."""
         self._raw_body_left = 0
         self._linger_bytes = 0
-        self._linger_until: float | None = None
+        self._lingering = False
+        self._linger_timer: asyncio.TimerHandle | None = None
         self._ignoring_input = False
         self._draining = False
 
@@ -106,6 +107,8 @@ class Http1Protocol(HttpToolsProtocol):
         self._census.left("http1")
         if self._tick_timer is not None:
             self._tick_timer.cancel()
+        if self._linger_timer is not None:
+            self._linger_timer.cancel()
         for cycle, _ in self.pipeline:
             cycle.disconnected = True
         self.pipeline.clear()
@@ -290,7 +293,7 @@ class Http1Protocol(HttpToolsProtocol):
     def _drop(self, count: int) -> None:
         """Count discarded input, and close a lingering connection once it exceeds the limit."""
         self._linger_bytes -= count
-        if self._linger_bytes < 0 and self._linger_until is not None:
+        if self._linger_bytes < 0 and self._lingering:
             self._ignoring_input = True
             self.transport.close()
 
@@ -437,7 +440,7 @@ class Http1Protocol(HttpToolsProtocol):
         cycle.more_body = False
         cycle.message_event.set()
         if cycle.response_complete:
-            self._linger_until = None
+            self._lingering = False
             if not cycle.keep_alive:
                 self.transport.close()
 
@@ -462,13 +465,17 @@ class Http1Protocol(HttpToolsProtocol):
 
         Closing with unread input would cause a TCP reset, and the client could lose the response.
         """
-        self._linger_bytes = self.limits.linger_bytes
-        self._linger_until = self.loop.time() + self.limits.linger_seconds
+        self._linger_bytes, seconds = self.limits.linger_bytes, self.limits.linger_seconds
+        if self.scheme == "https" and not (self._ignoring_input or self._draining):
+            self._linger_bytes, seconds = self.limits.tls_linger_bytes, self.limits.tls_linger_seconds
+        self._lingering = True
         self.flow.resume_reading()
         if closing and self.transport.can_write_eof():
             self.transport.write_eof()
-        self.loop.call_later(self.limits.linger_seconds, self._end_linger)
+        if self._linger_timer is not None:
+            self._linger_timer.cancel()
+        self._linger_timer = self.loop.call_later(seconds, self._end_linger)
 
     def _end_linger(self) -> None:
-        if self._linger_until is not None and self.loop.time() >= self._linger_until:
+        if self._lingering:
             self.transport.close()

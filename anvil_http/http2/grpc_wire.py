@@ -101,16 +101,21 @@ def decode_metadata(headers: Headers) -> Metadata:
     return metadata
 
 
-def client_metadata(headers: Headers, address: str, scheme: str) -> Metadata:
+def client_metadata(headers: Headers, address: str, scheme: str, tls_version: str = "") -> Metadata:
     """Return metadata with the client's address, scheme and user agent, which a servicer cannot otherwise see."""
     agent = next((value for name, value in headers if name == b"user-agent"), b"")
-    values = {client.ADDRESS: address, client.SCHEME: scheme, client.AGENT: agent.decode("latin-1")}
+    values = {
+        client.ADDRESS: address,
+        client.SCHEME: scheme,
+        client.TLS_VERSION: tls_version,
+        client.AGENT: agent.decode("latin-1"),
+    }
     return [(name, value) for name, value in values.items() if value.isascii() and value.isprintable() and value]
 
 
-def call_metadata(headers: Headers, address: str, scheme: str) -> Metadata:
+def call_metadata(headers: Headers, address: str, scheme: str, tls_version: str) -> Metadata:
     """Return all metadata for a servicer: the client's custom metadata and its connection details."""
-    return [*decode_metadata(headers), *client_metadata(headers, address, scheme)]
+    return [*decode_metadata(headers), *client_metadata(headers, address, scheme, tls_version)]
 
 
 def _decode_binary(key: str, value: bytes) -> bytes:

@@ -52,6 +52,7 @@ from anvil_http.http2.request_head import MalformedRequest, OversizedRequest, ch
 from anvil_http.http2.streams import Http2Stream
 from anvil_http.http2.write_scheduler import WriteScheduler
 from anvil_http.limits import ListenerLimits
+from dataplane.contracts.connection import TLS_VERSION
 
 logger = logging.getLogger(__name__)
 
@@ -95,6 +96,7 @@ class Http2Protocol(asyncio.Protocol):
         self.connection = ServerConnection(limits)
         self.write_scheduler: WriteScheduler
         self.scheme = "http"
+        self.tls_version: str = app_state.get(TLS_VERSION, "")
         self._config = config
         self._app: ASGIApp = config.loaded_app
         self._state = server_state

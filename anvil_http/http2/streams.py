@@ -67,6 +67,11 @@ class Http2Stream:
         """The scheme of the connection, whatever the request's `:scheme` claims."""
         return self._owner.scheme
 
+    @property
+    def tls_version(self) -> str:
+        """The TLS version of the connection, or "" if it is not encrypted."""
+        return self._owner.tls_version
+
     # Request
 
     def data(self, piece: memoryview) -> None:

@@ -10,4 +10,5 @@ from typing import Final
 PREFIX: Final = "anvil-client-"
 ADDRESS: Final = f"{PREFIX}address"
 SCHEME: Final = f"{PREFIX}scheme"
+TLS_VERSION: Final = f"{PREFIX}tls-version"
 AGENT: Final = f"{PREFIX}agent"

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from email.utils import formatdate
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any
@@ -18,6 +18,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http import httptools_impl
 from uvicorn.server import ServerState
 
+from anvil_http.tls.handshakes import PendingHandshakes, TlsSettings
 from anvil_site.node.processes.acceptor import Acceptor
 from anvil_site.node.processes.load_table import LoadTable
 from anvil_site.node.processes.sockets import BACKLOG
@@ -26,6 +27,8 @@ REQUEST_BUFFER_BYTES = 1 << 20
 """The body read-ahead of uvicorn's own protocol. Its default of 64 KiB costs extra event loop iterations."""
 MAX_CONNECTIONS = 256
 """The connection limit of the console, which uses uvicorn's own protocol and would otherwise have none."""
+FIRST_REQUEST_SECONDS = 60.0
+"""The time that a connection to the console has to send the headers of its first request."""
 PUBLISH_SECONDS = 0.1
 """The maximum delay before other workers see a change in this worker's connection count."""
 LOOPBACK_ADDRESSES = ("127.0.0.1", "::1")
@@ -41,13 +44,13 @@ class _Connections(set[Any]):
 
     def add(self, connection: Any) -> None:
         super().add(connection)
-        self._changed()
+        self.changed()
 
     def discard(self, connection: Any) -> None:
         super().discard(connection)
-        self._changed()
+        self.changed()
 
-    def _changed(self) -> None:
+    def changed(self) -> None:
         if not self._pending:
             self._pending = True
             asyncio.get_running_loop().call_later(PUBLISH_SECONDS, self._notify)
@@ -63,10 +66,10 @@ class _State(ServerState):
     uvicorn refreshes them with a timer instead, which wakes an idle process ten times a second.
     """
 
-    def __init__(self, config: uvicorn.Config, on_change: Callable[[], None]) -> None:
+    def __init__(self, config: uvicorn.Config, connections: _Connections) -> None:
         self._config = config
         super().__init__()
-        self.connections = _Connections(on_change)
+        self.connections = connections
 
     @property
     def default_headers(self) -> list[tuple[bytes, bytes]]:
@@ -85,18 +88,38 @@ class _AbortProtocol(asyncio.Protocol):
         transport.abort()  # type: ignore[attr-defined]
 
 
+class _ConsoleProtocol(httptools_impl.HttpToolsProtocol):
+    """uvicorn's protocol with a timeout for the first request, so that a silent connection releases its slot."""
+
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        self._first_request_timer = self.loop.call_later(FIRST_REQUEST_SECONDS, transport.abort)
+
+    def on_headers_complete(self) -> None:
+        self._first_request_timer.cancel()
+        super().on_headers_complete()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._first_request_timer.cancel()
+        super().connection_lost(exc)
+
+
 class _InheritedSocketServer(uvicorn.Server):
     """A uvicorn server that accepts connections on an inherited socket through `Acceptor` instead of asyncio."""
 
     servers: list[Acceptor]  # type: ignore[assignment]
 
-    def __init__(self, config: uvicorn.Config, load: LoadTable | None, max_connections: int | None) -> None:
+    def __init__(
+        self, config: uvicorn.Config, load: LoadTable | None, max_connections: int | None, tls: TlsSettings | None
+    ) -> None:
         super().__init__(config)
-        self.server_state = _State(config, self._publish)
+        connections = _Connections(self._publish)
+        self.server_state = _State(config, connections)
         self._max_connections = max_connections
         self.accepting = asyncio.Event()
         self._stopping = asyncio.Event()
         self._load = load
+        self._handshakes = None if tls is None else PendingHandshakes(tls, self._http_protocol, connections.changed)
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await self.lifespan.startup()
@@ -118,6 +141,10 @@ class _InheritedSocketServer(uvicorn.Server):
         for acceptor in self.servers:
             acceptor.close()
             await acceptor.wait_closed()
+        if self._handshakes is not None:
+            for listening in sockets or ():
+                listening.close()  # Otherwise clients would queue during the wait, and then be reset.
+            await self._handshakes.drain()
         await super().shutdown(sockets)
 
     async def main_loop(self) -> None:
@@ -134,14 +161,17 @@ class _InheritedSocketServer(uvicorn.Server):
             acceptor.publish()
 
     def _connection_count(self) -> int:
-        return len(self.server_state.connections)
+        return len(self.server_state.connections) + (self._handshakes.count if self._handshakes else 0)
 
     def _protocol(self) -> asyncio.Protocol:
-        if self._max_connections is not None and self._connection_count() >= self._max_connections:
+        return self._handshakes.protocol() if self._handshakes else self._http_protocol({})
+
+    def _http_protocol(self, state: Mapping[str, str]) -> asyncio.Protocol:
+        if self._max_connections is not None and len(self.server_state.connections) >= self._max_connections:
             return _AbortProtocol()
         protocol_class: Any = self.config.http_protocol_class
         protocol: asyncio.Protocol = protocol_class(
-            config=self.config, server_state=self.server_state, app_state=self.lifespan.state
+            config=self.config, server_state=self.server_state, app_state={**self.lifespan.state, **state}
         )
         return protocol
 
@@ -175,14 +205,15 @@ class HttpServers:
         protocol: type[asyncio.Protocol] | None,
         proxies: Sequence[IPv4Network | IPv6Network] | None = None,
         load: LoadTable | None = None,
+        tls: TlsSettings | None = None,
     ) -> None:
         """Add a server for `application` on the inherited socket `descriptor`.
 
         If `protocol` is None, uvicorn's own is used. X-Forwarded-* headers are trusted from `proxies` and from this
         machine, or never if `proxies` is None. `load` is the table used to balance connections among the workers that
-        share the socket.
+        share the socket. With `tls`, the socket accepts both TLS and plain connections.
         """
-        http: Any = protocol or "httptools"
+        http: Any = protocol or _ConsoleProtocol
         config = uvicorn.Config(
             application,
             http=http,
@@ -199,7 +230,8 @@ class HttpServers:
             timeout_graceful_shutdown=_whole_seconds(self._drain_seconds),
         )
         max_connections = MAX_CONNECTIONS if protocol is None else None
-        self._servers.append((_InheritedSocketServer(config, load, max_connections), socket.socket(fileno=descriptor)))
+        server = _InheritedSocketServer(config, load, max_connections, tls)
+        self._servers.append((server, socket.socket(fileno=descriptor)))
 
     async def serve(self) -> None:
         async with asyncio.TaskGroup() as group:

@@ -1,0 +1,1 @@
+"""TLS for the listeners: the handshake of new connections, and the transport that encrypts them."""
