@@ -92,6 +92,8 @@ def main(argv: Sequence[str] | None = None) -> None:
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
     _validate_arguments(arguments)
+    if arguments[0] != "anvil_serve":  # A node does this once it has read its flags.
+        _trust_authorities()
     if needs_database(arguments):
         _connect(arguments[0])
 
@@ -107,6 +109,19 @@ def main(argv: Sequence[str] | None = None) -> None:
     except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Discard any buffered output.
         sys.exit(PIPE_CLOSED)
+
+
+def _trust_authorities() -> None:
+    """Trust the authorities in TLS_DIRECTORY. A failure is only a warning, because most commands do not need them."""
+    from anvil_site.configuration.option_sources import option_text  # noqa: PLC0415
+
+    if directory := option_text("TLS_DIRECTORY", os.environ):
+        from anvil_site.tls.directory import TlsFileError, trust_authorities  # noqa: PLC0415
+
+        try:
+            trust_authorities(Path(directory).expanduser())
+        except TlsFileError as error:
+            sys.stderr.write(f"anvil: The authorities in TLS_DIRECTORY are not used. {error}\n")
 
 
 def _run_client_command(arguments: Sequence[str]) -> NoReturn:

@@ -56,6 +56,11 @@ def find_option_conflicts(options: Options) -> list[str]:
                     "give the new key another ANVIL_SECRET_ENCRYPTION_KEY_ID"
                 )
     problems += _cluster_problems(options) + _model_problems(options)
+    if options.refuses_plain_http and (public := options.public_api or "").startswith("http://"):
+        problems.append(
+            f"PUBLIC_API_ADDR: {public} is plain HTTP, which a node with TLS_DIRECTORY refuses; "
+            f"write https://{public.removeprefix('http://')}, or set TLS_REQUIRED=false"
+        )
     if options.cache_backend == "redis" and options.redis_url is None:
         problems.append("REDIS_URL is missing: CACHE_BACKEND is redis")
     if options.api_listen.port != 0 and options.api_listen.port == options.admin_listen.port:

@@ -520,7 +520,7 @@ class Options(SignInOptions):
         "PROXY_TLS_VERSION",
         kinds.choice("1.0", "1.1", "1.2", "1.3"),
         "1.2",
-        "Lowest TLS version that the trusted proxies accept. Policies see it as s3:TlsVersion of every HTTPS request.",
+        "Lowest TLS version that the trusted proxies accept. Policies see it as s3:TlsVersion of their requests.",
     )
     log_level: str = _option(
         "LOG_LEVEL",

@@ -54,6 +54,8 @@ from anvil_site.node.state.record import NodeRecord
 from anvil_site.observability import logs, metrics_endpoint
 from anvil_site.snapshots.start_check import hold_unknown_shards, refuse_lost_databases
 from anvil_site.storage_layout import StorageError, StorageLayout
+from anvil_site.tls.directory import TlsFileError
+from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import choose_profile
@@ -114,6 +116,7 @@ class Supervisor:
         self._lost_paths: list[str] = []
         self._lock: StorageLock | None = None
         self._listening: list[BoundSocket] = []
+        self._certificate: SharedCertificate | None = None
         self._cluster: ClusterPort | None = None
         self._children: list[ChildProcess] = []
         self._shared_memory_fds: list[int] = []
@@ -140,6 +143,7 @@ class Supervisor:
         except (
             StorageError,
             BindFailed,
+            TlsFileError,
             EmbeddedPostgresError,
             UnsuitableDatabase,
             NodeStartFailed,
@@ -201,6 +205,7 @@ class Supervisor:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
             raise NodeStartFailed("\n  ".join(["The node refuses to start:", *lines]))
         self._lock = StorageLock(self._options.storage_paths)
+        self._certificate = open_certificate(self._options.tls_directory, required=self._options.tls_required)
         api = bind(self._options.api_listen, "API_LISTEN_ADDR")
         self._listening.append(api)
         admin = bind_console(self._options.admin_listen, is_default=not option_text("ADMIN_LISTEN_ADDR", os.environ))
@@ -216,8 +221,8 @@ class Supervisor:
         api, admin = self._listening[:2]
         self._open_databases(storage)
         origin = AuditOrigin(f"node:{identity.node_id}")
-        api_url = self._options.public_api or api.url()
-        admin_url = f"{admin.url()}/admin/"
+        api_url = self._options.public_api or api.url(self._certificate)
+        admin_url = f"{admin.url(self._certificate)}/admin/"
         if storage.database is not None:
             provisioning.provision(
                 layout,
@@ -324,6 +329,9 @@ class Supervisor:
         inherited = [*sockets, load_table, *self._lock.descriptors]
         command = [*_ENTRY, "worker", "--api-fd", str(sockets[0]), "--admin-fd", str(sockets[1])]
         command += ["--load-fd", str(load_table)]
+        if self._certificate is not None:
+            inherited.append(self._certificate.descriptor)
+            command += ["--tls-fd", str(self._certificate.descriptor)]
         if self._cluster is not None:
             nonces = create_nonce_table()
             self._shared_memory_fds.append(nonces)
@@ -383,7 +391,8 @@ class Supervisor:
                 serving = True
                 self._start_steward()
                 with contextlib.suppress(OSError):  # The node keeps serving if standard output is closed.
-                    sys.stdout.write(format_banner(node, self._storage.layout, self._options, self._lost_paths))
+                    layout = self._storage.layout
+                    sys.stdout.write(format_banner(node, layout, self._options, self._lost_paths, self._certificate))
                     sys.stdout.flush()
 
     def _on_child_exit(self, child: ChildProcess, status: int) -> None:

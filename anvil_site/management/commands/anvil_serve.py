@@ -30,6 +30,7 @@ class Command(AnvilCommand):
 
     def handle(self, *_: Any, **flags: Any) -> None:
         from anvil_site.roles.supervisor import Supervisor
+        from anvil_site.tls.directory import TlsFileError, trust_authorities
 
         environ = environment_with_flags(os.environ, flags)
         try:
@@ -40,4 +41,8 @@ class Command(AnvilCommand):
         # Export the flags, so that this process and its children see the same options.
         os.environ.clear()
         os.environ.update(environ)
+        try:
+            trust_authorities(options.tls_directory)
+        except TlsFileError as error:
+            sys.exit(f"anvil: TLS_DIRECTORY: {error}")
         sys.exit(Supervisor(options, accept_loss=flags["accept_data_loss"]).run())
