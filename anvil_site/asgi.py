@@ -18,6 +18,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from anvil_http.http2.grpc_wire import UNIMPLEMENTED, is_call, status_trailers
 from anvil_site.observability import logs
 from anvil_site.web.health import HEALTH_PATHS
+from anvil_site.web.tls_required import api_refusal, require_tls
 from dataplane.telemetry import tracing
 
 EVALUATION_PATH = "/access/v1/evaluation"
@@ -35,15 +36,22 @@ def api_application(
     *,
     bucket_domains: Sequence[str],
     console_url: Callable[[Scope], str] = lambda scope: "",
+    tls_required: bool = False,
 ) -> ASGIApp:
     """Return the ASGI application of the API port.
 
     A signed `GET /` is ListBuckets. An unsigned one is a liveness check, or a redirect for a browser that can reach the
-    console. A bucket's virtual host has no health endpoints, because its paths are object keys.
+    console. A bucket's virtual host has no health endpoints, because its paths are object keys. If `tls_required`,
+    only the health endpoints answer plain HTTP.
     """
     suffixes = tuple(f".{domain}".encode() for domain in bucket_domains)
     if tracing.tracer.is_on:
         gateway = _traced(gateway)
+    grpc_refusal: ASGIApp = _grpc_refusal()
+    if tls_required:
+        gateway, evaluations, grpc_refusal = (
+            require_tls(each, api_refusal) for each in (gateway, evaluations, grpc_refusal)
+        )
 
     async def application(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
@@ -54,7 +62,7 @@ def api_application(
             else:
                 await health(scope, receive, send)
         elif scope["method"] == "POST" and _is_grpc_call(scope):
-            await _grpc_refusal()(scope, receive, send)
+            await grpc_refusal(scope, receive, send)
         elif scope["path"] == EVALUATION_PATH and scope["method"] == "POST" and not scope["query_string"]:
             await evaluations(scope, receive, send)  # No S3 operation POSTs to a key without a query string.
         else:
@@ -90,7 +98,7 @@ def _redirect(url: str) -> Response:
 
 
 def _is_grpc_call(scope: Scope) -> bool:
-    """Return whether the request is a gRPC call over HTTP/1.1. Calls over HTTP/2 never reach this application."""
+    """Return whether the request is a gRPC call. It arrives here only over HTTP/1.1 or without required TLS."""
     content_type = next((value for name, value in scope["headers"] if name == b"content-type"), b"")
     return is_call(scope["method"], scope["query_string"], content_type)
 

@@ -24,6 +24,8 @@ from anvil_site.observability.usage_table import MAX_BUCKETS, MAX_TENANTS, OTHER
 if TYPE_CHECKING:
     from prometheus_client.metrics_core import Metric
 
+    from anvil_site.tls.reloading import CertificateReloader
+
 DIRECTORY_VARIABLE = "PROMETHEUS_MULTIPROC_DIR"
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _CACHE_SECONDS = 0.5
@@ -96,6 +98,18 @@ NODE_METRICS = (
         (),
         "Problems of the embedded database and its mirrors; `anvil cluster status` lists them.",
     ),
+    NodeMetric(
+        "anvil_tls_certificate_expiry_timestamp_seconds",
+        "gauge",
+        (),
+        "Unix time at which the certificate that the node serves expires. Absent without TLS.",
+    ),
+    NodeMetric(
+        "anvil_tls_reload_failed",
+        "gauge",
+        (),
+        "1 while the files in TLS_DIRECTORY are unusable and the node serves the previous certificate.",
+    ),
 )
 """The metrics that `NodeCollector` reads at scrape time. The others are defined in `dataplane/telemetry/metrics.py`."""
 
@@ -126,6 +140,7 @@ class MetricsRenderer:
         directory: Path,
         members: MemberCountsSource,
         database: DatabaseStatusSource,
+        certificate: CertificateReloader | None = None,
     ) -> None:
         """Register the collectors. `directory` is the metrics directory that the supervisor prepared."""
         # Import lazily, because the library selects multiprocess mode at import time.
@@ -141,7 +156,12 @@ class MetricsRenderer:
         self._node_registry = CollectorRegistry()
         self._node_registry.register(
             NodeCollector(
-                region=region, supervisor_pid=supervisor_pid, directory=directory, members=members, database=database
+                region=region,
+                supervisor_pid=supervisor_pid,
+                directory=directory,
+                members=members,
+                database=database,
+                certificate=certificate,
             )
         )
         self._lock = asyncio.Lock()
@@ -175,12 +195,14 @@ class NodeCollector:
         directory: Path,
         members: MemberCountsSource,
         database: DatabaseStatusSource,
+        certificate: CertificateReloader | None = None,
     ) -> None:
         self._region = region
         self._supervisor_pid = supervisor_pid
         self._directory = directory
         self._members = members
         self._database = database
+        self._certificate = certificate
 
     def collect(self) -> Iterator[Metric]:
         yield _gauge("anvil_build_info", [([__version__, platform.python_version(), self._region], 1)])
@@ -194,6 +216,10 @@ class NodeCollector:
         yield _gauge("anvil_bucket_versions", [([one.tenant, one.bucket], one.versions) for one in usage.buckets])
         yield _gauge("anvil_tenant_bytes", [([one.tenant], one.bytes) for one in usage.tenants])
         yield from _database_metrics(self._database())
+        served = [] if self._certificate is None else [self._certificate]
+        expiries = [one.current.not_after.timestamp() for one in served]
+        yield _gauge("anvil_tls_certificate_expiry_timestamp_seconds", [([], expiry) for expiry in expiries])
+        yield _gauge("anvil_tls_reload_failed", [([], int(bool(one.problem))) for one in served])
 
 
 def _database_metrics(status: DatabaseStatus | None) -> Iterator[Metric]:

@@ -22,6 +22,7 @@ from starlette.types import ASGIApp
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for
 from anvil_http.multiplexer import mux_protocol
+from anvil_http.tls.handshakes import TlsSettings
 from anvil_site.asgi import ConsoleApplication, api_application
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
@@ -50,9 +51,11 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
 from anvil_site.observability import logs
 from anvil_site.observability.metrics_endpoint import MetricsRenderer
+from anvil_site.tls.reloading import CertificateReloader, SharedCertificate
 from anvil_site.web.authzen import AuthZenApplication
 from anvil_site.web.console_address import ConsoleAddress
 from anvil_site.web.health import HealthApplication, Readiness, database_check, members_check, storage_check
+from anvil_site.web.tls_required import TlsOnlyCalls, console_refusal, require_tls
 from control.deployment import get_deployment, install
 from control.directory.invalidation import InvalidationListener
 from control.directory.lookups import DjangoDirectory
@@ -108,7 +111,8 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             _open_gateway(options, node, engine, directory, watches=watches, regions=regions)
         )
         membership = Membership(waiting=initial_wait_reason(options))
-        exposition = _exposition(options, node, membership)
+        certificate = await stack.enter_async_context(_open_certificate(options, arguments))
+        exposition = _exposition(options, node, membership, certificate)
         install(replace(get_deployment(), store=store_access(gateway, node, options), metrics=exposition.render))
         membership.subscribe(engine.set_peers)
         if options.cluster_secret is not None:
@@ -138,18 +142,49 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             )
         )
 
-        servers = HttpServers(drain_seconds=options.drain_seconds, notice_seconds=options.drain_notice_seconds)
-        servers.add(
-            api,
-            arguments.api_fd,
-            protocol=mux_protocol(limits, grpc.bridge, gateway.refuse),
-            load=LoadTable(arguments.load_fd, slot=arguments.slot, slots=options.workers),
-        )
-        servers.add(ConsoleApplication(), arguments.admin_fd, protocol=None, proxies=options.trusted_proxies)
+        calls = TlsOnlyCalls(grpc.bridge) if _requires_tls(options, node) else grpc.bridge
+        tls = None if certificate is None else TlsSettings(certificate.context, limits)
+        servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, gateway.refuse), tls)
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(options, node, engine.own_stores, arguments.nonces_fd)
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
-        await _run(servers, readiness, grpc, watches, arguments.ready_fd)
+        await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate)
+
+
+def _requires_tls(options: Options, node: RunningNode) -> bool:
+    """Return whether to refuse plain HTTP. TLS_DIRECTORY is no evidence: ENV_FILE may have changed since the start."""
+    return node.scheme == "https" and options.tls_required
+
+
+def _client_servers(
+    options: Options,
+    arguments: argparse.Namespace,
+    api: ASGIApp,
+    protocol: type[asyncio.Protocol],
+    tls: TlsSettings | None,
+) -> HttpServers:
+    """Return the servers of the API port and the console port."""
+    servers = HttpServers(drain_seconds=options.drain_seconds, notice_seconds=options.drain_notice_seconds)
+    load = LoadTable(arguments.load_fd, slot=arguments.slot, slots=options.workers)
+    servers.add(api, arguments.api_fd, protocol=protocol, load=load, tls=tls)
+    console: ASGIApp = ConsoleApplication()
+    if tls is not None and options.tls_required:
+        console = require_tls(console, console_refusal)
+    servers.add(console, arguments.admin_fd, protocol=None, proxies=options.trusted_proxies, tls=tls)
+    return servers
+
+
+@asynccontextmanager
+async def _open_certificate(
+    options: Options, arguments: argparse.Namespace
+) -> AsyncIterator[CertificateReloader | None]:
+    """Yield the node's certificate and keep it up to date, or yield None if the node serves only HTTP."""
+    if arguments.tls_fd is None:
+        yield None
+        return
+    reloader = CertificateReloader(SharedCertificate(arguments.tls_fd), reports=arguments.slot == 0)
+    async with _background_task(reloader.run(), "reload-certificate"):
+        yield reloader
 
 
 @asynccontextmanager
@@ -251,13 +286,19 @@ def _limits(options: Options) -> ListenerLimits:
 
 
 async def _run(
-    servers: HttpServers, readiness: Readiness, grpc: GrpcServer, watches: WatchManager, ready_fd: int
+    servers: HttpServers,
+    readiness: Readiness,
+    grpc: GrpcServer,
+    watches: WatchManager,
+    ready_fd: int,
+    *,
+    certificate: CertificateReloader | None,
 ) -> None:
     """Serve until SIGTERM, then drain. HTTP and gRPC health checks report the drain while requests in flight finish."""
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGTERM, stop.set)
-    loop.add_signal_handler(signal.SIGHUP, _reload, servers)
+    loop.add_signal_handler(signal.SIGHUP, _reload, servers, certificate)
     async with asyncio.TaskGroup() as group:
         group.create_task(servers.serve())
         await servers.started()
@@ -271,8 +312,10 @@ async def _run(
         grpc.end_watches()
 
 
-def _reload(servers: HttpServers) -> None:
+def _reload(servers: HttpServers, certificate: CertificateReloader | None) -> None:
     """Reload the configuration and apply the options that can change at run time."""
+    if certificate is not None:
+        certificate.request_check()
     try:
         fresh = load_options(os.environ)
     except InvalidOptions:
@@ -385,12 +428,21 @@ def _readiness(
 def _api(options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp, evaluations: ASGIApp) -> ASGIApp:
     domains = (*options.s3_domains, *options.s3_website_domains)
     console = ConsoleAddress(
-        node.api_address, node.admin_address, options.admin_allowed_hosts, options.admin_trusted_origins
+        node.api_address, node.admin_address, options.admin_allowed_hosts, options.admin_trusted_origins, node.scheme
     )
-    return api_application(health, gateway, evaluations, bucket_domains=domains, console_url=console.url_for)
+    return api_application(
+        health,
+        gateway,
+        evaluations,
+        bucket_domains=domains,
+        console_url=console.url_for,
+        tls_required=_requires_tls(options, node),
+    )
 
 
-def _exposition(options: Options, node: RunningNode, membership: Membership) -> MetricsRenderer:
+def _exposition(
+    options: Options, node: RunningNode, membership: Membership, certificate: CertificateReloader | None
+) -> MetricsRenderer:
     layout = find_layout(options.storage_paths)
     return MetricsRenderer(
         region=options.region,
@@ -398,6 +450,7 @@ def _exposition(options: Options, node: RunningNode, membership: Membership) -> 
         directory=layout.metrics,
         members=lambda: membership.states,
         database=lambda: read_database_status(layout),
+        certificate=certificate,
     )
 
 

@@ -24,6 +24,8 @@ class ConsoleAddress:
     """The host names that the console accepts."""
     origins: Sequence[str] = ()
     """The origins at which a proxy serves the console (ADMIN_TRUSTED_ORIGINS)."""
+    scheme: str = "http"
+    """The scheme of both listeners."""
 
     def url_for(self, scope: Mapping[str, Any]) -> str:
         """Return the console URL for an unsigned `GET /`, or "" unless the client is a browser that can reach it."""
@@ -37,11 +39,11 @@ class ConsoleAddress:
 
         Return "" if the request came through a proxy or the console is bound to another address.
         """
-        if scope.get("scheme") != "http" or not PROXY_HEADERS.isdisjoint(headers):
+        if scope.get("scheme") not in ("http", self.scheme) or not PROXY_HEADERS.isdisjoint(headers):
             return ""
         try:
             requested = urlsplit(f"//{headers.get(b'host', b'').decode('ascii')}")
-            host, port = requested.hostname, requested.port or 80
+            host, port = requested.hostname, requested.port or (443 if scope["scheme"] == "https" else 80)
         except ValueError:
             return ""
         console, api = urlsplit(f"//{self.console}"), urlsplit(f"//{self.api}")
@@ -51,7 +53,7 @@ class ConsoleAddress:
             console.hostname or "", scope.get("server")
         ):
             return ""
-        return f"http://{f'[{host}]' if ':' in host else host}:{console.port}/admin/"
+        return f"{self.scheme}://{f'[{host}]' if ':' in host else host}:{console.port}/admin/"
 
 
 def _is_same_address(console: str, server: Sequence[Any] | None) -> bool:

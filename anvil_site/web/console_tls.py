@@ -1,10 +1,13 @@
-"""Adapts the console to a TLS-terminating proxy, so that links use HTTPS and cookies are marked Secure."""
+"""Adapts the console to TLS in the node or at a proxy, so that links use HTTPS and cookies are marked Secure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from control.object_access.port import UserTls, user_tls
+from dataplane.contracts.connection import TLS_VERSION
 
 
 class ConsoleTlsMiddleware:
@@ -22,12 +25,20 @@ class ConsoleTlsMiddleware:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
+            user_tls.set(_user_tls(scope))  # The Host header, which the client chooses, must not affect policies.
             if any(name == b"host" and value.lower() in self._hosts for name, value in scope["headers"]):
                 scope["scheme"] = "https"
             if scope["scheme"] == "https":
                 await self._console(scope, receive, _with_secure_cookies(send))
                 return
         await self._console(scope, receive, send)
+
+
+def _user_tls(scope: Scope) -> UserTls | None:
+    if scope["scheme"] != "https":
+        return None
+    forwarded = any(name in (b"x-forwarded-proto", b"x-forwarded-for") for name, _ in scope["headers"])
+    return UserTls(scope.get("state", {}).get(TLS_VERSION, ""), forwarded)
 
 
 def _with_secure_cookies(send: Send) -> Send:

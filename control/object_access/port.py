@@ -3,9 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
+
+
+@dataclass(frozen=True, slots=True)
+class UserTls:
+    """How a user's HTTPS request reached the console."""
+
+    version: str
+    """The TLS version of the connection to the node, or "" if TLS ended at a trusted proxy."""
+    forwarded: bool
+    """Whether the request has the headers of a proxy."""
+
+
+user_tls: ContextVar[UserTls | None] = ContextVar("user_tls", default=None)
+"""The TLS of the current console request, or None. Policies apply it to the S3 requests made on the user's behalf."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +55,8 @@ class StoreAccess:
     """A function that sends a request and blocks for the response. It raises `StoreTimeout` on timeout."""
     credentials_file: Path | None = None
     """The file of initial credentials for local shells, which exists only if the node generated them."""
+    scheme: str = "http"
+    """The scheme of the S3 listener."""
 
 
 def browser_endpoint(console_host: str, access: StoreAccess) -> str:
@@ -47,7 +64,7 @@ def browser_endpoint(console_host: str, access: StoreAccess) -> str:
     if access.public_url:
         return access.public_url
     host = urlsplit(f"//{console_host}").hostname or "127.0.0.1"
-    return f"http://{f'[{host}]' if ':' in host else host}:{access.port}"
+    return f"{access.scheme}://{f'[{host}]' if ':' in host else host}:{access.port}"
 
 
 class StoreTimeout(Exception):

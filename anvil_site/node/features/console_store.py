@@ -10,7 +10,8 @@ from typing import Any
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
-from control.object_access.port import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
+from control.object_access.port import StoreAccess, StoreRequest, StoreResponse, StoreTimeout, user_tls
+from dataplane.contracts.connection import TLS_VERSION
 
 TIMEOUT_SECONDS = 60.0
 """The timeout for a request, during which a user is waiting and a console thread is occupied."""
@@ -26,7 +27,7 @@ def store_access(gateway: Gateway, node: RunningNode, options: Options) -> Store
 
     def send(request: StoreRequest) -> StoreResponse:
         """Send a request and wait for its response. This must not be called from the event loop's thread."""
-        future = asyncio.run_coroutine_threadsafe(_exchange(gateway, request), loop)
+        future = asyncio.run_coroutine_threadsafe(_exchange(gateway, request, _tls_version(options)), loop)
         try:
             return future.result(TIMEOUT_SECONDS)
         except FutureTimeoutError:
@@ -35,16 +36,25 @@ def store_access(gateway: Gateway, node: RunningNode, options: Options) -> Store
 
     port = int(node.api_address.rpartition(":")[2])
     credentials = find_layout(options.storage_paths).credentials.absolute()
-    return StoreAccess(node.region, options.public_api or "", port, send, credentials)
+    return StoreAccess(node.region, options.public_api or "", port, send, credentials, node.scheme)
 
 
-async def _exchange(gateway: Gateway, request: StoreRequest) -> StoreResponse:
+def _tls_version(options: Options) -> str:
+    """Return the lowest TLS version between the console's current user and the node, or "" for plain HTTP."""
+    if (tls := user_tls.get()) is None:
+        return ""
+    version = tls.version or options.proxy_tls_version
+    return min(version, options.proxy_tls_version) if tls.forwarded else version
+
+
+async def _exchange(gateway: Gateway, request: StoreRequest, tls_version: str) -> StoreResponse:
     path, _, query = request.target.encode().partition(b"?")
     scope = {
         "type": "http",
         "http_version": "1.1",
         "method": request.method,
-        "scheme": "http",
+        "scheme": "https" if tls_version else "http",
+        "state": {TLS_VERSION: tls_version} if tls_version else {},
         "path": path.decode(),
         "raw_path": path,
         "query_string": query,

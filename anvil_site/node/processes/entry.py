@@ -34,9 +34,11 @@ def main() -> None:
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
     from anvil_site.observability import logs  # noqa: PLC0415
     from anvil_site.observability.tracing import export_traces  # noqa: PLC0415
+    from anvil_site.tls.directory import trust_authorities  # noqa: PLC0415
     from dataplane.runtime import failpoints  # noqa: PLC0415
 
     options = load_options(os.environ)
+    trust_authorities(options.tls_directory)
     layout = find_layout(options.storage_paths)
     logs.configure(
         options.log_level,

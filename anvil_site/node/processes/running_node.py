@@ -36,6 +36,11 @@ class RunningNode:
     cluster_addresses: tuple[str, ...] = ()
     """The multiaddrs at which peers reach the node, in order of preference. A standalone node has none."""
 
+    @property
+    def scheme(self) -> str:
+        """The scheme of the node's own ports. That of `api_url` may belong to a proxy."""
+        return "https" if self.admin_url.startswith("https://") else "http"
+
     def write(self, layout: StorageLayout) -> None:
         make_private_directory(layout.run)
         document = dataclasses.asdict(self)

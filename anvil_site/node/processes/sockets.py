@@ -8,6 +8,7 @@ import socket
 from dataclasses import dataclass
 
 from anvil_site.configuration.option_kinds import ListenAddress
+from anvil_site.tls.reloading import SharedCertificate
 
 BACKLOG = 2048
 """The maximum number of connections that the kernel queues while all workers are busy."""
@@ -28,8 +29,10 @@ class BoundSocket:
     socket: socket.socket
     address: ListenAddress
 
-    def url(self) -> str:
+    def url(self, certificate: SharedCertificate | None = None) -> str:
         """Return the URL at which a client on this machine reaches the socket."""
+        if certificate is not None:
+            return certificate.load().url(self.address.host, self.address.port)
         host = {"0.0.0.0": "127.0.0.1", "::": "[::1]"}.get(self.address.host)  # noqa: S104
         return f"http://{host}:{self.address.port}" if host else f"http://{self.address}"
 

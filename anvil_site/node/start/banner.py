@@ -11,14 +11,22 @@ from anvil_site.node.cluster.membership import join_wait_reason
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.python_build import is_optimized
 from anvil_site.storage_layout import StorageLayout
+from anvil_site.tls.reloading import SharedCertificate
 from dataplane.shards.native_read import native_read
 
 
-def format_banner(node: RunningNode, layout: StorageLayout, options: Options, unavailable: Sequence[str] = ()) -> str:
+def format_banner(
+    node: RunningNode,
+    layout: StorageLayout,
+    options: Options,
+    unavailable: Sequence[str] = (),
+    certificate: SharedCertificate | None = None,
+) -> str:
     database = read_database_status(layout) if node.embedded_database else None
     lines = {
         "S3 and gRPC": f"{node.api_url}   (listening on {node.api_address})",
         "Console": node.admin_url,
+        "TLS": _describe_tls(certificate, options),
         "Credentials": str(layout.credentials) if layout.credentials.exists() else "",
         "Database": describe_database(database) if node.embedded_database else "PostgreSQL",
         "Stores": f"{len(node.stores)} in region {node.region}",
@@ -35,6 +43,13 @@ def format_banner(node: RunningNode, layout: StorageLayout, options: Options, un
     if join_wait_reason(options):
         state = "is running and becomes ready when it has joined its cluster (see `anvil healthcheck`)"
     return f"\nAnvil {__version__} {state}, node {node.node_id}\n{text}\n"
+
+
+def _describe_tls(certificate: SharedCertificate | None, options: Options) -> str:
+    if certificate is None:
+        return f"off: {options.tls_directory} contains only authorities" if options.tls_directory else ""
+    plain = "" if options.tls_required else "; plain HTTP is served too (TLS_REQUIRED=false)"
+    return certificate.load().describe() + plain
 
 
 def describe_database(status: DatabaseStatus | None) -> str:
