@@ -16,6 +16,7 @@ from starlette.types import Receive, Scope, Send
 
 from dataplane import errors
 from dataplane.access.actions import RELATION_READ
+from dataplane.contracts.connection import TLS_VERSION
 from dataplane.native import client_metadata
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.relations.api_types import CheckRequest
@@ -126,6 +127,7 @@ class _Metadata:
                 sent[name] = f"{sent[name]},{value}" if name in sent else value
         sent[client_metadata.ADDRESS] = (scope.get("client") or ("",))[0]
         sent[client_metadata.SCHEME] = scope.get("scheme", "http")
+        sent[client_metadata.TLS_VERSION] = scope.get("state", {}).get(TLS_VERSION, "")
         if "user-agent" in sent:
             sent[client_metadata.AGENT] = sent["user-agent"]
         self._headers = list(sent.items())

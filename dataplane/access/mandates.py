@@ -50,12 +50,14 @@ class Mandate:
     """The address of the original request, for `aws:SourceIp`, or None if unknown."""
     secure: bool = False
     """Whether the original request used TLS, for `aws:SecureTransport`."""
+    tls_version: str = ""
+    """The version that the original request negotiated with a node, for `s3:TlsVersion`, or "" if there was none."""
 
 
-def mandate_of(principal: Principal | None, *, address: str | None, secure: bool) -> Mandate:
+def mandate_of(principal: Principal | None, *, address: str | None, secure: bool, tls_version: str = "") -> Mandate:
     """Return the mandate of the caller of a request."""
     if principal is None:
-        return Mandate(MandateKind.ANONYMOUS, "anonymous", address=address, secure=secure)
+        return Mandate(MandateKind.ANONYMOUS, "anonymous", address=address, secure=secure, tls_version=tls_version)
     return Mandate(
         MandateKind.ROLE if principal.kind is PrincipalKind.ROLE else MandateKind.APP,
         principal.actor,
@@ -66,6 +68,7 @@ def mandate_of(principal: Principal | None, *, address: str | None, secure: bool
         session=principal.session,
         address=address,
         secure=secure,
+        tls_version=tls_version,
     )
 
 
@@ -106,6 +109,8 @@ def write_mandate(mandate: Mandate) -> dict[str, Any]:
         "address": mandate.address,
         "secure": mandate.secure,
     }
+    if mandate.tls_version:
+        stored["tls_version"] = mandate.tls_version
     if (session := mandate.session) is not None:
         stored["session"] = {
             "name": session.name,
@@ -133,6 +138,7 @@ def read_mandate(stored: Mapping[str, Any]) -> Mandate:
         session=None if session is None else _read_session(session),
         address=stored["address"],
         secure=stored["secure"],
+        tls_version=stored.get("tls_version", ""),
     )
 
 

@@ -44,6 +44,7 @@ class _CallMetadata(NamedTuple):
     address: str
     scheme: str
     headers: Mapping[bytes, bytes]
+    tls_version: str
 
 
 def _unknown_values(_caller: NativeCaller) -> ConditionLookup:
@@ -71,7 +72,12 @@ class CallAuthenticator:
         """Authenticate a call and return its principal and origin. Raises the same errors as `principal`."""
         parsed = _call_metadata(context)
         return NativeCaller(
-            await self._principal(parsed), parsed.address, parsed.scheme, parsed.headers, request_id.get()
+            await self._principal(parsed),
+            parsed.address,
+            parsed.scheme,
+            parsed.headers,
+            request_id.get(),
+            parsed.tls_version,
         )
 
     async def principal(self, context: Any) -> Principal:
@@ -156,5 +162,10 @@ def _parse_metadata(metadata: Iterable[tuple[str, str | bytes]]) -> _CallMetadat
     if client.AGENT in parsed:
         headers[b"user-agent"] = parsed[client.AGENT].encode()
     return _CallMetadata(
-        bearer, session_token, parsed.get(client.ADDRESS, ""), parsed.get(client.SCHEME, "http"), headers
+        bearer,
+        session_token,
+        parsed.get(client.ADDRESS, ""),
+        parsed.get(client.SCHEME, "http"),
+        headers,
+        parsed.get(client.TLS_VERSION, ""),
     )

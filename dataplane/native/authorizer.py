@@ -35,6 +35,7 @@ class NativeCaller(NamedTuple):
     headers: Mapping[bytes, bytes] = MappingProxyType({})
     """The `user-agent` header and the forwarding headers that proxies add."""
     request_id: str = ""
+    tls_version: str = ""
 
 
 class AccessRequest(NamedTuple):

@@ -137,7 +137,7 @@ def request_lines(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     The request has one line, followed by one for each key that it removed. The source of a copy and each subrequest
     have a line of their own.
     """
-    leading, trailing = _leading_fields(logged, proxies), _trailing_fields(logged)
+    leading, trailing = _leading_fields(logged, proxies), _trailing_fields(logged, proxies)
     if logged.subrequests:
         return "".join(
             _line(
@@ -192,17 +192,18 @@ def _leading_fields(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     )
 
 
-def _trailing_fields(logged: LoggedRequest) -> str:
+def _trailing_fields(logged: LoggedRequest, proxies: Sequence[Network]) -> str:
     """Return fields 19 to 26, from the host ID to the ACL flag."""
     signature_version, authentication = _signature(logged.request)
+    tls_version = logged.request.tls_version and origin_of(logged.request, proxies).tls_version
     return " ".join(
         (
             logged.host_id,
             signature_version,
-            DASH,  # The cipher suite is unknown, because TLS terminates at the proxy.
+            (tls_version and logged.request.tls_cipher) or DASH,
             authentication,
             _word(logged.request.header(b"host")),
-            DASH,  # TLS version
+            f"TLSv{tls_version}" if tls_version else DASH,
             DASH,  # access point
             "Yes" if logged.by_acl else DASH,
         )

@@ -161,7 +161,7 @@ class ConditionValues:
             case "s3:tlsversion":
                 if self.origin.secure is False:
                     return None
-                return (
+                return self.origin.tls_version or (
                     self.settings.proxy_tls_version
                     if self.origin.secure and self.settings
                     else UnresolvedCondition.UNKNOWN

@@ -98,6 +98,7 @@ class DelegatedCalls:
             {b"user-agent": USER_AGENT, **headers},
             client_host=self.mandate.address or "",
             scheme="https" if self.mandate.secure else "http",
+            tls_version=self.mandate.tls_version,
         )
         request.signature = None if self.principal is None else _SIGNATURE
         request_id = secrets.token_hex(8).upper()

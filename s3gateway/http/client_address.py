@@ -20,6 +20,8 @@ class ClientOrigin(NamedTuple):
 
     address: str | None
     secure: bool | None
+    tls_version: str = ""
+    """The version that the client negotiated with a node, or "" without TLS or if TLS ended at a proxy."""
 
 
 def origin_of(request: S3Request, proxies: Sequence[Network]) -> ClientOrigin:
@@ -33,7 +35,7 @@ def origin_of(request: S3Request, proxies: Sequence[Network]) -> ClientOrigin:
     if peer is None or not _is_trusted(peer, proxies):
         if any(name in headers for name in FORWARDED):
             return ClientOrigin(None, None)
-        return ClientOrigin(None if peer is None else str(peer), request.scheme == "https")
+        return ClientOrigin(None if peer is None else str(peer), request.scheme == "https", request.tls_version)
     client: IPv4Address | IPv6Address | None = peer
     for text in reversed(headers.get(_FORWARDED_FOR, b"").decode("latin-1").split(",")):
         if text.strip():
@@ -42,7 +44,8 @@ def origin_of(request: S3Request, proxies: Sequence[Network]) -> ClientOrigin:
             break
     protocol = headers.get(_FORWARDED_PROTOCOL)
     scheme = request.scheme if protocol is None else protocol.decode("latin-1").rpartition(",")[2].strip().lower()
-    return ClientOrigin(None if client is None else str(client), scheme == "https")
+    tls_version = request.tls_version if protocol is None and _FORWARDED_FOR not in headers else ""
+    return ClientOrigin(None if client is None else str(client), scheme == "https", tls_version)
 
 
 def client_scheme(request: S3Request) -> str:

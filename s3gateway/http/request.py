@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, KeysView, Mapping
 from typing import Any, NamedTuple
 
+from dataplane.contracts.connection import TLS_CIPHER, TLS_VERSION
 from s3gateway.http.errors import S3Error
 from s3gateway.http.percent import decode_query_component
 
@@ -100,6 +101,8 @@ class S3Request:
         "scheme",
         "sent_headers",
         "signature",
+        "tls_cipher",
+        "tls_version",
     )
 
     def __init__(
@@ -111,6 +114,8 @@ class S3Request:
         *,
         client_host: str = "",
         scheme: str = "http",
+        tls_version: str = "",
+        tls_cipher: str = "",
         http_version: str = "1.1",
         query_limit: int = 256,
     ) -> None:
@@ -126,13 +131,16 @@ class S3Request:
         """The details of the S3 signature, set once it has been verified."""
         self.client_host = client_host
         self.scheme = scheme
+        self.tls_version = tls_version
+        """The TLS version of the connection, or "" if it is unencrypted or unknown."""
+        self.tls_cipher = tls_cipher
         self.http_version = http_version
         self.query_limit = query_limit
         self._query: QueryParams | None = None if raw_query else EMPTY_QUERY
 
     @classmethod
     def from_scope(cls, scope: Mapping[str, Any], query_limit: int = 256) -> S3Request:
-        client = scope.get("client")
+        client, state = scope.get("client"), scope.get("state")
         return cls(
             scope["method"],
             scope["raw_path"],
@@ -140,6 +148,8 @@ class S3Request:
             join_headers(scope["headers"]),
             client_host=client[0] if client else "",
             scheme=scope.get("scheme", "http"),
+            tls_version=state.get(TLS_VERSION, "") if state else "",
+            tls_cipher=state.get(TLS_CIPHER, "") if state else "",
             http_version=scope.get("http_version", "1.1"),
             query_limit=query_limit,
         )
@@ -152,6 +162,8 @@ class S3Request:
             self.headers,
             client_host=self.client_host,
             scheme=self.scheme,
+            tls_version=self.tls_version,
+            tls_cipher=self.tls_cipher,
             http_version=self.http_version,
         )
 

@@ -86,7 +86,14 @@ class NativeAuthorizer:
 
     def condition_values(self, caller: NativeCaller) -> ConditionLookup:
         request = S3Request(
-            "POST", b"/", b"", caller.headers, client_host=caller.address, scheme=caller.scheme, http_version="2"
+            "POST",
+            b"/",
+            b"",
+            caller.headers,
+            client_host=caller.address,
+            scheme=caller.scheme,
+            tls_version=caller.tls_version,
+            http_version="2",
         )
         return request_values(request, caller.principal, self._services.settings, time.time())
 
@@ -125,6 +132,7 @@ class NativeAuthorizer:
             headers,
             client_host=caller.address,
             scheme=caller.scheme,
+            tls_version=caller.tls_version,
             http_version="2",
         )
         context = RequestContext(

@@ -102,7 +102,9 @@ class Call:
     def mandate(self) -> Mandate:
         """The record of the caller that is stored with work that the node performs later."""
         origin = origin_of(self.request, self.settings.trusted_proxies)
-        return mandate_of(self.context.principal, address=origin.address, secure=bool(origin.secure))
+        return mandate_of(
+            self.context.principal, address=origin.address, secure=bool(origin.secure), tls_version=origin.tls_version
+        )
 
     @property
     def body(self) -> RequestBody:

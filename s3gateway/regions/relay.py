@@ -24,7 +24,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Headers, Piece, Response
 from s3gateway.http.stream import RequestStream
-from s3gateway.regions.relay_header import RELAY_HEADER, RelayKeys
+from s3gateway.regions.relay_header import RELAY_HEADER, RELAY_TLS_HEADER, RelayKeys
 from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger(__name__)
@@ -39,7 +39,13 @@ MAX_HEADERS: Final = 4096
 REQUEST_ID: Final = b"x-amz-request-id"
 _HOP_BY_HOP: Final = frozenset({b"connection", b"keep-alive", b"proxy-connection", b"te", b"trailer", b"upgrade"})
 """The hop-by-hop headers, which a proxy must not forward (RFC 9110, section 7.6.1)."""
-_DROPPED_REQUEST_HEADERS: Final = _HOP_BY_HOP | {b"expect", b"transfer-encoding", b"http2-settings", RELAY_HEADER}
+_DROPPED_REQUEST_HEADERS: Final = _HOP_BY_HOP | {
+    b"expect",
+    b"transfer-encoding",
+    b"http2-settings",
+    RELAY_HEADER,
+    RELAY_TLS_HEADER,
+}
 _DROPPED_RESPONSE_HEADERS: Final = _HOP_BY_HOP | {
     b"content-length",
     b"date",
@@ -86,12 +92,15 @@ class RegionRelay:
     async def _send(
         self, request: S3Request, body: AsyncGenerator[bytes, None] | bytes | None, region: str, now_seconds: float
     ) -> aiohttp.ClientResponse:
-        mark = self._keys.mark(request, origin_of(request, self._settings.trusted_proxies), now_seconds)
+        origin = origin_of(request, self._settings.trusted_proxies)
+        mark = self._keys.mark(request, origin, now_seconds)
         headers = [
             (name, value) for name, value in request.sent_headers.items() if name not in _DROPPED_REQUEST_HEADERS
         ]
         lines = [(name.decode("latin-1"), value.decode("utf-8", "surrogateescape")) for name, value in headers]
         lines.append((RELAY_HEADER.decode(), mark.decode()))
+        if origin.tls_version:
+            lines.append((RELAY_TLS_HEADER.decode(), self._keys.mark_tls(request, mark, origin.tls_version).decode()))
         target = request.raw_path.decode("latin-1") + ("?" + request.raw_query.decode("latin-1")) * bool(
             request.raw_query
         )

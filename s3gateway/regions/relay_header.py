@@ -20,6 +20,8 @@ from s3gateway.http.request import S3Request
 logger = logging.getLogger(__name__)
 
 RELAY_HEADER: Final = b"x-anvil-relayed"
+RELAY_TLS_HEADER: Final = b"x-anvil-relayed-tls"
+"""The client's TLS version. It has its own header, because older nodes reject a relay header with more fields."""
 MAX_AGE_SECONDS: Final = 300
 """The maximum age of a relay header. It allows for clock skew between regions and limits replay."""
 
@@ -41,10 +43,23 @@ class RelayKeys:
         claim = b"%d %s %d" % (now_seconds, (origin.address or "-").encode(), bool(origin.secure))
         return claim + b" " + _sign(self.keys[0], request, claim)
 
+    def mark_tls(self, request: S3Request, mark: bytes, version: str) -> bytes:
+        """Return the value of the TLS header, which is valid only together with the relay header `mark`."""
+        return version.encode() + b" " + _sign(self.keys[0], request, mark + b" " + version.encode())
+
+    def _read_tls(self, request: S3Request) -> str:
+        version, _, signature = request.headers.get(RELAY_TLS_HEADER, b"").partition(b" ")
+        claim = request.headers[RELAY_HEADER] + b" " + version
+        return version.decode() if version and self._is_signed(request, claim, signature) else ""
+
+    def _is_signed(self, request: S3Request, claim: bytes, signature: bytes) -> bool:
+        return any(hmac.compare_digest(signature, _sign(key, request, claim)) for key in self.keys)
+
     def recognize(self, request: S3Request, now_seconds: float) -> Mapping[bytes, bytes]:
         """Remove the relay header and return the remaining headers. If it is valid, apply its origin to the request."""
         origin = self.read(request.headers[RELAY_HEADER], request, now_seconds)
-        removed = (RELAY_HEADER,) if origin is None else (RELAY_HEADER, *FORWARDED)
+        tls_version = self._read_tls(request)
+        removed = (RELAY_HEADER, RELAY_TLS_HEADER, *(() if origin is None else FORWARDED))
         request.headers = {name: value for name, value in request.headers.items() if name not in removed}
         if origin is None:
             logger.warning("Rejected a request forwarded from another region: invalid or expired signature")
@@ -52,13 +67,14 @@ class RelayKeys:
             request.relayed = True
             request.client_host = origin.address or ""
             request.scheme = "https" if origin.secure else "http"
+            request.tls_version, request.tls_cipher = tls_version, ""
         return request.headers
 
     def read(self, value: bytes, request: S3Request, now_seconds: float) -> ClientOrigin | None:
         """Return the origin in a relay header, or None if the header is forged, expired or for another request."""
         claim, _, signature = value.rpartition(b" ")
         parts = claim.split(b" ")
-        if len(parts) != 3 or not any(hmac.compare_digest(signature, _sign(key, request, claim)) for key in self.keys):
+        if len(parts) != 3 or not self._is_signed(request, claim, signature):
             return None
         if abs(now_seconds - int(parts[0])) > MAX_AGE_SECONDS:
             return None
