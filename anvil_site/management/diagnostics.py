@@ -109,7 +109,7 @@ def _options() -> dict[str, str]:
 
 def _fetch(path: str) -> str:
     try:
-        with open_without_proxy(f"{local_url()}{path}", _TIMEOUT_SECONDS) as reply:
+        with open_without_proxy(f"{local_url()}{path}", _TIMEOUT_SECONDS, verify=False) as reply:
             return str(reply.read().decode())
     except urllib.error.HTTPError as error:  # The response body explains why the node is not ready.
         return error.read().decode()

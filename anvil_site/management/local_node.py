@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import ssl
 import urllib.request
 from collections.abc import Sequence
 from http.client import HTTPResponse
@@ -19,9 +20,16 @@ from anvil_site.storage_layout import StorageError, StorageLayout
 from control.management.output import EXIT_FAILURE, EXIT_USAGE
 
 
-def open_without_proxy(url: str, timeout_seconds: float) -> HTTPResponse:
-    """Send a GET to a node, ignoring the proxies that the environment names for outbound requests."""
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+def open_without_proxy(url: str, timeout_seconds: float, *, verify: bool) -> HTTPResponse:
+    """Send a GET to a node, ignoring the proxies that the environment names for outbound requests.
+
+    A certificate rarely covers `local_url`, so the health pages there are read without `verify`. They need no secret.
+    """
+    context = None
+    if not verify:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
     response: HTTPResponse = opener.open(url, timeout=timeout_seconds)
     return response
 
@@ -56,5 +64,12 @@ def _not_running_message(paths: Sequence[Path], layout: StorageLayout, error: Ex
 
 def local_url() -> str:
     """Return the local URL of the node's API port. Raise `CommandError` if the node is not running."""
-    host, _, port = require_local_node().api_address.rpartition(":")
-    return f"http://{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(host, host) }:{port}"  # noqa: S104
+    node = require_local_node()
+    host, _, port = node.api_address.rpartition(":")
+    return f"{node.scheme}://{ {'0.0.0.0': '127.0.0.1', '[::]': '[::1]'}.get(host, host) }:{port}"  # noqa: S104
+
+
+def client_url() -> str:
+    """Return the local node's URL for requests with credentials. With TLS it has a host that the certificate covers."""
+    node = require_local_node()
+    return node.api_url if node.scheme == "https" else local_url()

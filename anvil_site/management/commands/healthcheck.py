@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ssl
 import sys
 import urllib.error
 from argparse import ArgumentParser
@@ -30,10 +31,16 @@ class Command(AnvilCommand):
         if not url.startswith(("http://", "https://")):
             raise CommandError(f"{url} is not an http address", returncode=USAGE)
         try:
-            with open_without_proxy(url, _TIMEOUT_SECONDS) as reply:
+            with open_without_proxy(url, _TIMEOUT_SECONDS, verify=bool(given["url"])) as reply:
                 self.stdout.write(reply.read().decode(), ending="")
         except urllib.error.HTTPError as error:
             self.stdout.write(error.read().decode(errors="replace"), ending="")
             sys.exit(1)
         except OSError as error:
+            if isinstance(reason := getattr(error, "reason", None), ssl.SSLCertVerificationError):
+                raise CommandError(
+                    f"The certificate of {url} is not trusted ({reason.verify_message}). If a private authority issued "
+                    "it, add that authority to CAs in TLS_DIRECTORY, or name it in SSL_CERT_FILE.",
+                    returncode=1,
+                ) from error
             raise CommandError(f"{url} does not answer: {error}", returncode=1) from error

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.management.local_node import local_url
+from anvil_site.management.local_node import client_url
 from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
 
 _COLUMNS: Final = ("number", "check", "state", "seconds", "reason")
@@ -35,7 +35,7 @@ class Command(ControlCommand):
         from anvil_site.smoke.context import SmokeContext
         from anvil_site.smoke.runner import SmokeStatus, run_checks
 
-        url = (options["url"] or local_url()).rstrip("/")
+        url = (options["url"] or client_url()).rstrip("/")
         if not url.startswith(("http://", "https://")):
             raise CommandError(f"{url!r} is not http://HOST:PORT or https://HOST", returncode=EXIT_USAGE)
         trial = SmokeContext(url, load_options(os.environ).region)

@@ -42,7 +42,7 @@ class AsyncClient(AsyncSearching):
         `client_id`, `client_secret`: an app's credential (its S3 keys), or STS credentials with `session_token`.
         `token`: a token from `access_token`, used instead of a credential.
         `scopes`: restricts the client as in `access_token`. Calls then carry tokens instead of the secret.
-        `ca_file`: the certificates to trust for HTTPS instead of the system's.
+        `ca_file`: the certificates to trust for HTTPS instead of those of the system and of AWS_CA_BUNDLE.
         `timeout`: the limit in seconds for a call including its retries, or for a transfer without progress.
         """
         access = resolve_config(

@@ -247,6 +247,8 @@ class S3Connection:
         if isinstance(error, ssl.SSLCertVerificationError):
             advice = "if a private authority issued it, name that authority's certificate in AWS_CA_BUNDLE"
             return FatalError(f"the certificate of {url} is not trusted ({error.verify_message}): {advice}")
+        if isinstance(error, ssl.SSLError) and error.reason == "WRONG_VERSION_NUMBER" and not route.proxy:
+            return FatalError(f"{url} does not answer with TLS: turn TLS on there, or use http://{route.host}")
         through = f" through the proxy {route.proxy.address.hostname}" if route.proxy else ""
         return FatalError(f"{url} does not answer{through}: {str(error) or type(error).__name__}")
 
@@ -330,8 +332,8 @@ class S3Connection:
         try:
             for block in blocks:
                 connection.send(block)
-        except (BrokenPipeError, ConnectionResetError):  # A store may reject a request without reading its body.
-            return False
+        except (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+            return False  # A store may reject a request without reading its body.
         return True
 
 

@@ -32,6 +32,8 @@ class Endpoint:
     """The user's AWS configuration. Only an endpoint that comes from that configuration has it."""
     credential_source: CredentialSource | None = field(default=None, compare=False, repr=False)
     """The provider that renews `credential` if it is temporary."""
+    ca_bundle: str = field(default="", compare=False)
+    """The file of trusted certificates that `credentials.env` names."""
 
     def current_credential(self) -> Credential | None:
         return self.credential_source.current() if self.credential and self.credential_source else self.credential
@@ -125,7 +127,8 @@ def _local_node_endpoint(environment: Mapping[str, str]) -> Endpoint | None:
         except OSError:
             continue
         region = values.get("AWS_REGION") or DEFAULT_REGION
-        return Endpoint(validate_url(values.get("AWS_ENDPOINT_URL", "")), region, credential_of(values), str(path))
+        url, bundle = validate_url(values.get("AWS_ENDPOINT_URL", "")), values.get("AWS_CA_BUNDLE", "")
+        return Endpoint(url, region, credential_of(values), str(path), ca_bundle=bundle)
     return None
 
 

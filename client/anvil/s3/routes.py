@@ -78,7 +78,7 @@ class BucketRouter:
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
-        bundle = self.settings.ca_bundle()
+        bundle = self._endpoint.ca_bundle or self.settings.ca_bundle()
         try:
             if os.path.isdir(bundle):  # noqa: PTH112 - Path("") would be the current directory
                 return ssl.create_default_context(capath=bundle)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
 from urllib.parse import urlsplit
 
 _ENDPOINT, _ID, _SECRET = "AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
@@ -58,6 +60,25 @@ def resolve_config(
     if not client_id or not client_secret:
         raise ValueError("client_id and client_secret are needed with an endpoint: an app's, or its S3 keys")
     return ConnectionConfig(target, tls, client_id, client_secret, session_token or "")
+
+
+def trusted_certificates(ca_file: Path | None, environ: Mapping[str, str]) -> bytes | None:
+    """Return the authorities to trust for HTTPS, or None for gRPC's own choice.
+
+    Without `ca_file` they are those of the system and of AWS_CA_BUNDLE, which the S3 clients of the same user read.
+    """
+    if ca_file:
+        return ca_file.read_bytes()
+    system = environ.get("GRPC_DEFAULT_SSL_ROOTS_FILE_PATH") or ssl.get_default_verify_paths().cafile
+    files = [Path(system)] if system and Path(system).is_file() else []
+    if bundle := environ.get("AWS_CA_BUNDLE"):
+        files += sorted(Path(bundle).glob("*.[0-9]")) if Path(bundle).is_dir() else [Path(bundle)]
+    try:
+        return b"\n".join(file.read_bytes() for file in files) or None
+    except OSError as error:
+        raise ValueError(
+            f"the CA bundle {error.filename} cannot be read ({error.strerror}): check AWS_CA_BUNDLE"
+        ) from error
 
 
 def _target(endpoint: str) -> tuple[str, bool]:

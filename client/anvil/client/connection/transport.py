@@ -6,6 +6,7 @@ All code here runs in one event loop: the caller's, or the background loop of th
 from __future__ import annotations
 
 import asyncio
+import os
 import secrets
 import weakref
 from collections.abc import Iterator, Sequence
@@ -20,7 +21,7 @@ from google.protobuf.message import Message
 from anvil.client import protocol as pb
 from anvil.client.connection.bearer import BearerAuth, CallMetadata
 from anvil.client.connection.channels import ChannelPool
-from anvil.client.connection.config import ConnectionConfig
+from anvil.client.connection.config import ConnectionConfig, trusted_certificates
 from anvil.client.connection.first_status import FirstStatus
 from anvil.client.connection.methods import GET_ACCESS_TOKEN, Method
 from anvil.client.errors import AnvilError, TimedOut, error_from_status
@@ -42,7 +43,7 @@ class GrpcTransport:
         self._access = access
         self._scopes = tuple(scopes)
         self._credentials = (
-            grpc.ssl_channel_credentials(ca_file.read_bytes() if ca_file else None) if access.tls else None
+            grpc.ssl_channel_credentials(trusted_certificates(ca_file, os.environ)) if access.tls else None
         )
         self.timeout = timeout
         self._loop: asyncio.AbstractEventLoop | None = None
