@@ -122,3 +122,17 @@ groups:
         annotations:
           summary: "A transaction in the regional database has been open for five minutes: notifications, watches and usage wait for it."
           runbook: docs/deploy/postgresql.md#long-transactions
+  - name: anvil-tls
+    rules:
+      - alert: AnvilCertificateExpires
+        expr: anvil_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 15m
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 14 days or has expired."
+          runbook: docs/deploy/tls.md#renew-the-certificate
+      - alert: AnvilCertificateNotReloaded
+        expr: anvil_tls_reload_failed > 0
+        for: 15m
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the files in TLS_DIRECTORY and serves its previous certificate. Correct them before it restarts."
+          runbook: docs/deploy/tls.md#renew-the-certificate

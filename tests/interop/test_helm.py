@@ -61,6 +61,18 @@ def test_three_nodes_refuse_writes_without_redundancy(values: dict[str, Any], ex
     assert [each["value"] for each in container["env"] if each["name"] == "MIN_PROFILE"] == expected
 
 
+def test_a_tls_secret_is_mounted_and_the_probes_use_https() -> None:
+    pod = render(tls={"secret": "anvil-tls", "required": False})["StatefulSet", "anvil"]["spec"]["template"]["spec"]
+    [container], [volume] = pod["containers"], pod["volumes"]
+    options = load_options({each["name"]: each.get("value", "0123456789abcdef" * 4) for each in container["env"]})
+    mount = {"name": volume["name"], "mountPath": str(options.tls_directory), "readOnly": True}
+    assert mount in container["volumeMounts"], "Kubernetes does not update a mount with subPath"
+    assert (volume["secret"]["secretName"], options.tls_required) == ("anvil-tls", False)
+    assert {container[f"{kind}Probe"]["httpGet"]["scheme"] for kind in ("readiness", "startup", "liveness")} == {
+        "HTTPS"
+    }
+
+
 def test_nodes_are_added_under_load_and_drained_before_they_go() -> None:
     found = render(**GROWING)
     assert "replicas" not in found["StatefulSet", "anvil"]["spec"], "the autoscaler says how many"

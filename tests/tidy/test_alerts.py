@@ -45,6 +45,8 @@ FIRING = {
         'anvil_store_capacity_bytes{store="3"} 100',
         'anvil_store_up{store="3"} 1',
     ],
+    "AnvilCertificateExpires": ["anvil_tls_certificate_expiry_timestamp_seconds{} 1000000"],
+    "AnvilCertificateNotReloaded": ["anvil_tls_reload_failed{} 1"],
     "AnvilHealingPaused": ["anvil_healing_paused{} 1"],
     "AnvilOrphansHeld": ['anvil_orphan_files{store="3",kind="held"} 1'],
 }

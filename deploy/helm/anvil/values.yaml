@@ -15,6 +15,13 @@ secret: anvil
 globalDatabaseUrl: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_global
 regionalDatabaseUrl: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_regional
 
+# HTTPS on the API and console ports (docs/deploy/tls.md).
+tls:
+  # A secret with tls.crt, tls.key and optionally ca.crt, as cert-manager writes it. Renewals need no restart.
+  secret: ""
+  # If false, the nodes serve plain HTTP too, while clients move to HTTPS.
+  required: true
+
 # More options of docs/reference/options.md, as texts: {S3_DOMAINS: s3.example.com}
 # With three or more nodes MIN_PROFILE defaults to 1+1: writes without redundancy are refused.
 options:

@@ -50,6 +50,13 @@ spec:
             {{- if and (ge (int $nodes) 3) (not (hasKey .Values.options "MIN_PROFILE")) }}
             - {name: MIN_PROFILE, value: 1+1}
             {{- end }}
+            {{- if .Values.tls.secret }}
+            {{- if or (hasKey .Values.options "TLS_DIRECTORY") (hasKey .Values.options "TLS_REQUIRED") }}
+            {{- fail "tls.secret and tls.required set TLS_DIRECTORY and TLS_REQUIRED: remove those from options" }}
+            {{- end }}
+            - {name: TLS_DIRECTORY, value: /etc/anvil/tls}
+            - {name: TLS_REQUIRED, value: {{ .Values.tls.required | quote }}}
+            {{- end }}
             {{- range $name, $value := .Values.options }}
             - {name: {{ $name }}, value: {{ $value | quote }}}
             {{- end }}
@@ -64,15 +71,15 @@ spec:
                 command: [sh, -c, "anvil admin nodes drain --node $HOSTNAME --if-scaled-down {{ .Release.Name }} --wait"]
           {{- end }}
           readinessProbe:
-            httpGet: {path: /ready, port: api}
+            httpGet: {path: /ready, port: api{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
           startupProbe: # migrations can take a while
-            httpGet: {path: /, port: api}
+            httpGet: {path: /, port: api{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             failureThreshold: 120
           livenessProbe:
-            httpGet: {path: /, port: api}
+            httpGet: {path: /, port: api{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
@@ -86,6 +93,12 @@ spec:
             {{- range $disk := until (int .Values.disks) }}
             - {name: data{{ if $disk }}{{ $disk }}{{ end }}, mountPath: /data{{ if $disk }}{{ $disk }}{{ end }}}
             {{- end }}
+      {{- with .Values.tls.secret }}
+            - {name: tls, mountPath: /etc/anvil/tls, readOnly: true}
+      volumes:
+        - name: tls
+          secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440: readable by fsGroup
+      {{- end }}
   volumeClaimTemplates:
     {{- range $disk := until (int .Values.disks) }}
     - metadata:
