@@ -201,7 +201,7 @@ def _oidc_problems(options: Options) -> Iterator[str]:
             "set, and the provider redirects to that address"
         )
     if config.url.startswith("http://") and not config.plain_http:
-        yield f"OIDC_ISSUER: {config.url!r} does not use HTTPS; to allow it, set OIDC_PLAIN_HTTP_ISSUERS={config.issuer}"
+        yield f"OIDC_ISSUER: {config.url!r} is not HTTPS; to allow it, set OIDC_PLAIN_HTTP_ISSUERS={config.issuer}"
 
 
 def _ldap_problems(options: Options) -> Iterator[str]:

@@ -77,6 +77,10 @@ class IamCall:
     def now_seconds(self) -> int:
         return int(self._request.now_seconds)
 
+    @property
+    def request_id(self) -> str:
+        return self._request.request_id
+
     @cached_property
     def tenant(self) -> Tenant:
         return Tenant.objects.get(pk=self.principal.tenant_id)

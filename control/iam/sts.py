@@ -9,12 +9,14 @@ from __future__ import annotations
 import re
 import secrets
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
+from control.directory.identities import console_user_stamp
 from control.iam.call import IamCall, IamResult, utc_datetime
 from control.iam.keys import TEMPORARY_KEY_PREFIX, new_key_id
 from control.iam.session_tags import SessionAttributes, Tags, requested_attributes
-from control.models import IamRole
+from control.models import AdminUser, IamRole, Tenant
 from control.services.iam import managed_policies
 from control.services.iam.entities import check_tags
 from dataplane.access.decide import decide_assume_role
@@ -135,7 +137,7 @@ def role_session(
     if SESSION_NAME.fullmatch(name) is None:
         raise InvalidArgument("roleSessionName", name[:64], "2 to 64 letters, digits and _+=,.@- are allowed.")
     seconds = _duration(call, _HOUR_SECONDS, max_seconds)
-    policies = session_policies(call, role)
+    policies = session_policies(call, role.tenant)
     result = issue(call, PrincipalKind.ROLE, str(role.pk), name, seconds, policies=policies, handover=attributes)
     if attributes.source_identity:
         result["SourceIdentity"] = attributes.source_identity
@@ -144,7 +146,15 @@ def role_session(
     return {**result, "AssumedRoleUser": {"AssumedRoleId": f"{unique_id('AROA', role.pk)}:{name}", "Arn": arn}}
 
 
-def session_policies(call: IamCall, role: IamRole | None = None) -> tuple[str, ...] | None:
+def member_session(call: IamCall, member: AdminUser, *, max_seconds: int) -> IamResult:
+    """Issue credentials with the permissions of an authenticated member. They end with the member's sessions."""
+    assert member.app is not None
+    seconds, name = _duration(call, _HOUR_SECONDS, max_seconds), member.app.name
+    policies, attributes = session_policies(call, member.tenant), SessionAttributes(source_identity=name)
+    return issue(call, PrincipalKind.USER, "", name, seconds, policies=policies, handover=attributes, member=member)
+
+
+def session_policies(call: IamCall, tenant: Tenant | None = None) -> tuple[str, ...] | None:
     """Return the texts of the call's inline and managed session policies, or None if it has none."""
     texts = []
     if text := call.find("Policy"):
@@ -157,7 +167,7 @@ def session_policies(call: IamCall, role: IamRole | None = None) -> tuple[str, .
         arns.append(arn)
     if len(arns) > _MAX_POLICY_ARNS:
         raise InvalidArgument("policyArns", len(arns), f"{_MAX_POLICY_ARNS} at most are allowed.")
-    texts += [managed_policies.text_of(call.policy_of(arn, role.tenant if role else None)) for arn in arns]
+    texts += [managed_policies.text_of(call.policy_of(arn, tenant)) for arn in arns]
     return tuple(texts) or None
 
 
@@ -170,6 +180,7 @@ def issue(
     *,
     policies: Sequence[str] | None = None,
     handover: SessionAttributes = SessionAttributes(),
+    member: AdminUser | None = None,
 ) -> IamResult:
     expires = call.now_seconds + seconds
     claims = SessionClaims(
@@ -181,6 +192,8 @@ def issue(
         policies=None if policies is None else tuple(policies),
         tags=handover.tags,
     )
+    if member is not None:
+        claims = replace(claims, console_user=console_user_stamp(member), app_id=member.app_id or 0)
     token = seal_claims(call.deployment.key_ring, claims)
     result: IamResult = {
         "Credentials": {

@@ -5,11 +5,11 @@ from __future__ import annotations
 from control.iam import sts
 from control.iam.call import IamCall, IamResult
 from control.iam.session_tags import SessionAttributes
-from control.models import AdminUser, IamRole
-from control.services.accounts.external_users import ExternalPerson
+from control.models import AdminUser, IamRole, Role
+from control.services.accounts.external_users import ExternalPerson, end_access
 from control.sign_in import ldap_directory
 from control.sign_in.attempts import TooManyAttempts, attempt_from
-from control.sign_in.provider_accounts import describe_groups
+from control.sign_in.provider_accounts import SESSION_LIFETIME, admit, describe_groups, provider_origin
 from control.sign_in_config import LdapConfig, RoleRule, SignInConfig
 from dataplane.errors import AccessDenied, InvalidArgument, Overloaded
 
@@ -20,7 +20,7 @@ _UNSUPPORTED = {
 
 
 def assume(config: SignInConfig, call: IamCall) -> IamResult:
-    """Issue credentials for the role that LDAP_STS_ROLES gives to the person."""
+    """Issue credentials for the role that LDAP_STS_ROLES gives to the person, or else with a member's own access."""
     assert config.ldap is not None
     for name, advice in _UNSUPPORTED.items():
         if value := call.find(name):
@@ -30,9 +30,15 @@ def assume(config: SignInConfig, call: IamCall) -> IamResult:
         raise AccessDenied(f"The account of {person.username} is disabled. Ask an administrator.")
     if rule := ldap_directory.find_rule(config.ldap.sts_roles, person):
         return _role_session(call, person, rule)
+    rule = ldap_directory.find_rule(config.roles, person)
+    if rule is not None and rule.role == Role.MEMBER:
+        member = admit(person, rule, call.request_id)
+        return sts.member_session(call, member, max_seconds=int(SESSION_LIFETIME.total_seconds()))
+    if rule is None:
+        end_access(person, origin=provider_origin(person, None, call.request_id))
     raise AccessDenied(
         f"{person.username} is in no group that may get S3 credentials ({describe_groups(person)}). "
-        "Ask an administrator to add you to a group in LDAP_STS_ROLES."
+        "Ask an administrator to add you to a group in LDAP_STS_ROLES, or to a Member group in SIGN_IN_ROLES."
     )
 
 

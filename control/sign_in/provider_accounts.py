@@ -34,8 +34,7 @@ def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str) -> Adm
 
     Raises `AccessDenied` if there is no rule or it cannot be applied, and then also ends the person's other sessions.
     """
-    reason = f"SIGN_IN_ROLES: {rule or 'no entry matches'}"[:200]
-    origin = AuditOrigin(f"provider:{person.issuer[:120]}", reason, request_id)
+    origin = provider_origin(person, rule, request_id)
     try:
         if rule is None:
             raise AccessDenied(
@@ -46,6 +45,11 @@ def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str) -> Adm
     except DomainError as error:
         external_users.end_access(person, origin=origin)
         raise AccessDenied(str(error)) from error
+
+
+def provider_origin(person: ExternalPerson, rule: RoleRule | None, request_id: str) -> AuditOrigin:
+    reason = f"SIGN_IN_ROLES: {rule or 'no entry matches'}"[:200]
+    return AuditOrigin(f"provider:{person.issuer[:120]}", reason, request_id)
 
 
 def describe_groups(person: ExternalPerson) -> str:
