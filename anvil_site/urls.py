@@ -19,6 +19,7 @@ urlpatterns = [
     path("admin/login/", sign_in_page),
     path("admin/login/code/", code_page, name="sign_in_code"),
     path("admin/second-factor/", second_factor_page, name="second_factor"),
+    path("", include("control.sign_in.oidc")),
     path("admin/", admin.site.urls),
     path("api/v1/", include("control.api.urls")),
 ]

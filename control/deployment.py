@@ -7,11 +7,12 @@ The composition root calls `install` or `install_factory` once after `django.set
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from django.apps import apps
 
+from control.sign_in_config import SignInConfig
 from dataplane.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -69,6 +70,7 @@ class Deployment:
     """A function that renders the node's Prometheus metrics, or None in a process that does not serve them."""
     database: Callable[[], EmbeddedDatabase | None] = _no_database
     """Returns the state of the embedded database and its mirrors, or None unless a node with one runs here."""
+    sign_in: SignInConfig = field(default_factory=SignInConfig)
 
 
 def install(deployment: Deployment | None) -> None:

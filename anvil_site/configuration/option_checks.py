@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from anvil_site.configuration.env_file import has_comment
+from anvil_site.configuration.sign_in_options import sign_in_problems
 from gossip.core.metadata import MAX_ADDRESSES
 
 if TYPE_CHECKING:
@@ -79,7 +80,7 @@ def find_option_conflicts(options: Options) -> list[str]:
         ]
         if len(set(mirrors or ())) == 0:
             problems.append("EMBEDDED_DATABASE_MIRRORS: names no storage path; write auto or off")
-    return problems + _path_problems(options.storage_paths)
+    return problems + sign_in_problems(options) + _path_problems(options.storage_paths)
 
 
 def variables_with_comments(options: Options) -> list[str]:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.sign_in_options import sign_in_config
 from anvil_site.databases.database_urls import django_database, to_writable
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
 from anvil_site.databases.mirrors.status import read_database_status
@@ -142,6 +143,7 @@ def _deployment(options: Options) -> Deployment:
         explain=explain,
         accountless_tenant=accountless,
         database=lambda: read_database_status(layout),
+        sign_in=sign_in_config(options),
     )
 
 

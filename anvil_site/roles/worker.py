@@ -38,6 +38,7 @@ from anvil_site.node.cluster.region_endpoints import RegionEndpoints
 from anvil_site.node.database_access import install_deployment, urls_by_alias
 from anvil_site.node.delegation import open_access_logs
 from anvil_site.node.engine import Engine, open_engine
+from anvil_site.node.features.accounts import build_accounts
 from anvil_site.node.features.console_store import store_access
 from anvil_site.node.features.embeddings import create_embedder
 from anvil_site.node.features.notifications import WebhookRegistry
@@ -59,9 +60,7 @@ from anvil_site.web.tls_required import TlsOnlyCalls, console_refusal, require_t
 from control.deployment import get_deployment, install
 from control.directory.invalidation import InvalidationListener
 from control.directory.lookups import DjangoDirectory
-from control.iam.call import IamConfig
 from control.iam.dispatcher import DjangoAccounts
-from control.iam.issuers import IssuerKeys
 from control.relations.adapter import DjangoPermissions, DjangoRelations
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
@@ -365,8 +364,7 @@ async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirecto
 @asynccontextmanager
 async def _open_accounts(options: Options, directory: DjangoDirectory) -> AsyncIterator[DjangoAccounts]:
     """Yield the service that implements the IAM and STS APIs."""
-    deployment = IamConfig(get_deployment().key_ring, options.accountless_tenant)
-    accounts = DjangoAccounts(deployment, IssuerKeys(options.oidc_plain_http_issuers), directory.forget)
+    accounts = build_accounts(options, directory.forget)
     try:
         yield accounts
     finally:

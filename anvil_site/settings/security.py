@@ -43,6 +43,12 @@ SESSION_COOKIE_NAME = "anvil_session"
 CSRF_COOKIE_NAME = "anvil_csrf"
 # `anvil_site.web.console_tls` makes the cookies Secure where the browser came by https.
 
+AUTHENTICATION_BACKENDS = [
+    "django.contrib.auth.backends.ModelBackend",
+    "control.sign_in.ldap_backend.LdapBackend",
+    "control.sign_in.oidc.OidcBackend",
+]
+
 AUTH_PASSWORD_VALIDATORS = [
     {"NAME": "django.contrib.auth.password_validation.UserAttributeSimilarityValidator"},
     {"NAME": "django.contrib.auth.password_validation.MinimumLengthValidator", "OPTIONS": {"min_length": 10}},

@@ -16,13 +16,13 @@ from typing import Any, Final, NamedTuple
 
 import ldap
 import ldap.dn
-from dataplane.net.trust_store import system_bundle
 from ldap.filter import escape_filter_chars
 
 from control.services.accounts.external_users import ExternalPerson
 from control.sign_in.provider_calls import CallLimit, ProviderUnavailable
 from control.sign_in_config import LDAP_ISSUER, LdapConfig, RoleRule, first_match
 from dataplane.errors import AccessDenied
+from dataplane.net.trust_store import system_bundle
 
 logger = logging.getLogger(__name__)
 

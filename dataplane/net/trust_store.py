@@ -36,13 +36,13 @@ def add_authorities(certificates: bytes) -> None:
     """
     current = {name: value for name in (*_VARIABLES, *_OVERRIDES) if (value := os.environ.get(name))}
     originals: dict[str, str] = json.loads(os.environ.get(_ORIGINALS) or json.dumps(current))
-    sources = dict.fromkeys(_VARIABLES, originals.get("SSL_CERT_FILE") or _system_bundle()) | originals
+    sources = dict.fromkeys(_VARIABLES, originals.get("SSL_CERT_FILE") or system_bundle()) | originals
     bundles = {source: _memory_file(_read(Path(source)) + b"\n" + certificates) for source in set(sources.values())}
     os.environ.update({name: bundles[source] for name, source in sources.items()})
     os.environ[_ORIGINALS] = json.dumps(originals)
 
 
-def _system_bundle() -> str:
+def system_bundle() -> str:
     for path in (ssl.get_default_verify_paths().openssl_cafile, "/etc/ssl/certs/ca-certificates.crt"):
         if Path(path).is_file():
             return path

@@ -11,6 +11,7 @@ from typing import Any
 from anvil_site.configuration.option_definition import InvalidOptions, Option
 from anvil_site.configuration.option_sources import format_option_value, load_options
 from anvil_site.configuration.options import OPTIONS, Options
+from anvil_site.configuration.sign_in_options import sign_in_config
 from control.management.command import AnvilCommand
 
 USAGE = 2
@@ -42,6 +43,8 @@ class Command(AnvilCommand):
                 width = max(len(row["option"]) for row in rows)
                 for row in rows:
                     self.stdout.write(f"{row['option']:<{width}}  {row['value']}")
+                if oidc := sign_in_config(options).oidc:
+                    self.stdout.write(f"\nRegister this redirect URI at the OpenID provider: {oidc.redirect_uri}")
 
 
 def option_row(option: Option, options: Options) -> dict[str, str]:
