@@ -18,6 +18,8 @@ from typing import Final
 from django.core.cache import cache
 from django.http import HttpRequest
 
+from control.sign_in.provider_calls import ProviderUnavailable
+
 WINDOW_SECONDS: Final = 60
 _MAX_NAME: Final = 256
 PER_ADDRESS: Final = 10
@@ -49,7 +51,15 @@ def attempt_from(address: str, username: str) -> Iterator[None]:
     except TooManyAttempts:
         cache.delete(slots[0])
         raise
-    yield
+    try:
+        yield
+    except ProviderUnavailable:  # An outage of the directory must not lock local accounts out.
+        _free_slots(slots)
+        raise
+    _free_slots(slots)
+
+
+def _free_slots(slots: list[str]) -> None:
     for slot in slots:
         cache.delete(slot)
 

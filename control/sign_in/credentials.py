@@ -6,7 +6,6 @@ Call these functions inside `attempts.sign_in_attempt`.
 from __future__ import annotations
 
 from django.contrib.auth import authenticate
-from django.core.exceptions import ValidationError
 from django.http import HttpRequest
 
 from control.deployment import get_deployment
@@ -26,11 +25,7 @@ def check_password(request: HttpRequest, name: str, password: str) -> AdminUser 
     # Access keys are tried first, so that a valid secret key is never sent to an LDAP server.
     user = external_users.member_for_access_key(
         name, password, key_ring=get_deployment().key_ring, origin=audit_origin(request, name)
-    )
-    try:
-        user = user or authenticate(request, username=name, password=password)
-    except ValidationError as error:  # A backend explains a failure other than a wrong password.
-        raise AccessDenied(" ".join(error.messages)) from error
+    ) or authenticate(request, username=name, password=password)
     if user is not None and not user.can_sign_in:
         raise AccessDenied(f"The account {user.username!r} or its tenant is disabled. Ask an administrator.")
     return user
