@@ -81,6 +81,7 @@ def browser(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[WebDrive
     width, height = WIDTHS[request.param]
     options = webdriver.ChromeOptions()
     options.binary_location = chromium
+    options.accept_insecure_certs = True  # HTTPS servers in tests have a temporary authority.
     for flag in (*QUIET_FLAGS, f"--user-data-dir={tmp_path / 'profile'}", f"--window-size={width},{height}"):
         options.add_argument(flag)
     # Chromium's own window has a least width; the emulated screen has none.
