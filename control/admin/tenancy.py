@@ -13,7 +13,6 @@ from django.contrib.admin import ModelAdmin
 from django.db.models import ForeignKey, Model, Q, QuerySet
 from django.db.models.constants import LOOKUP_SEP
 from django.http import HttpRequest
-from django.urls import reverse
 
 from control.models import AdminUser
 from control.models.admin_user import TENANT_ROLES
@@ -30,19 +29,6 @@ def tenant_of(request: HttpRequest) -> int | None:
     if not isinstance(user, AdminUser) or user.role not in TENANT_ROLES:
         return None
     return _NO_TENANT if user.is_member else user.tenant_id or _NO_TENANT  # A member administers nothing.
-
-
-def member_menu(request: HttpRequest) -> list[dict[str, Any]] | None:
-    """Return the sidebar of a member, or None for other users."""
-    if not isinstance(request.user, AdminUser) or not request.user.is_member:
-        return None
-    buckets, credentials = reverse("admin:control_my_buckets"), reverse("admin:control_temporary_credentials")
-    in_buckets = request.path.startswith((buckets, reverse("admin:control_objects")))
-    items = [
-        {"title": "Your buckets", "icon": "inventory_2", "link": buckets, "active": lambda _: in_buckets},
-        {"title": "Temporary credentials", "icon": "key", "link": credentials},
-    ]
-    return [{"title": "", "items": items}]
 
 
 def is_in_menu(request: HttpRequest, url_name: str) -> bool:

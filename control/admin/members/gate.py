@@ -16,7 +16,10 @@ from control.models import AdminUser
 MEMBER_PAGES: Final = frozenset(
     f"admin:{name}"
     for name in (
+        "control_archive",
+        "control_archive_check",
         "control_deletion",
+        "control_deletion_count",
         "control_download",
         "control_folder",
         "control_invitation",
