@@ -90,6 +90,7 @@ nav:
       - operate/upgrade.md
       - operate/troubleshoot.md
   - Security:
+      - security/give-access.md
       - security/access.md
       - security/identity.md
       - security/encryption.md

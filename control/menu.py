@@ -102,7 +102,10 @@ ADMIN_MENU: Final = (
     _entry("Audit trail", "history", MenuPage("Audit trail", "control_auditentry_changelist")),
 )
 
-MEMBER_MENU: Final = (_entry("Buckets", "inventory_2", MenuPage("Buckets", "control_objects")),)
+MEMBER_MENU: Final = (
+    _entry("Buckets", "inventory_2", MenuPage("Buckets", "control_objects")),
+    _entry("Temporary credentials", "key", MenuPage("Temporary credentials", "control_temporary_credentials")),
+)
 
 
 def page_title(url: str) -> str:

@@ -88,6 +88,7 @@ def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
     return [
         overview,
         objects,
+        TabLink("Access", reverse("admin:control_give_access", args=[bucket.name]), current == "access"),
         *(
             TabLink(tab.title, reverse(f"admin:{url_name(tab.name)}", args=[bucket.name]) + query, tab.name == current)
             for tab in TABS.values()

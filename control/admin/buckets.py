@@ -20,6 +20,7 @@ from control.admin.confirmation import (
     Confirmation,
     require_confirmation,
 )
+from control.admin.members.urls import member_urls
 from control.admin.object_browser.folders import object_urls
 from control.admin.object_browser.views import FOLDER
 from control.admin.tenancy import tenant_of
@@ -169,7 +170,7 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
         return super().render_change_form(request, context | {"tabs": tabs, "bucket": row}, *args, **kwargs)
 
     def get_urls(self) -> list[URLPattern]:
-        return [*object_urls(self), *settings_urls(self), *super().get_urls()]
+        return [*member_urls(self), *object_urls(self), *settings_urls(self), *super().get_urls()]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Bucket]:
         return public_access.with_access_documents(super().get_queryset(request))

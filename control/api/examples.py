@@ -46,6 +46,7 @@ _VALUES: Final[dict[str, Any]] = {
     "prefix": "2026/",
     "profile": "4+2",
     "quota_bytes": 1_099_511_627_776,
+    "recipient": "photographers",
     "region": "us-east-1",
     "request_id": "5F0C1D2E3A4B5C6D",
     "resource": "photos/*",
@@ -76,6 +77,7 @@ _TRUST: Final = {
 _OWNER: Final = {"path": "/", "policies": ["aws/AmazonS3ReadOnlyAccess"], "inline_policies": {"read-photos": _POLICY}}
 
 _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
+    "Access": {"folder": "2026/", "recipient_type": "group"},
     "App": {"name": "web"},
     "AuditEntry": {
         "action": "bucket.create", "target": "photos", "actor": "user:ada", "reason": "ticket 42", "before": None,

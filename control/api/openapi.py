@@ -14,6 +14,7 @@ from control.api.examples import example_of
 from control.api.name_lookup import NameLookupMixin
 
 _NOUNS: Final = {
+    "access": ("an access entry", "access entries"),
     "apps": ("an app", "apps"),
     "audit": ("an entry of the audit trail", "the audit trail, newest first"),
     "buckets": ("a bucket", "buckets"),

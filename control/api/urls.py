@@ -11,6 +11,7 @@ from rest_framework.request import Request
 from rest_framework.routers import SimpleRouter
 from rest_framework.views import APIView
 
+from control.api.v1.access import AccessViewSet
 from control.api.v1.apps import AppViewSet, CredentialViewSet, GrantViewSet, LegacyGrantViewSet
 from control.api.v1.audit import AuditEntryViewSet
 from control.api.v1.buckets import BucketViewSet
@@ -38,6 +39,7 @@ router.register("stores", StoreViewSet)
 router.register("tenants", TenantViewSet)
 router.register("apps", AppViewSet)
 router.register("credentials", CredentialViewSet)
+router.register("access", AccessViewSet)
 router.register("grants", GrantViewSet)
 router.register("policies", LegacyGrantViewSet, basename="older-grant")
 router.register("buckets", BucketViewSet)

@@ -28,6 +28,9 @@ class CommandInfo(NamedTuple):
 
 
 COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
+    "access_give": CommandInfo("admin access give", target="--bucket"),
+    "access_list": CommandInfo("admin access list", target="--bucket", read_only=True),
+    "access_remove": CommandInfo("admin access remove", target="--bucket"),
     "anvil_serve": CommandInfo("serve", alias="serve", database=False),
     "apps_create": CommandInfo("admin apps create", target="--app-name"),
     "apps_delete": CommandInfo("admin apps delete", target="--app-name"),

@@ -56,6 +56,8 @@ THINGS: Final = (
     ManagedResource("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants",)),
     ManagedResource("Apps", ("app",), ("apps",), ("apps",)),
     ManagedResource("Access keys of apps", ("credential",), ("credentials",), ("credentials",)),
+    ManagedResource("Access to a bucket or folder", ("give_access", "invitation"), ("access",), ("access",)),
+    ManagedResource("A member's own access", ("my_buckets", "temporary_credentials"), _BY_S3, _BY_S3),
     ManagedResource("Grants", ("grant",), ("grants",), ("grants", "policies")),
     ManagedResource("Why a request is refused", ("access_check",), ("policy",), "`anvil policy explain`"),
     ManagedResource("IAM users, groups, roles, policies", ("iam*",), _BY_IAM, ("iam/*",)),
@@ -209,4 +211,4 @@ def _cell(places: Places | str, found: Mapping[str, list[str]], titles: Mapping[
         if title:
             verbs = ", ".join(dict.fromkeys(found[name]))
             parts.append(f"{title}: {verbs}" if verbs else title)
-    return "; ".join(parts) or ", ".join(places).capitalize()
+    return "; ".join(parts) or ", ".join(places).replace("_", " ").capitalize()

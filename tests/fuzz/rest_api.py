@@ -62,6 +62,7 @@ def fill(api: httpx.Client, name: str, nowhere: str) -> dict[str, dict[str, Any]
         make(collection, **own)
     made["apps"] = api.get(f"apps/{KEPT}/{name}/").json()
     make("buckets", **own, region="us-east-1")
+    make("access", bucket=KEPT, recipient_type="group", recipient=name, access="read")
     make("iam/users", tenant=KEPT, name=f"{name}-user")
     make("iam/policies", **own, document=POLICY)
     make("iam/roles", **own, trust_policy=TRUST)
