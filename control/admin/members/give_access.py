@@ -19,6 +19,7 @@ from django.utils import timezone
 from django.views.generic import View
 
 from control.admin.base import origin_of
+from control.admin.bucket_settings import tab_links
 from control.admin.object_browser.views import FolderLink
 from control.models import AccessLevel, Bucket, BucketPhase
 from control.services.accounts import bucket_access
@@ -140,6 +141,7 @@ class GiveAccessView(View):
             **self.admin.admin_site.each_context(request),
             "title": f"Access to {self.bucket.name}",
             "bucket": self.bucket,
+            "tabs": tab_links(self.bucket, "access"),
             "back": FolderLink(self.bucket.name, folder),
             "may_change": self.may_change,
             "values": {"recipient_type": RecipientKind.NEW_USER, "folder": folder, "access": AccessLevel.READ},
