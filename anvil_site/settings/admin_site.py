@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from django.templatetags.static import static
-from django.utils.module_loading import import_string
 
 UNFOLD = {
     "SITE_TITLE": "Anvil",
@@ -19,7 +18,7 @@ UNFOLD = {
     "LOGIN": {"form": "control.sign_in.page.SignInForm"},
     "SHOW_VIEW_ON_SITE": False,
     "DASHBOARD_CALLBACK": "control.admin.dashboard.fill",
-    "SIDEBAR": {"navigation": lambda request: import_string("control.admin.navigation.sidebar")(request)},
+    "SIDEBAR": {"navigation": "control.admin.navigation.sidebar"},
     "COLORS": {
         "primary": {
             "50": "oklch(97% .014 254.604)",

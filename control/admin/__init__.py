@@ -6,7 +6,6 @@ from django.contrib import admin
 
 from control.admin import (
     apps,
-    audit,
     buckets,
     encryption_keys,
     identity,
@@ -18,6 +17,7 @@ from control.admin import (
     users,
     webhooks,
 )
+from control.admin.monitoring import audit
 
 __all__ = [
     "apps",

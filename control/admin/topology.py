@@ -16,9 +16,9 @@ from control.admin.confirmation import (
     Confirmation,
     require_confirmation,
 )
-from control.admin.log_lines import log_urls
+from control.admin.monitoring.log_lines import log_urls
+from control.admin.monitoring.trace import trace_urls
 from control.admin.repair import repair_urls
-from control.admin.trace import trace_urls
 from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores

@@ -1,0 +1,1 @@
+"""Console pages that show what has happened: logs, live requests and the audit trail."""
