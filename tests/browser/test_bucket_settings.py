@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import html
+import json
 import re
 from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
 from selenium.webdriver.common.by import By
+from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webdriver import WebDriver
 
 from control.bucket_settings.tabs import TABS
-from tests.browser.test_console import admin_url, await_text
+from tests.browser.test_console import admin_url, await_text, broken_rules
+from tests.support.bucket_policies import statement
 from tests.support.console_person import ConsolePerson
+from tests.support.manual.blocks import shell_block
 from tests.support.node_process import RunningNode
 
 BUCKET = "settings"
@@ -53,7 +57,7 @@ def hidden(page: str) -> dict[str, str]:
 
 def save(person: ConsolePerson, tab: str, **typed: str | list[str]) -> tuple[int, str]:
     _, page = person.get(f"{PAGES}{tab}/")
-    return person.post(f"{PAGES}{tab}/", **{"what": "form", **hidden(page), **typed})
+    return person.post(f"{PAGES}{tab}/", **{"what": "form", "sure": "yes", **hidden(page), **typed})
 
 
 @pytest.mark.parametrize("tab", TYPED)
@@ -70,7 +74,7 @@ def test_every_tab_can_be_opened(admin: ConsolePerson) -> None:
     for tab in TABS:
         status, page = admin.get(f"{PAGES}{tab}/")
         assert status == 200, tab
-        assert f"{TABS[tab].title} of {BUCKET}" in page
+        assert f"{TABS[tab].title} settings for {BUCKET}" in page
 
 
 def test_refusal_is_the_one_of_the_s3_api(admin: ConsolePerson, s3: Any) -> None:
@@ -91,7 +95,7 @@ def test_change_of_somebody_else_is_not_overwritten(admin: ConsolePerson, s3: An
     status, page = admin.post(f"{PAGES}cors/", what="deletion", **hidden(page))
     assert status == 409
     assert "https://others.example" in page
-    assert admin.post(f"{PAGES}cors/", **{**hidden(page), "what": "deletion"})[0] == 302
+    assert admin.post(f"{PAGES}cors/", **{**hidden(page), "what": "deletion", "sure": "yes"})[0] == 302
     with pytest.raises(ClientError, match="NoSuchCORSConfiguration"):
         s3.get_bucket_cors(Bucket=BUCKET)
 
@@ -122,13 +126,60 @@ def test_changes_are_in_the_audit_trail(admin: ConsolePerson) -> None:
     assert f"{BUCKET}/versioning" in trail
 
 
+def test_json_from_the_manual_is_accepted(admin: ConsolePerson, s3: Any) -> None:
+    lifecycle = shell_block("use/versioning.md", "put-bucket-lifecycle-configuration").split("'")[1]
+    cors = shell_block("use/clients.md", "put-bucket-cors").split("'")[1]
+    assert save(admin, "lifecycle", what="document", document=lifecycle)[0] == 302
+    assert save(admin, "cors", what="document", document=cors)[0] == 302
+    assert s3.get_bucket_lifecycle_configuration(Bucket=BUCKET)["Rules"] == json.loads(lifecycle)["Rules"]
+    assert s3.get_bucket_cors(Bucket=BUCKET)["CORSRules"] == json.loads(cors)["CORSRules"]
+
+
+def test_risky_changes_are_not_saved_without_confirmation(admin: ConsolePerson, bucket: str, s3: Any) -> None:
+    def question(tab: str, **fields: str) -> str:
+        url = f"control/bucket/settings/{bucket}/{tab}/"
+        before = hidden(admin.get(url)[1])
+        status, page = admin.post(url, **(before | fields))
+        assert (status, hidden(admin.get(url)[1])) == (200, before)
+        return page
+
+    allow, deny = statement(bucket, "s3:GetObject"), statement(bucket, "s3:GetObject", "/secret/*", Effect="Deny")
+    policy = json.dumps({"Statement": [allow, deny]})
+    assert f"Make {bucket} public?" in question("policy", what="document", document=f"\ufeff {policy}")
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy)
+    assert "may give anonymous users more access" in question("policy", what="form", remove="1")
+    assert "Delete this statement" in question("policy", what="form", remove="0")
+    assert "Delete the Policy settings" in question("policy", what="deletion")
+    assert "Delete the Policy settings" in question("policy", what="document", document=" ")
+    assert "cannot be disabled" in question("object-lock", what="form")
+
+
+def test_a_bucket_becomes_public_only_after_confirmation(console: WebDriver, bucket: str, s3: Any) -> None:
+    console.get(admin_url(console, f"control/bucket/settings/{bucket}/policy/"))
+    console.find_element(By.NAME, "add").click()
+    await_text(console, "Missing required field Principal")
+    console.find_element(By.ID, "0-principals").send_keys("*")
+    console.find_element(By.ID, "0-sid").send_keys("Everyone", Keys.ENTER)  # Enter must save, not delete.
+    await_text(console, f"Make {bucket} public?")
+    assert broken_rules(console) == []
+    assert not s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"]
+    console.find_element(By.ID, "confirm").click()
+    await_text(console, "This bucket is public through its bucket policy")
+    assert s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"]
+
+
 def test_a_person_adds_a_rule(console: WebDriver, bucket: str, s3: Any) -> None:
     console.get(admin_url(console, "control/bucket/"))
-    console.find_element(By.LINK_TEXT, bucket).click()
+    assert console.find_element(By.LINK_TEXT, bucket).get_attribute("href") == admin_url(
+        console, f"control/bucket/objects/{bucket}/"
+    )
+    console.find_element(By.CSS_SELECTOR, f"[aria-label='Settings for {bucket}']").click()
     console.find_element(By.LINK_TEXT, "Lifecycle").click()
     console.find_element(By.ID, "new-prefix").send_keys("logs/")
     console.find_element(By.ID, "new-days").send_keys("30")
     console.find_element(By.NAME, "add").click()
-    await_text(console, "was saved")
+    await_text(console, "deleted permanently")
+    console.find_element(By.ID, "confirm").click()
+    await_text(console, "settings saved")
     (rule,) = s3.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"]
     assert (rule["Filter"], rule["Expiration"]) == ({"Prefix": "logs/"}, {"Days": 30})

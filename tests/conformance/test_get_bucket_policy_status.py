@@ -5,6 +5,7 @@ from typing import Any
 
 from tests.support.bucket_policies import statement
 from tests.support.s3_node import S3Node, refusal
+from tests.support.waiting import wait_until
 
 
 def test_what_makes_a_bucket_public(s3: Any, bucket: str) -> None:
@@ -17,6 +18,16 @@ def test_what_makes_a_bucket_public(s3: Any, bucket: str) -> None:
         policy = json.dumps({"Statement": statement(bucket, "s3:GetObject", **changes)})
         s3.put_bucket_policy(Bucket=bucket, Policy=policy)
         assert s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"] == {"IsPublic": public}
+
+
+def test_the_status_follows_the_public_access_block(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": statement(bucket, "s3:ListBucket", "")}))
+    s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"BlockPublicPolicy": True})
+    assert s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"] == {"IsPublic": True}
+    wait_until(lambda: s3_node.nobody.raw("GET", f"/{bucket}").status == 200, "anonymous listing is allowed")
+    s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"RestrictPublicBuckets": True})
+    assert s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"] == {"IsPublic": False}
+    wait_until(lambda: s3_node.nobody.raw("GET", f"/{bucket}").status == 403, "anonymous listing is denied")
 
 
 def test_refusals(s3_node: S3Node, s3: Any, bucket: str) -> None:

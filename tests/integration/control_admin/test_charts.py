@@ -56,6 +56,15 @@ def test_longer_spans_have_what_is_older(client: Client) -> None:
     assert client.get("/admin/?span=<b>").status_code == 200
 
 
+def test_charts_open_on_the_last_hour_until_there_are_earlier_requests(client: Client) -> None:
+    served("region", 11, hours_ago=0.1)
+    served("region", 22, hours_ago=0.13)
+    assert [row["requests"] for row in client.get("/admin/").context["chart_table"]] == ["11", "22"]
+    served("region", 100, hours_ago=3)
+    assert "<strong>133</strong>" in client.get("/admin/").content.decode()
+    assert "<strong>33</strong>" in client.get("/admin/?span=hour").content.decode()
+
+
 def test_new_store_says_what_will_be_there(client: Client, bucket: Bucket) -> None:
     for page in ("/admin/", f"/admin/control/bucket/{bucket.pk}/change/"):
         shown = client.get(page).content.decode()

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import shutil
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
 from django.test import Client
 from django.urls import reverse
 
+from anvil_site.node.drives.stores import LocalStore
+from anvil_site.node.start import provisioning
 from control.models import AuditEntry, Node, Region, Store
+from control.services import cluster_status
 from control.services.topology import shard_counts, stores
 from control.services.topology.nodes import register_node, register_store
 from dataplane.metadata.models import BlobRow
@@ -92,7 +97,16 @@ def test_a_shared_drive_counts_once(client: Client, url: str) -> None:
     for page in (reverse("admin:index"), url):
         shown = client.get(page).content.decode().replace("\xa0", " ")
         assert "20.0 GiB" in shown and "of 80.0 GiB" in shown
+        assert "width: 25%" in shown and "25% free" in shown
         assert "100.0 GiB" not in shown and "400.0 GiB" not in shown
+
+
+def test_capacity_is_known_before_the_first_heartbeat(tmp_path: Path) -> None:
+    local = [LocalStore(tmp_path, f"new-{number}") for number in range(7)]
+    provisioning.register("new", local, region="us-east-1", api_url="http://127.0.0.1:1", origin=ORIGIN)
+    capacity, drive = cluster_status.node(Node.objects.get(node_id="new")).room, shutil.disk_usage(tmp_path)
+    assert (capacity.drives, capacity.capacity_bytes) == (1, drive.total)
+    assert capacity.free_bytes == pytest.approx(drive.free, rel=0.2)
 
 
 def test_a_viewer_only_looks(viewer_client: Client, url: str) -> None:

@@ -12,6 +12,7 @@ from django.db import OperationalError
 from django.test import Client
 from django.urls import reverse
 
+from control.menu import ADMIN_MENU
 from control.models import AdminUser, App, AuditEntry, Bucket, Credential, EncryptionKey, Grant, Region, Tenant
 from control.services.accounts import apps, tenants
 from control.services.accounts.credentials import IssuedCredential
@@ -294,3 +295,13 @@ def test_audit_cannot_be_changed(client: Client, issued: IssuedCredential) -> No
     assert client.post(page("auditentry_delete", entry.pk), {"post": "yes"}).status_code == 403
     entry.refresh_from_db()
     assert entry.actor == ORIGIN.actor
+
+
+def test_every_menu_page_is_at_most_two_clicks_away(client: Client, viewer_client: Client) -> None:
+    pages = [each for entry in ADMIN_MENU for each in entry.pages]
+    for reader, count in ((client, 10), (viewer_client, 9)):
+        [sidebar] = reader.get("/admin/").context["sidebar_navigation"]
+        opened = [reader.get(item["link"]) for item in sidebar["items"]]
+        assert [response.status_code for response in opened] == [200] * count
+        unlinked = [each.title for each in pages if not any(f'href="{each.url}"' in shown.text for shown in opened)]
+        assert unlinked == ([] if reader is client else ["Logs", "Live requests"])

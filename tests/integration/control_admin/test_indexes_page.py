@@ -54,7 +54,7 @@ def test_indexes_of_all_kinds(client: Client, viewer_client: Client, bucket: Buc
         bucket=vectors, dimension=384, name="scenes", metric="cosine", mode="CLASSIC", hidden_keys=[]
     )
     for text in (shown(client), shown(viewer_client)):
-        assert f"docs {bucket.tenant.name} in/* Being built again 2 documents 1 failed" in text
+        assert f"docs {bucket.tenant.name} in/* Rebuilding 2 documents 1 failed" in text
         assert f"scenes {bucket.tenant.name} media cosine 384 dimensions 0 vectors" in text
         assert "All changes are indexed" in text
 

@@ -38,7 +38,7 @@ def test_filter_leaves_what_was_asked_for(client: Client) -> None:
 
     assert shown(node="second") == ["on second", "unavailable"]
     assert shown(level="warning") == shown(text="abc") == ["unavailable"]
-    assert "No such lines" in client.get(URL, {"process": "worker"}).content.decode()
+    assert "No messages match" in client.get(URL, {"process": "worker"}).content.decode()
 
 
 def test_pages_and_mistakes(client: Client) -> None:

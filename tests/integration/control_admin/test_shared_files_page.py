@@ -48,10 +48,10 @@ def test_the_chain_is_checked(viewer_client: Client, monkeypatch: pytest.MonkeyP
     def page() -> str:
         return viewer_client.get(reverse("admin:metadata_personaldbgrouprow_change", args=[group.pk])).content.decode()
 
-    assert "Entries 1 to 3 are as they were signed" in page()
+    assert "Entries 1 to 3 match their signatures" in page()
     assert "<td>ann</td><td>2001-09-09 01:46</td><td>entry 3</td>" in page()
     monkeypatch.setattr("control.admin.personaldb.CHECKED_ENTRIES", 2)
-    assert "Entries 2 to 3 are as they were signed" in page()
+    assert "Entries 2 to 3 match their signatures" in page()
     second = PersonalDbEntryRow.objects.filter(index=2)
     second.update(payload=b"y")
     assert "Damaged: entry 2: its changes are not" in page()

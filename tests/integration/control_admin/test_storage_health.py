@@ -11,6 +11,7 @@ import pytest
 from django.core.management import call_command
 from django.test import Client
 from django.urls import reverse
+from django.utils.html import strip_tags
 from rest_framework.test import APIClient
 
 from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
@@ -84,6 +85,19 @@ def test_a_lost_store_is_named_everywhere_and_its_path_stays_text(client: Client
     store_faults.record("n", PROBED, {})
     assert "is lost" not in page(client, "index")
     assert rest.get("/api/v1/cluster/").json()["well"]
+
+
+def test_pages_and_commands_use_the_same_words_for_stores(client: Client) -> None:
+    store_faults.record("n", PROBED, {3: MISSING})
+    texts = [strip_tags(page(client, f"control_{name}")) for name in ("cluster", "repair", "store_changelist")]
+    for command in ("stores_list", "repair_status"):
+        printed = io.StringIO()
+        call_command(command, stdout=printed, stderr=io.StringIO())
+        texts.append(printed.getvalue())
+        assert "_" not in printed.getvalue()
+    for words in map(str.split, texts):
+        assert (words.count("healthy"), words.count("lost")) == (2, 1)
+        assert not {"away", "works", "ok"} & set(words)
 
 
 def test_a_read_only_drive_is_a_trouble_but_degrades_nothing(rest: APIClient) -> None:

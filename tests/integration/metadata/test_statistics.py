@@ -67,6 +67,14 @@ async def test_years_of_requests_leave_few_rows_and_lose_none(statistics: Statis
     assert rows(regional_url, SUMS, [subject]) == [(None, None, None)]
 
 
+async def test_requests_are_kept_by_the_minute_for_an_hour(statistics: StatisticsRows, regional_url: str) -> None:
+    subject, now = "bucket/603", datetime.now(UTC).replace(minute=1)
+    await statistics.add({(now - timedelta(minutes=age), subject): tally(1) for age in range(82)})
+    await statistics.downsample(take_lease(regional_url, "statistics"), now)
+    kept = rows(regional_url, "SELECT minutes, requests FROM statistics WHERE subject = %s ORDER BY starts", [subject])
+    assert kept == [(10, 10)] * 2 + [(1, 1)] * 62
+
+
 async def test_last_size_of_a_period_stays_when_its_rows_are_joined(
     statistics: StatisticsRows, regional_url: str
 ) -> None:
