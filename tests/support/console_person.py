@@ -39,12 +39,19 @@ class ConsolePerson:
         status, text = self._send(path, json.dumps(question).encode(), "application/json")
         return status, json.loads(text) if text.startswith("{") else text
 
+    def download(self, path: str, **fields: str) -> Any:
+        """Submit a form and return the unread response, which the caller must close."""
+        return self._open(path, urllib.parse.urlencode(fields).encode(), "application/x-www-form-urlencoded")
+
     def _send(self, path: str, body: bytes | None, content_type: str) -> tuple[int, str]:
+        with self._open(path, body, content_type) as reply:
+            return reply.status, reply.headers["Location"] or reply.read().decode()
+
+    def _open(self, path: str, body: bytes | None, content_type: str) -> Any:
         token = next((cookie.value or "" for cookie in self._cookies if cookie.name == "anvil_csrf"), "")
         headers = {"X-CSRFToken": token, "Content-Type": content_type} if body is not None else {}
         try:
             reply = self._opener.open(urllib.request.Request(urllib.parse.urljoin(self._url, path), body, headers))
         except urllib.error.HTTPError as error:
             reply = error
-        with reply:
-            return reply.status, reply.headers["Location"] or reply.read().decode()
+        return reply
