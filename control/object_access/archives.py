@@ -19,12 +19,14 @@ from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.listings import Entry
 from control.object_access.port import StoreResponse
 from control.object_access.zip_format import EntryNames, ZipWriter, read_spool
+from dataplane.runtime.backoff import Backoff
 
 REPORT_NAME: Final = "MISSING-FILES.txt"
 RANGE_BYTES: Final = 4 * 1024 * 1024
 """The size of each read. The next one starts only when the browser has accepted the previous one."""
 _SPOOL_BYTES: Final = 1024 * 1024
-_RETRY_SECONDS: Final = (0.25, 1, 2, 4)
+_MAX_ATTEMPTS: Final = 6
+_BACKOFF: Final = Backoff(first_seconds=0.25, factor=2)
 """The pauses before repeating a read that got a 503, for example from the tenant's rate limit."""
 _REASONS: Final[Mapping[int, str]] = {
     HTTPStatus.BAD_REQUEST: "The store rejected the read. An object encrypted with SSE-C needs its owner's key.",
@@ -109,11 +111,11 @@ def _open(objects: BucketClient, entry: Entry, first_bytes: int) -> _Content:
 
 def _read(objects: BucketClient, method: str, entry: Entry, headers: Mapping[str, str]) -> StoreResponse:
     query = [("versionId", entry.version)] if entry.version else []
-    for seconds in _RETRY_SECONDS:
+    for attempt in range(1, _MAX_ATTEMPTS):
         try:
             return objects.request(method, entry.key, query=query, headers=headers)
         except GatewayError as error:
             if error.status != HTTPStatus.SERVICE_UNAVAILABLE:
                 raise
-        time.sleep(seconds)
+        time.sleep(_BACKOFF.delay_seconds(attempt))
     return objects.request(method, entry.key, query=query, headers=headers)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os.path
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Final
@@ -21,8 +20,10 @@ class Selection:
     @property
     def base(self) -> str:
         """The innermost folder that contains all items."""
-        common = os.path.commonprefix([parent_folder(item.key) for item in self.items])
-        return common[: common.rfind(DELIMITER) + 1]
+        base = parent_folder(self.items[0].key)
+        while not self.items[-1].key.startswith(base):
+            base = parent_folder(base)
+        return base
 
     def scan(self, scanner: Scanner, after: Cursor = START) -> Iterator[Entry]:
         """Yield the selected objects and all objects in the selected folders, in key order."""

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import zipfile
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -15,9 +17,10 @@ from selenium.webdriver.support.select import Select
 from selenium.webdriver.support.wait import WebDriverWait
 
 from tests.browser.conftest import DEADLINE_SECONDS
-from tests.browser.test_console import admin_url, await_text
+from tests.browser.test_console import admin_url, await_text, broken_rules
 from tests.support.programs.cut_relay import CutRelay
 from tests.support.requests.file_names import FILE_NAMES
+from tests.support.waiting import wait_until
 
 HTML = b"<!doctype html><title>x</title><script>document.title='it ran'</script><h1>Hello</h1>"
 
@@ -27,7 +30,34 @@ def folder(console: WebDriver, bucket: str, prefix: str = "") -> None:
 
 
 def names(console: WebDriver) -> list[str]:
-    return [each.text for each in console.find_elements(By.CSS_SELECTOR, ".anvil-files tbody .anvil-name")]
+    script = "return [...document.querySelectorAll('.anvil-listing .anvil-name')].map(name => name.innerText)"
+    return list(console.execute_script(script))
+
+
+def click(console: WebDriver, selector: str) -> None:
+    """Click the first matching element that is visible and enabled, waiting for one if necessary."""
+    waiting = WebDriverWait(console, DEADLINE_SECONDS, 0.05, ignored_exceptions=[StaleElementReferenceException])
+    usable = waiting.until(
+        lambda page: [
+            each for each in page.find_elements(By.CSS_SELECTOR, selector) if each.is_displayed() and each.is_enabled()
+        ]
+    )
+    usable[0].click()
+
+
+def confirm_permanent_deletion(console: WebDriver, bucket: str, expected_text: str) -> None:
+    await_text(console, expected_text)
+    field = console.find_element(By.ID, "deletion-name")
+    field.send_keys(bucket[:-1])
+    assert not console.find_element(By.ID, "deletion-start").is_enabled()
+    field.send_keys(bucket[-1])
+    click(console, "#deletion-start")
+
+
+def downloaded_archive(path: Path) -> dict[str, bytes]:
+    wait_until(lambda: zipfile.is_zipfile(path), f"{path.name} is downloaded")
+    with zipfile.ZipFile(path) as archive:
+        return {name: archive.read(name) for name in archive.namelist()}
 
 
 def await_names(console: WebDriver, expected: list[str]) -> None:
@@ -50,14 +80,17 @@ def test_folders_lead_to_files_of_any_name(console: WebDriver, s3: Any, bucket: 
 
 def test_next_page_goes_on_where_the_last_ended(console: WebDriver, s3: Any, bucket: str) -> None:
     for number in range(120):
-        s3.put_object(Bucket=bucket, Key=f"{number:03}", Body=b"")
+        s3.put_object(Bucket=bucket, Key=f"{number:03}", Body=bytes(number))
     folder(console, bucket)
     await_names(console, [f"{number:03}" for number in range(100)])
     console.find_element(By.LINK_TEXT, "Next page").click()
     await_names(console, [f"{number:03}" for number in range(100, 120)])
-    console.find_element(By.ID, "find").send_keys("04")
-    console.find_element(By.ID, "find").submit()
-    await_names(console, [f"{number:03}" for number in range(40, 50)])
+    console.find_element(By.LINK_TEXT, "Size").click()
+    await_names(console, [f"{number:03}" for number in range(119, 19, -1)])
+    console.find_element(By.LINK_TEXT, "Next page").click()
+    await_names(console, [f"{number:03}" for number in range(19, -1, -1)])
+    console.find_element(By.ID, "search").send_keys("04")
+    await_names(console, ["104", *(f"{number:03}" for number in range(49, 39, -1)), "004"])
 
 
 def test_chosen_files_arrive(console: WebDriver, s3: Any, bucket: str, tmp_path: Path) -> None:
@@ -84,8 +117,10 @@ def test_dropped_file_arrives_and_the_bucket_is_emptied(console: WebDriver, s3: 
     console.execute_script(DROP)
     await_names(console, ["dropped.txt"])
     assert s3.get_object(Bucket=bucket, Key="dropped.txt")["Body"].read() == b"dropped"
-    console.find_element(By.ID, "empty-bucket").click()
-    console.find_element(By.ID, "deletion-start").click()
+    click(console, "#more-actions summary")
+    click(console, "#empty-bucket")
+    click(console, "#all-versions")
+    confirm_permanent_deletion(console, bucket, "1 version will be deleted. This cannot be undone.")
     await_text(console, "This folder is empty")
     assert "Versions" not in s3.list_object_versions(Bucket=bucket)
 
@@ -93,22 +128,79 @@ def test_dropped_file_arrives_and_the_bucket_is_emptied(console: WebDriver, s3: 
 def test_selected_files_are_downloaded_under_their_names(
     console: WebDriver, s3: Any, bucket: str, tmp_path: Path
 ) -> None:
-    expected = {"Grüße.txt", "=1+1;.csv", "🎉.txt"}
+    expected = {"Grüße.txt", "=1+1;.csv", "🎉.txt", "line\rbreak/x", "tree/deep/leaf"}
     for name in expected:
         s3.put_object(Bucket=bucket, Key=f"a/{name}", Body=b"text")
     console.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "allow", "downloadPath": str(tmp_path / "in")})
     folder(console, bucket, "a/")
     console.find_element(By.ID, "select-all").click()
     console.find_element(By.ID, "download-selected").click()
-    WebDriverWait(console, DEADLINE_SECONDS).until(
-        lambda _: {path.name for path in (tmp_path / "in").glob("*")} == expected
-    )
+    files = downloaded_archive(tmp_path / "in" / "a.zip")
+    assert list(files.values()) == [b"text"] * len(expected)
+    assert expected - set(files) == {"line\rbreak/x"}
+    click(console, "[aria-label='Download Grüße.txt']")
+    wait_until((tmp_path / "in" / "Grüße.txt").exists, "the file is downloaded")
+
+    s3.put_object(Bucket=bucket, Key="a/tree/broken", Metadata={"anvil-link": "missing"})
+    click(console, "[aria-label='Download tree/']")
+    await_text(console, "1 of 2 objects cannot be read.")
+    assert not (tmp_path / "in" / "tree.zip").exists()
+    click(console, "#archive-skip")
+    assert set(downloaded_archive(tmp_path / "in" / "tree.zip")) == {"tree/deep/leaf", "MISSING-FILES.txt"}
+
+
+def test_side_panel_previews_shares_and_deletes(console: WebDriver, s3: Any, bucket: str) -> None:
+    bucket = f"{bucket}-unversioned"
+    s3.create_bucket(Bucket=bucket)
+    for key in ("sales.csv", "tree/1", "tree/deep/2"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"month,orders\nMay,412\n")
+    folder(console, bucket)
+    assert console.find_element(By.CSS_SELECTOR, ".anvil-tabs [aria-current]").text == "Objects"
+    assert console.find_element(By.CSS_SELECTOR, ".anvil-listing").location["y"] < 250
+    assert console.execute_script("return document.documentElement.scrollWidth <= innerWidth")
+    console.find_element(By.LINK_TEXT, "sales.csv").click()
+    await_text(console, "May 412")
+    click(console, "#share-toggle")
+    click(console, "#sharing [type=submit]")
+    await_text(console, "Valid for 1 hour")
+    assert broken_rules(console) == []
+    click(console, "#delete-object")
+    confirm_permanent_deletion(console, bucket, "1 object will be deleted. This bucket has no versioning")
+    await_names(console, ["tree/"])
+    click(console, "[aria-label='Delete tree/']")
+    confirm_permanent_deletion(console, bucket, "2 objects will be deleted.")
+    await_text(console, "This folder is empty")
+
+
+def test_rewind_shows_and_restores_an_earlier_version(console: WebDriver, s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="old/notes.txt", Body=b"first draft")
+    then = datetime.now(UTC).replace(microsecond=0)
+    wait_until(lambda: datetime.now(UTC) > then + timedelta(seconds=1), "the next second begins")
+    s3.delete_object(Bucket=bucket, Key="old/notes.txt")
+    s3.put_object(Bucket=bucket, Key="new/notes.txt", Body=b"")
+    folder(console, bucket)
+    click(console, "#more-actions summary")
+    click(console, "[data-shows=rewind]")
+    console.execute_script("document.getElementById('at').value = arguments[0]", f"{then:%Y-%m-%dT%H:%M:%S}")
+    click(console, "#rewind [type=submit]")
+    await_names(console, ["old/"])
+    console.find_element(By.LINK_TEXT, "old/").click()
+    click(console, "[data-panel]")
+    await_text(console, "first draft")
+    assert not console.find_elements(By.CSS_SELECTOR, "[data-action=delete], #files")
+    click(console, "[value=restore]")
+    await_text(console, "The version is the newest one now.")
+    assert s3.get_object(Bucket=bucket, Key="old/notes.txt")["Body"].read() == b"first draft"
+    click(console, "[data-deletes-version]")
+    confirm_permanent_deletion(console, bucket, "1 version will be deleted.")
+    await_text(console, "The version was deleted.")
 
 
 def test_what_users_store_does_not_run(console: WebDriver, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="page.html", Body=HTML, ContentType="text/html")
     console.get(admin_url(console, f"control/bucket/objects/{bucket}/object/?key=page.html"))
     await_text(console, "<script>document.title='it ran'</script>")
+    click(console, "#share-toggle")
     console.find_element(By.XPATH, "//button[text()='Create link']").click()
     await_text(console, "Valid for 1 hour")
     shared = console.find_element(By.ID, "shared").get_attribute("value")
@@ -122,10 +214,12 @@ def test_deleted_object_comes_back(console: WebDriver, s3: Any, bucket: str) -> 
     s3.put_object(Bucket=bucket, Key="a/keep", Body=b"1")
     s3.put_object(Bucket=bucket, Key="a/lost", Body=b"2")
     folder(console, bucket, "a/")
-    console.find_element(By.CSS_SELECTOR, "[data-key='a/lost']").click()
+    console.find_element(By.CSS_SELECTOR, "[aria-label='Select lost']").click()
     console.find_element(By.ID, "delete-selected").click()
-    console.find_element(By.ID, "deletion-start").click()
+    await_text(console, "1 object will be deleted. Versioning is enabled")
+    click(console, "#deletion-start")
     await_names(console, ["keep"])
+    click(console, "#more-actions summary")
     console.find_element(By.LINK_TEXT, "Deleted objects").click()
     console.find_element(By.LINK_TEXT, "lost").click()
     console.find_element(By.XPATH, "//button[text()='Undelete']").click()

@@ -12,7 +12,7 @@ from selenium.webdriver.support.wait import WebDriverWait
 
 from tests.browser.conftest import DEADLINE_SECONDS
 from tests.browser.test_console import await_text
-from tests.browser.test_objects import folder
+from tests.browser.test_objects import await_names, folder
 from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode
 from tests.support.waiting import wait_until
@@ -56,6 +56,9 @@ def test_words_and_filters_find_documents_below_the_folder(console: WebDriver, s
     type_search(console, "Which invoice came late in March? team:blue")
     await_text(console, "Documents with some of these words")
     assert hits(console) == ["a.txt"]
+    type_search(console, "EE")
+    await_text(console, "Search syntax")
+    await_names(console, ["deep/"])
     type_search(console, "size>large")
     await_text(console, "large")
     console.find_element(By.XPATH, "//summary[contains(., '1 document could not be indexed')]").click()
@@ -96,4 +99,5 @@ def test_a_person_finds_what_the_chosen_app_may_read(node: RunningNode, s3: Any)
     assert status == 200
     assert "not what is in an object" in shown
     assert "open/" not in shown
+    assert "2.txt" in viewer.get(page.replace("q=late", "q=.tx"))[1]
     assert viewer.post(page)[0] == 403

@@ -64,7 +64,7 @@ class ListingPage(BrowserPage):
             "typed": self.typed,
             "order": self.order,
             "at": at,
-            "may_change": may_write(self.request) and at is None,
+            "may_change": self.offers_writes(self.request) and at is None,
             "crumbs": self._crumbs(),
             "filter_url": self._url(q=""),
             "search_action": self.address(SEARCH if searches_contents else FOLDER),

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from http import HTTPStatus
-from typing import Any
+from typing import Any, cast
 
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
 
 from control.admin.bucket_settings import tab_links
-from control.admin.object_browser.views import FOLDER, BucketView
-from control.models import Bucket
+from control.admin.object_browser.views import FOLDER, BucketView, may_write
+from control.models import AdminUser, Bucket
 from control.object_access.client import GatewayError
 from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models import BucketStateRow
@@ -52,7 +52,8 @@ class BrowserPage(BucketView):
         shared = {
             "title": self.bucket.name,
             "subtitle": None,
-            "tabs": tabs,
+            "tabs": [] if cast(AdminUser, request.user).is_member else tabs,
+            "may_read": may_write(request),  # Only viewers, who cannot write either, are barred from contents.
             "is_versioned": versioning_of(self.bucket) != "unversioned",
             "archive_url": self.address(ARCHIVE, at=at),
             "archive_check_url": self.address(ARCHIVE_CHECK, at=at),
