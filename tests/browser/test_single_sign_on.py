@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from urllib.parse import urljoin
 
 import pytest
 from selenium.webdriver.common.by import By
@@ -26,7 +27,6 @@ from tests.support.tls import Authority, TlsNode, running_tls_node
 from tests.support.waiting import wait_until
 
 OBJECTS = "/admin/control/bucket/objects"
-SECRET = "confidential figures"
 _FETCH = """
 const [url, form, done] = arguments;
 const headers = { 'X-CSRFToken': document.cookie.match(/anvil_csrf=(\\w+)/)[1] };
@@ -106,7 +106,7 @@ def test_a_colleague_gets_one_folder(browser: WebDriver, company: Company, tmp_p
     for key, body in shared.items():
         s3.put_object(Bucket=bucket, Key=f"reports/{key}", Body=body)
     for name, key in hidden:
-        s3.put_object(Bucket=name, Key=key, Body=SECRET.encode())
+        s3.put_object(Bucket=name, Key=key, Body=b"confidential")
 
     sign_in(browser, company, company.hire("bea", "staff"), invite(browser, company, bucket, "reports/"))
     find(browser, "//button[.='Accept invitation']", By.XPATH).click()
@@ -144,9 +144,10 @@ def assert_unreachable(browser: WebDriver, bucket: str, key: str) -> None:
     for page in ("", "?q=sala", "search/?q=sala", "?prefix=reports", f"?prefix=reports/../{folder}"):
         status, text = fetch(browser, base + page)
         assert status in (200, 403, 404) and "salaries" not in text, page
-    assert fetch(browser, f"{base}zip/", items=json.dumps([ITEM]))[0] in (403, 404)
-    status, text = fetch(browser, f"{base}download/?key={key}")
-    assert status in (403, 404) and SECRET not in text
+    assert fetch(browser, f"{base}zip/", items=json.dumps([{"folder": folder}]))[0] in (403, 404)
+    browser.get(urljoin(browser.current_url, f"{base}download/?key={key}"))  # This may redirect to the S3 port.
+    assert "AccessDenied" in browser.page_source or fetch(browser, browser.current_url)[0] in (403, 404)
+    browser.back()
 
 
 def test_three_people_get_three_roles(browser: WebDriver, company: Company) -> None:
