@@ -23,9 +23,7 @@ class Command(ControlCommand):
         parser.add_argument("--email", default="")
         parser.add_argument("--role", choices=ROLES, required=True)
         parser.add_argument("--tenant-name", help="the tenant of a TenantAdmin or Member")
-        password = parser.add_mutually_exclusive_group()
-        password.add_argument("--password", help="other users of this machine can see it; --password-stdin is safer")
-        password.add_argument("--password-stdin", action="store_true", help="read the password from standard input")
+        add_password(parser)
 
     def run(self, **options: Any) -> None:
         from control.management.rows import user_row
@@ -33,13 +31,7 @@ class Command(ControlCommand):
         from control.services.accounts import admin_users
         from control.services.lookup import get_tenant
 
-        generated = None
-        if options["password_stdin"]:
-            password = _password_from_stdin()
-        elif options["password"] is not None:
-            password = options["password"]
-        else:
-            password = generated = secrets.token_urlsafe(18)
+        password, generated = password_of(options)
         user = admin_users.create(
             options["username"],
             email=options["email"],
@@ -48,7 +40,23 @@ class Command(ControlCommand):
             tenant=get_tenant(options["tenant_name"]) if options["tenant_name"] else None,
             origin=self.origin(options),
         )
-        self.show(user_row(user) if generated is None else {**user_row(user), "password": generated})
+        self.show(user_row(user) | generated)
+
+
+def add_password(parser: ArgumentParser) -> None:
+    password = parser.add_mutually_exclusive_group()
+    password.add_argument("--password", help="other users of this machine can see it; --password-stdin is safer")
+    password.add_argument("--password-stdin", action="store_true", help="read the password from standard input")
+
+
+def password_of(options: dict[str, Any]) -> tuple[str, dict[str, str]]:
+    """Return the password, and the output field that shows it if it was generated."""
+    if options["password_stdin"]:
+        return _password_from_stdin(), {}
+    if options["password"] is not None:
+        return options["password"], {}
+    password = secrets.token_urlsafe(18)
+    return password, {"password": password}
 
 
 def _password_from_stdin() -> str:
