@@ -7,13 +7,14 @@ from typing import Any
 from django import forms
 from django.contrib import admin
 from django.contrib.auth.models import Group
+from django.db import transaction
 from django.http import HttpRequest
 from rest_framework.authtoken.models import TokenProxy
-from unfold.widgets import UnfoldAdminPasswordWidget
+from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm
 from control.models import AdminUser, Role
-from control.services.accounts import admin_users
+from control.services.accounts import admin_users, second_factors
 from control.services.origin import AuditOrigin
 
 admin.site.unregister(Group)  # Permissions come from roles, so groups have no effect.
@@ -49,13 +50,22 @@ class UserChangeForm(ServiceForm):
         required=False,
         help_text="Leave empty to keep the password. A new one ends the user's sessions and REST token.",
     )
+    reset_otp = forms.BooleanField(
+        label="Remove the second factor",
+        widget=UnfoldBooleanWidget,
+        required=False,
+        help_text="For a user who has lost the device and the recovery codes. The password alone then signs them in.",
+    )
 
     class Meta:
         model = AdminUser
         fields = ["email", "role", "tenant", "is_active"]
         help_texts = _HELP
 
+    @transaction.atomic
     def change(self, row: AdminUser, given: dict[str, Any], origin: AuditOrigin) -> AdminUser:
+        if given["reset_otp"]:
+            second_factors.reset(row, origin=origin)
         if given["new_password"]:
             admin_users.set_password(row, password=given["new_password"], origin=origin)
         return admin_users.update(
@@ -93,7 +103,7 @@ class AdminUserAdmin(ConsoleAdmin):
 
     @admin.display(description="Signs in with")
     def signs_in_with(self, user: AdminUser) -> str:
-        return user.issuer or "password"
+        return user.issuer or ("password and second factor" if user.has_second_factor else "password")
 
     @admin.display(description="Provider groups")
     def groups_at_provider(self, user: AdminUser) -> str:
