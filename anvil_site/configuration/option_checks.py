@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from anvil_site.configuration.env_file import has_comment
+from anvil_site.configuration.sign_in_options import sign_in_problems
 from gossip.core.metadata import MAX_ADDRESSES
 
 if TYPE_CHECKING:
@@ -56,6 +57,11 @@ def find_option_conflicts(options: Options) -> list[str]:
                     "give the new key another ANVIL_SECRET_ENCRYPTION_KEY_ID"
                 )
     problems += _cluster_problems(options) + _model_problems(options)
+    if options.refuses_plain_http and (public := options.public_api or "").startswith("http://"):
+        problems.append(
+            f"PUBLIC_API_ADDR: {public} is plain HTTP, which a node with TLS_DIRECTORY refuses; "
+            f"write https://{public.removeprefix('http://')}, or set TLS_REQUIRED=false"
+        )
     if options.cache_backend == "redis" and options.redis_url is None:
         problems.append("REDIS_URL is missing: CACHE_BACKEND is redis")
     if options.api_listen.port != 0 and options.api_listen.port == options.admin_listen.port:
@@ -74,7 +80,7 @@ def find_option_conflicts(options: Options) -> list[str]:
         ]
         if len(set(mirrors or ())) == 0:
             problems.append("EMBEDDED_DATABASE_MIRRORS: names no storage path; write auto or off")
-    return problems + _path_problems(options.storage_paths)
+    return problems + sign_in_problems(options) + _path_problems(options.storage_paths)
 
 
 def variables_with_comments(options: Options) -> list[str]:

@@ -44,6 +44,7 @@ MIDDLEWARE = [
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
+    "control.admin.members.gate.MemberGate",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
 
@@ -53,10 +54,12 @@ TEMPLATES = [
         "DIRS": [BASE_DIR / "control" / "templates"],  # These override some of unfold's templates.
         "APP_DIRS": True,
         "OPTIONS": {
+            "builtins": ["control.template_filters"],
             "context_processors": [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",
                 "django.contrib.messages.context_processors.messages",
+                "control.sign_in.oidc.template_context",
             ],
         },
     },

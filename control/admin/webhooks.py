@@ -18,7 +18,7 @@ class WebhookAddForm(CredentialIssueForm):
     class Meta:
         model = Webhook
         fields = ["tenant", "name", "url"]
-        help_texts = {"name": "Buckets name it as arn:aws:sns:REGION:TENANT:NAME."}
+        help_texts = {"name": "Event notifications refer to it as arn:aws:sns:REGION:TENANT:NAME."}
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Webhook:
         self.issued = issued = webhooks.create(
@@ -32,7 +32,7 @@ class WebhookChangeForm(ServiceForm):
         model = Webhook
         fields = ["url", "enabled", "paused"]
         help_texts = {
-            "enabled": "Off: events are dropped, not queued.",
+            "enabled": "While the webhook is disabled, its events are discarded.",
             "paused": "Nothing is sent, and events are queued. A restore pauses all webhooks.",
         }
 
@@ -50,6 +50,7 @@ class WebhookAdmin(CredentialIssueAdmin):
     add_form_class = WebhookAddForm
     change_form_class = WebhookChangeForm
     removable = True
+    deletion_warning = "No more events will be sent to this endpoint."
     tenant_paths = ("tenant",)
     editable_by_tenants = False  # Only operators may choose where nodes send requests.
 

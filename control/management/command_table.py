@@ -28,6 +28,9 @@ class CommandInfo(NamedTuple):
 
 
 COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
+    "access_give": CommandInfo("admin access give", target="--bucket"),
+    "access_list": CommandInfo("admin access list", target="--bucket", read_only=True),
+    "access_remove": CommandInfo("admin access remove", target="--bucket"),
     "anvil_serve": CommandInfo("serve", alias="serve", database=False),
     "apps_create": CommandInfo("admin apps create", target="--app-name"),
     "apps_delete": CommandInfo("admin apps delete", target="--app-name"),
@@ -129,6 +132,8 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "users_create": CommandInfo("admin users create", target="--username"),
     "users_delete": CommandInfo("admin users delete", target="--username"),
     "users_list": CommandInfo("admin users list", read_only=True),
+    "users_reset_otp": CommandInfo("admin users reset-otp", target="--username"),
+    "users_reset_password": CommandInfo("admin users reset-password", target="--username"),
     "users_show": CommandInfo("admin users show", target="--username", read_only=True),
     "verify": CommandInfo("verify", parse_early=False),
     "watch": CommandInfo("watch", database=False),

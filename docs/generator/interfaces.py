@@ -16,9 +16,9 @@ from django.contrib import admin
 from django.contrib.admin import ModelAdmin
 
 from anvil_cli import COMMANDS
-from anvil_site.settings.admin_site import _NAVIGATION as NAVIGATION
 from control.api.openapi import resource_name
 from control.management.command_names import cli_name
+from control.menu import ADMIN_MENU
 from docs.generator.commands import own_commands
 from docs.generator.markdown import code, page, table
 
@@ -56,6 +56,8 @@ THINGS: Final = (
     ManagedResource("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants",)),
     ManagedResource("Apps", ("app",), ("apps",), ("apps",)),
     ManagedResource("Access keys of apps", ("credential",), ("credentials",), ("credentials",)),
+    ManagedResource("Access to a bucket or folder", ("give_access", "invitation"), ("access",), ("access",)),
+    ManagedResource("A member's own access", ("my_buckets", "temporary_credentials"), _BY_S3, _BY_S3),
     ManagedResource("Grants", ("grant",), ("grants",), ("grants", "policies")),
     ManagedResource("Why a request is refused", ("access_check",), ("policy",), "`anvil policy explain`"),
     ManagedResource("IAM users, groups, roles, policies", ("iam*",), _BY_IAM, ("iam/*",)),
@@ -177,10 +179,12 @@ def unplaced() -> list[str]:
 def interfaces_page() -> str:
     console, commands, rest = _all()
     titles = {
-        name.removeprefix("control_").removeprefix("metadata_").removesuffix("_changelist"): title
-        for lines in NAVIGATION.values()
-        for title, _, name in lines
-    }
+        each.url_name.removeprefix("control_").removeprefix("metadata_").removesuffix("_changelist"): (
+            each.title if each.title == entry.title else f"{entry.title} > {each.title}"
+        )
+        for entry in ADMIN_MENU
+        for each in entry.pages
+    } | {"objects": "Buckets > a bucket's name"}
     rows = [
         (thing.name, _cell(thing.console, console, titles), _cell(thing.commands, commands), _cell(thing.rest, rest))
         for thing in THINGS
@@ -207,4 +211,4 @@ def _cell(places: Places | str, found: Mapping[str, list[str]], titles: Mapping[
         if title:
             verbs = ", ".join(dict.fromkeys(found[name]))
             parts.append(f"{title}: {verbs}" if verbs else title)
-    return "; ".join(parts) or ", ".join(places).capitalize()
+    return "; ".join(parts) or ", ".join(places).replace("_", " ").capitalize()

@@ -12,6 +12,7 @@ from django.db import OperationalError
 from django.test import Client
 from django.urls import reverse
 
+from control.menu import ADMIN_MENU
 from control.models import AdminUser, App, AuditEntry, Bucket, Credential, EncryptionKey, Grant, Region, Tenant
 from control.services.accounts import apps, tenants
 from control.services.accounts.credentials import IssuedCredential
@@ -72,7 +73,7 @@ def test_bare_address_leads_to_the_console(client: Client) -> None:
 def test_first_page_counts_and_tells_the_last_changes(client: Client, issued: IssuedCredential) -> None:
     text = client.get(reverse("admin:index")).content.decode()
     assert "Free space" in text
-    assert "1 app, 1 key in use" in text
+    assert "1 app, 1 credential" in text
     assert "acme/web" in text
 
 
@@ -168,7 +169,7 @@ def test_bucket_lives_in_both_databases(client: Client, issued: IssuedCredential
     client.post(page("bucket_add"), {"name": "photos-of-acme", "tenant": tenant.pk, "region": region.pk})
     bucket = Bucket.objects.get(name="photos-of-acme")
     assert bucket.state == "ready"
-    client.post(page("bucket_change", bucket.pk), {"public_read": "on", "relations": "on"})
+    client.post(page("bucket_change", bucket.pk), {"public_read": "on", "relations": "on", "sure": "yes"})
     bucket.refresh_from_db()
     assert bucket.public_read is True
     assert bucket.documents.get().kind == "relations"
@@ -217,14 +218,14 @@ def test_buckets_show_what_they_hold_asked_for_once(
 
     with django_assert_num_queries(1, using="regional"):
         shown = cells(client.get(page("bucket_changelist")).content.decode())
-    assert shown[shown.index("full") :].index("4321") < shown[shown.index("full") :].index("3.0 MB")
+    assert shown[shown.index("full") :].index("4,321") < shown[shown.index("full") :].index("3.0 MiB")
     assert {"0", "0 bytes", "1 byte"} <= set(shown)
-    assert not {"8765", "5.0 MB"} & set(shown)
+    assert not {"8,765", "5.0 MiB"} & set(shown)
 
     with django_assert_num_queries(2, using="regional"):  # the other is for its charts
         shown = cells(client.get(page("bucket_change", full.pk)).content.decode())
-    assert {"4321", "3.0 MB"} <= set(shown)
-    assert not {"8765", "5.0 MB"} & set(cells(client.get(page("bucket_change", abroad.pk)).content.decode()))
+    assert {"4,321", "3.0 MiB"} <= set(shown)
+    assert not {"8,765", "5.0 MiB"} & set(cells(client.get(page("bucket_change", abroad.pk)).content.decode()))
 
 
 def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client, issued: IssuedCredential) -> None:
@@ -236,7 +237,7 @@ def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client,
     url, quota = page("bucket_change", bucket.pk), page("bucket_quota", bucket.name)
     seen = {"what": "form", "seen": client.get(quota).context["seen"]}
     client.post(quota, {**seen, "bytes": "10 MiB", "objects": "5000"})
-    assert {"3.0 MB of 10.0 MB allowed", "4321 of 5,000 allowed"} <= set(cells(client.get(url).content.decode()))
+    assert {"3.0 MiB of 10.0 MiB allowed", "4,321 of 5,000 allowed"} <= set(cells(client.get(url).content.decode()))
     shown = client.get(quota)
     assert 'value="10MiB"' in shown.content.decode()
     seen["seen"] = shown.context["seen"]
@@ -247,7 +248,7 @@ def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client,
     client.post(url, {"enabled": "on", "bucket_limit": "7", "quota_bytes": "1GiB", "parallel_requests": "9"})
     tenant.refresh_from_db()
     assert (tenant.quota_bytes, tenant.parallel_requests, tenant.requests_per_second) == (1 << 30, 9, None)
-    assert "3.0 MB of 1.0 GB allowed; 4,321 versions" in cells(client.get(url).content.decode())
+    assert "3.0 MiB of 1.0 GiB allowed; 4,321 versions" in cells(client.get(url).content.decode())
     refused = client.post(url, {"bucket_limit": "8", "request_burst": "9"}).content.decode()
     assert "it needs requests per second" in refused
     tenant.refresh_from_db()
@@ -294,3 +295,13 @@ def test_audit_cannot_be_changed(client: Client, issued: IssuedCredential) -> No
     assert client.post(page("auditentry_delete", entry.pk), {"post": "yes"}).status_code == 403
     entry.refresh_from_db()
     assert entry.actor == ORIGIN.actor
+
+
+def test_every_menu_page_is_at_most_two_clicks_away(client: Client, viewer_client: Client) -> None:
+    pages = [each for entry in ADMIN_MENU for each in entry.pages]
+    for reader, count in ((client, 10), (viewer_client, 9)):
+        [sidebar] = reader.get("/admin/").context["sidebar_navigation"]
+        opened = [reader.get(item["link"]) for item in sidebar["items"]]
+        assert [response.status_code for response in opened] == [200] * count
+        unlinked = [each.title for each in pages if not any(f'href="{each.url}"' in shown.text for shown in opened)]
+        assert unlinked == ([] if reader is client else ["Logs", "Live requests"])
