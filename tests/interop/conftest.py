@@ -1,6 +1,7 @@
 """One node for the whole tier, started as its users start it, and the material that every client moves.
 
 `INTEROP_CREDENTIALS=/path/to/credentials.env` runs the tier against a node (or another S3 store) that runs already.
+`INTEROP_TLS=1` runs the clients against a node that serves only HTTPS.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from tests.interop.material import MANY_KEYS, BigFile, make_big_file, make_tree
 from tests.support.node_process import RunningNode, read_credentials
 from tests.support.programs.clients import VENV, Clients
 from tests.support.s3_node import S3Node, s3_node
+from tests.support.tls import running_tls_node
 
 __all__ = ["s3_node"]
 
@@ -36,6 +38,21 @@ def node(s3_node: S3Node) -> RunningNode:
     return s3_node.process
 
 
+def pytest_runtest_setup(item: pytest.Function) -> None:
+    if os.environ.get("INTEROP_TLS") and "s3_node" in item.fixturenames:
+        pytest.skip("INTEROP_TLS is set, and this test needs the node that serves HTTP")
+
+
+@pytest.fixture(scope="session")
+def https_credentials(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """The `credentials.env` of a node with TLS, with the variables that make the clients trust its authority."""
+    with running_tls_node(tmp_path_factory.mktemp("https"), stores=6, workers=2) as running:
+        path = running.process.storage[0] / "credentials.env"
+        variables = ("AWS_CA_BUNDLE", "SSL_CERT_FILE", "NODE_EXTRA_CA_CERTS")
+        path.write_text(path.read_text() + "".join(f"{name}={running.authority.file}\n" for name in variables))
+        yield path
+
+
 @pytest.fixture(scope="session")
 def clients(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Clients:
     assert (VENV / "bin" / "python").exists(), f"{VENV} is missing: run `make test-slow`, which makes it"
@@ -43,6 +60,8 @@ def clients(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     given = os.environ.get("INTEROP_CREDENTIALS")
     if given:
         return Clients(Path(given).resolve(), home)
+    if os.environ.get("INTEROP_TLS"):
+        return Clients(request.getfixturevalue("https_credentials"), home)
     running: RunningNode = request.getfixturevalue("node")
     return Clients(running.storage[0] / "credentials.env", home)
 
@@ -61,6 +80,7 @@ def _store(clients: Clients) -> Any:
     return boto3.resource(
         "s3",
         endpoint_url=credentials["AWS_ENDPOINT_URL"],
+        verify=credentials.get("AWS_CA_BUNDLE"),
         region_name=credentials["AWS_REGION"],
         aws_access_key_id=credentials["AWS_ACCESS_KEY_ID"],
         aws_secret_access_key=credentials["AWS_SECRET_ACCESS_KEY"],

@@ -9,7 +9,8 @@ from tests.interop.material import MANY_KEYS, BigFile, digests, sha256_of
 from tests.support.programs.clients import Clients
 
 S3CMD = (
-    's3cmd --config=/dev/null --no-ssl --host="${AWS_ENDPOINT_URL#http://}" --host-bucket="${AWS_ENDPOINT_URL#http://}"'
+    's3cmd --config=/dev/null --host="${AWS_ENDPOINT_URL#*://}" --host-bucket="${AWS_ENDPOINT_URL#*://}"'
+    " $([[ $AWS_ENDPOINT_URL == https:* ]] || echo --no-ssl)"
     ' --region="$AWS_REGION" --no-progress --max-retries=1'
 )
 """What `s3cmd --configure` would ask for; keys come from the environment."""

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import json
 import os
+import ssl
+import urllib.error
 import urllib.request
 from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import boto3
@@ -15,6 +19,7 @@ from botocore.exceptions import ClientError
 
 from tests.integration.node.conftest import Node
 from tests.support.postgres import Cluster
+from tests.support.tls import Authority
 from tests.support.waiting import wait_until
 
 SECRETS = {
@@ -50,16 +55,25 @@ class Region:
 
 @pytest.fixture(scope="module")
 def regions(postgres_cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Region, Region]]:
-    """`redirecting` serves america, `relaying` europe."""
-    names = ("regions_global", "regions_america", "regions_europe")
+    with two_regions(postgres_cluster, tmp_path_factory.mktemp("regions"), "regions") as started:
+        yield started
+
+
+@contextmanager
+def two_regions(
+    postgres_cluster: Cluster, folder: Path, prefix: str, **options: str
+) -> Iterator[tuple[Region, Region]]:
+    """Run america, which redirects, and europe, which relays. `prefix` begins the names of their databases."""
+    names = (f"{prefix}_global", f"{prefix}_america", f"{prefix}_europe")
     urls = [postgres_cluster.create(name) for name in names]
     nodes: list[Node] = []
     try:
         for region, url, answer in (("america", urls[1], "redirect"), ("europe", urls[2], "proxy")):
             node = Node(
-                tmp_path_factory.mktemp("regions") / region,
+                folder / region,
                 {
                     **SECRETS,
+                    **options,
                     "GLOBAL_DATABASE_URL": urls[0],
                     "REGIONAL_DATABASE_URL": url,
                     "REGION": region,
@@ -168,3 +182,32 @@ def test_the_other_region_judges_the_caller(regions: tuple[Region, Region]) -> N
         stranger.get_object(Bucket="in-america", Key="k")
     status, body = europe.node.get("/in-america/k")
     assert (status, b"AccessDenied" in body) == (403, True)
+
+
+@pytest.mark.long
+def test_requests_are_relayed_over_tls_with_the_version_of_the_client(
+    postgres_cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    authority, directory = Authority(tmp_path), tmp_path / "tls"
+    authority.issue(directory)
+    authority.trust_in(directory)
+    monkeypatch.setenv("AWS_CA_BUNDLE", str(authority.file))  # The nodes do not inherit this variable.
+    opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=authority.client_context()))
+    monkeypatch.setattr(urllib.request, "_opener", opener)
+    with two_regions(postgres_cluster, tmp_path, "tls", TLS_DIRECTORY=str(directory)) as (america, europe):
+        deny = {
+            "Effect": "Deny",
+            "Principal": "*",
+            "Action": "s3:*",
+            "Resource": "arn:aws:s3:::in-america/*",
+            "Condition": {"NumericLessThan": {"s3:TlsVersion": "1.3"}},
+        }
+        policy = json.dumps({"Version": "2012-10-17", "Statement": [deny]})
+        america.s3.put_bucket_policy(Bucket="in-america", Policy=policy)
+        europe.s3.put_object(Bucket="in-america", Key="k", Body=(body := os.urandom(3 << 20)))
+        url = europe.s3.generate_presigned_url("get_object", {"Bucket": "in-america", "Key": "k"})
+        with opener.open(url) as reply:
+            assert reply.read() == body
+        with pytest.raises(urllib.error.HTTPError, match="403") as refused:
+            urllib.request.urlopen(url, context=authority.client_context(ssl.TLSVersion.TLSv1_2))
+        refused.value.close()

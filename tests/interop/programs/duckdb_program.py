@@ -16,9 +16,11 @@ ROWS = 200_000
 def objects(bucket: str) -> None:
     database = duckdb.connect()
     database.load_extension(str(HTTPFS))
-    endpoint = os.environ["AWS_ENDPOINT_URL"].removeprefix("http://")
+    scheme, _, endpoint = os.environ["AWS_ENDPOINT_URL"].partition("://")
+    if bundle := os.environ.get("AWS_CA_BUNDLE"):
+        database.execute(f"SET ca_cert_file = '{bundle}'")
     database.execute(
-        f"""CREATE SECRET anvil (type s3, endpoint '{endpoint}', url_style path, use_ssl false,
+        f"""CREATE SECRET anvil (type s3, endpoint '{endpoint}', url_style path, use_ssl {scheme == "https"},
         region '{os.environ["AWS_REGION"]}', key_id '{os.environ["AWS_ACCESS_KEY_ID"]}',
         secret '{os.environ["AWS_SECRET_ACCESS_KEY"]}')"""
     )

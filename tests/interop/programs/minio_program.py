@@ -14,10 +14,10 @@ from minio.deleteobjects import DeleteObject
 from scenario import digest, expect, run
 
 client = Minio(
-    endpoint=os.environ["AWS_ENDPOINT_URL"].removeprefix("http://"),
+    endpoint=os.environ["AWS_ENDPOINT_URL"].partition("://")[2],
     access_key=os.environ["AWS_ACCESS_KEY_ID"],
     secret_key=os.environ["AWS_SECRET_ACCESS_KEY"],
-    secure=False,
+    secure=os.environ["AWS_ENDPOINT_URL"].startswith("https://"),
 )
 PART = 16 << 20
 

@@ -42,3 +42,10 @@ PROXIES = (ip_network("10.0.0.0/8"), ip_network("::1"))
 def test_origins(peer: str, scheme: str, headers: dict[str, str], origin: ClientOrigin) -> None:
     lines = {name.encode(): value.encode() for name, value in headers.items()}
     assert origin_of(S3Request("GET", b"/", b"", lines, client_host=peer, scheme=scheme), PROXIES) == origin
+
+
+@pytest.mark.parametrize("peer", ["10.0.0.1", "192.0.2.1"])
+def test_the_tls_version_of_a_proxy_is_not_that_of_its_client(peer: str) -> None:
+    for headers, version in (({}, "1.3"), ({b"x-forwarded-proto": b"https"}, ""), ({b"x-forwarded-for": b"::1"}, "")):
+        request = S3Request("GET", b"/", b"", headers, client_host=peer, scheme="https", tls_version="1.3")
+        assert origin_of(request, PROXIES).tls_version == version

@@ -6,7 +6,7 @@ import pytest
 
 from s3gateway.http.client_address import ClientOrigin
 from s3gateway.http.request import S3Request
-from s3gateway.regions.relay_header import MAX_AGE_SECONDS, RELAY_HEADER, RelayKeys
+from s3gateway.regions.relay_header import MAX_AGE_SECONDS, RELAY_HEADER, RELAY_TLS_HEADER, RelayKeys
 
 KEYS = RelayKeys.of("the secret of a cluster")
 NOW = 1_800_000_000.0
@@ -30,6 +30,16 @@ def test_a_marked_request_comes_from_where_its_client_is() -> None:
     headers = KEYS.recognize(asked, NOW + 1)
     assert (asked.relayed, asked.client_host, asked.scheme) == (True, "203.0.113.7", "https")
     assert headers == asked.headers == request().headers
+
+
+@pytest.mark.parametrize(("claimed", "seen"), [(b"1.2", "1.2"), (b"1.3", ""), (b"", "")])
+def test_only_the_signed_tls_version_of_the_client_counts(claimed: bytes, seen: str) -> None:
+    asked = marked()
+    asked.tls_version = "1.3"  # This is the connection between the regions.
+    value = KEYS.mark_tls(request(), asked.headers[RELAY_HEADER], "1.2").replace(b"1.2", claimed)
+    asked.headers = {**asked.headers, RELAY_TLS_HEADER: value}
+    assert KEYS.recognize(asked, NOW) == request().headers
+    assert (asked.relayed, asked.tls_version) == (True, seen)
 
 
 def test_an_older_secret_is_believed_while_it_is_known() -> None:
