@@ -76,6 +76,7 @@ nav:
       - deploy/cluster.md
       - deploy/kubernetes.md
       - deploy/postgresql.md
+      - deploy/tls.md
       - deploy/reverse-proxy.md
       - deploy/regions.md
   - Operate:
@@ -112,6 +113,7 @@ nav:
           - decisions/schema-changes.md
           - decisions/text-passages.md
           - decisions/http-server.md
+          - decisions/tls.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/cli-transport.md
