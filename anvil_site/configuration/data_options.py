@@ -14,10 +14,11 @@ from anvil_site.configuration.option_definition import option as _option
 class DataOptions:
     storage_paths: tuple[Path, ...] = _option(
         "STORAGE_PATH",
-        kinds.list_of(kinds.PATH),
+        kinds.STORAGE_PATHS,
         "./anvil-data",
         "Data directories, one for each drive, comma separated. One of them, the primary store, also holds the "
-        "node's identity, the embedded database and generated secrets: the first one, until its drive fails.",
+        "node's identity, the embedded database and generated secrets: the first one, until its drive fails. "
+        "A range such as /mnt/disk{1...6} stands for several directories.",
     )
     embedded_database_mirrors: Literal["auto", "off"] | tuple[Path, ...] = _option(
         "EMBEDDED_DATABASE_MIRRORS",

@@ -1,28 +1,23 @@
 """Parses the file named by ENV_FILE.
 
 An ambiguous line is rejected and reported by line number, because a misread secret or database name could go unnoticed.
-Lines that set no Anvil option are never rejected, since other programs may share the file.
+Lines that set no Anvil option are never rejected, since other programs may share the file. They get a warning.
 """
 
 from __future__ import annotations
 
 import io
-import json
 import re
-from collections.abc import Container
+from collections.abc import Collection, Container
 from typing import ClassVar
+
+from anvil_site.configuration.option_suggestions import is_environment_only, suggest_option
 
 _LINE = re.compile(r"(?P<before>\s*(?:export\s+)?)(?P<name>[A-Za-z_0-9]+)(?P<sign>\s*[=:])(?P<value>.*)")
 _COMMENT = re.compile(r"\s#|^#\s")
 _QUOTED = re.compile(r"'.*'|\".*\"")
-
-
-def decode_text(data: bytes) -> str:
-    """Decode UTF-8, with or without a byte-order mark, or UTF-16 as saved by Windows.
-
-    Raise UnicodeDecodeError for invalid data.
-    """
-    return data.decode(json.detect_encoding(data))
+_WITHOUT_SIGN = re.compile(r"(?P<before>\s*(?:export\s+)?)(?P<name>[A-Za-z_0-9]+)(?P<sign>\s+)(?P<value>\S.*)")
+_ASSIGNMENT = re.compile(r"\s*(?:export\s+)?(?:[A-Z_0-9]+|[a-z]+_proxy)\s*=")
 
 
 def has_comment(text: str) -> bool:
@@ -36,17 +31,60 @@ def parse_env_file(text: str, options: Container[str]) -> tuple[dict[str, str], 
     If a name is repeated, its last value is used.
     """
     clear, problems = [], []
-    for number, line in enumerate(text.splitlines(), start=1):
-        if line.lstrip().startswith(("#", ";")) or not (match := _LINE.fullmatch(line)):
+    lines = _content_lines(text)
+    for (number, line), (_, following) in zip(lines, [*lines[1:], (0, "")], strict=False):
+        if not (match := _LINE.fullmatch(line) or _WITHOUT_SIGN.fullmatch(line)):
             continue
-        if not (problem := _problem(match)):
+        if not (problem := _problem(match, following)):
             clear.append(line)
         elif match["name"] in options:
             problems.append(f"{match['name']}: line {number} of ENV_FILE: {problem}")
     return _values("\n".join(clear)), problems
 
 
-def _problem(match: re.Match[str]) -> str:
+def env_file_warnings(text: str, options: Collection[str], environ: Container[str]) -> list[str]:
+    """Return a warning for each line that is ignored or may not mean what it seems to. Values are never included."""
+    found = ((number, _warning(line, options, environ)) for number, line in _content_lines(text))
+    return [f"Line {number} of ENV_FILE: {warning}" for number, warning in found if warning]
+
+
+def _content_lines(text: str) -> list[tuple[int, str]]:
+    lines = enumerate(text.splitlines(), start=1)
+    return [(number, line) for number, line in lines if line.strip() and not line.lstrip().startswith(("#", ";"))]
+
+
+def _warning(line: str, options: Collection[str], environ: Container[str]) -> str:
+    match = _LINE.fullmatch(line)
+    name, value = (match["name"], match["value"]) if match else ("", "")
+    if name in options:
+        return _value_warning(name, value)
+    if name in environ and is_environment_only(name):  # The service manager has read the same file.
+        return ""
+    advice = suggest_option(name, options)
+    if not advice and not (_ASSIGNMENT.match(line) and value.strip("=")):  # The name may be part of a wrapped secret.
+        return "it sets no option and is ignored. Write NAME=VALUE, or start a comment with #."
+    return f"{name} is not an option and is ignored. {advice or '`anvil config` lists the options.'}"
+
+
+def _value_warning(name: str, value: str) -> str:
+    """Explain a surprising value. It is still read as in earlier releases, so that no secret changes on upgrade."""
+    if _has_open_quote(value):
+        return f"the quote in {name} is not closed, so it is part of the value."
+    if value.startswith('"') and set(re.findall(r"\\(.)", value[1:-1])) - set('rnt"\\$`'):
+        return (
+            f"a backslash in {name} is dropped, because the value is in double quotes. To keep the value that is in "
+            "use, remove the backslash. To make it part of the value, use single quotes."
+        )
+    if not value.startswith("'") and re.search(r'\$\{\w+\}|^"?\$(?:\(|[A-Z_]+\b)', value):
+        return f"variables in {name} are not expanded. Write the full value, or use single quotes if $ is part of it."
+    return ""
+
+
+def _has_open_quote(value: str) -> bool:
+    return value.startswith(("'", '"')) and value[0] not in value[1:]
+
+
+def _problem(match: re.Match[str], following: str) -> str:
     """Return advice on rewriting an ambiguous line, or "" if it is clear. The advice never includes the value."""
     written = match["value"]
     if match["before"] not in ("", "export ") or match["sign"] != "=":
@@ -55,6 +93,9 @@ def _problem(match: re.Match[str]) -> str:
         return "remove the spaces around its quotes" if written != written.strip() else ""
     if has_comment(written):
         return "a comment needs a line of its own; if ' #' belongs to the value, put quotes around it"
+    is_open = _has_open_quote(written) or not written.strip() or written.rstrip().endswith((",", "\\"))
+    if is_open and following and not _ASSIGNMENT.match(following):
+        return "the value seems to continue on the next line; write all of it on one line"
     return ""
 
 

@@ -5,13 +5,27 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from anvil.s3.path_ranges import PATH_RANGE
+from anvil_site.configuration.option_sources import option_file_warnings
+
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
 
 def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, embedded: bool) -> list[str]:
     """Return a warning with advice for each ignored option. Values are omitted because they may contain passwords."""
-    found = []
+    found = option_file_warnings(environ)
+    found += [
+        f"The range in STORAGE_PATH is not expanded, because a directory is literally named {path}. It is one store. "
+        "To use the other drives as well, add them to STORAGE_PATH one by one"
+        for path in options.storage_paths
+        if PATH_RANGE.search(str(path))
+    ]
+    found += [
+        f"{name} is ignored: the data directories are set by STORAGE_PATH"
+        for name in ("MINIO_VOLUMES", "STORAGE_PATHS", "storage_path")
+        if environ.get(name)
+    ]
     if environ.get("DATABASE_URL"):
         used = "runs its own PostgreSQL" if embedded else "uses the databases of its own options"
         found.append(

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 from anvil_site.configuration.env_file import has_comment
+from anvil_site.configuration.storage_paths import split_storage_paths
 from anvil_site.databases.database_urls import django_database
 from anvil_site.databases.postgres import TUNABLE_SETTINGS
 from control.sizes import parse_size
@@ -215,13 +216,17 @@ def _path(text: str) -> Path:
         raise ValueError("begins with the home directory of a user that is not known here") from None
 
 
+def _storage_paths(text: str) -> tuple[Path, ...]:
+    return tuple(map(_path, split_storage_paths(text)))
+
+
 def _mirrors(text: str) -> Any:
     word = text.strip().lower()
     if word in ("auto", "off"):
         return word
     if word in ("true", "false", "on", "no", "yes", "none") or word.isdigit():
         raise ValueError("is neither auto nor off nor a list of storage paths")
-    return list_of(PATH).parse(text)
+    return _storage_paths(text)
 
 
 def _region(text: str) -> str:
@@ -305,6 +310,7 @@ SERVER_URL = OptionKind("URL", _server_url)
 DATABASE_URL = OptionKind("PostgreSQL URL", _database_url)
 REDIS_URL = OptionKind("Redis URL", _redis_url)
 PATH = OptionKind("path", _path)
+STORAGE_PATHS = OptionKind("comma-separated list of path", _storage_paths, many=True)
 MIRRORS = OptionKind("auto, off or comma-separated list of path", _mirrors)
 REGION = OptionKind("region name", _region)
 DOMAIN = OptionKind("domain", _domain)

@@ -11,8 +11,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from anvil.s3.text_files import UnreadableText, read_text_file
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.env_file import decode_text, parse_env_file
+from anvil_site.configuration.env_file import env_file_warnings, parse_env_file
 from anvil_site.configuration.option_checks import find_option_conflicts
 from anvil_site.configuration.option_definition import InvalidOptions, Option, flag
 from anvil_site.configuration.option_kinds import ListenAddress
@@ -122,15 +123,22 @@ def format_option_value(value: Any) -> str:
     return str(value)
 
 
-def _env_file(environ: Mapping[str, str], problems: list[str]) -> dict[str, str]:
-    path = environ.get("ENV_FILE", "").strip()
-    if not path:
-        return {}
+def option_file_warnings(environ: Mapping[str, str]) -> list[str]:
+    """Return the warnings about ENV_FILE, such as unknown names."""
+    return env_file_warnings(_env_file_text(environ, []), _NAMES, environ)
 
+
+def _env_file_text(environ: Mapping[str, str], problems: list[str]) -> str:
+    path = environ.get("ENV_FILE", "").strip()
     try:
-        text = decode_text(Path(path).read_bytes())
-    except (OSError, UnicodeDecodeError) as error:
-        problems.append(f"ENV_FILE: cannot read {path}: {_describe_error(error)}")
+        return read_text_file(Path(path).absolute()) if path else ""
+    except UnreadableText as error:
+        problems.append(f"ENV_FILE: {error}")
+        return ""
+
+
+def _env_file(environ: Mapping[str, str], problems: list[str]) -> dict[str, str]:
+    if not (text := _env_file_text(environ, problems)):
         return {}
     values, wrong = parse_env_file(text, _NAMES)
     problems += wrong
@@ -147,9 +155,9 @@ def _lookup(option: Option, sources: Sequence[Mapping[str, str]], problems: list
         for variable in option.variables:
             try:
                 file = environ.get(f"{variable}_FILE")
-                text = decode_text(Path(file).read_bytes()) if file else environ.get(variable, "")
-            except (OSError, UnicodeDecodeError) as error:
-                problems.append(f"{variable}_FILE: cannot read {file}: {_describe_error(error)}")
+                text = read_text_file(Path(file).absolute(), secret=True) if file else environ.get(variable, "")
+            except UnreadableText as error:
+                problems.append(f"{variable}_FILE: {error}")
                 continue
             if text.strip():
                 found[variable] = text.strip()
@@ -158,12 +166,6 @@ def _lookup(option: Option, sources: Sequence[Mapping[str, str]], problems: list
         if found:
             return next(iter(found.values())), next(iter(found))
     return option.default, option.variable
-
-
-def _describe_error(error: OSError | UnicodeDecodeError) -> str:
-    return (
-        str(error.strerror) if isinstance(error, OSError) else "it is neither UTF-8 nor UTF-16 text; save it as UTF-8"
-    )
 
 
 def _default_admin_listen(api: ListenAddress) -> ListenAddress:

@@ -8,8 +8,9 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
+from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_definition import InvalidOptions, Option
-from anvil_site.configuration.option_sources import format_option_value, load_options
+from anvil_site.configuration.option_sources import format_option_value, load_options, option_file_warnings
 from anvil_site.configuration.options import OPTIONS, Options
 from control.management.command import AnvilCommand
 
@@ -29,8 +30,10 @@ class Command(AnvilCommand):
         try:
             options = load_options(os.environ)
         except InvalidOptions as error:
-            self.stderr.write(str(error))
+            self.stderr.write("\n".join([str(error), *option_file_warnings(os.environ)]))
             sys.exit(USAGE)
+        for warning in ignored_option_warnings(os.environ, options, embedded=options.embedded_database):
+            self.stderr.write(f"anvil: warning: {warning}", style_func=str)
         rows = [option_row(option, options) for option in OPTIONS]
         match given["format"]:
             case "json":

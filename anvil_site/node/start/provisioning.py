@@ -19,8 +19,8 @@ from pathlib import Path
 import psycopg
 from django.core.management import call_command
 
+from anvil.s3.text_files import UnreadableText, decode_text
 from anvil_site import __version__
-from anvil_site.configuration.env_file import decode_text
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.lock_waits import retry_on_lock_timeout
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
@@ -155,11 +155,11 @@ def provision(layout: StorageLayout, *, endpoints: NodeEndpoints, key_ring: KeyR
 def _read_credentials(layout: StorageLayout) -> dict[str, str]:
     """Return all variables in `credentials.env`, including any an administrator added, or {} if it is missing."""
     try:
-        text = decode_text(layout.credentials.read_bytes())
+        text = decode_text(layout.credentials.read_bytes(), str(layout.credentials), secret=True)
     except FileNotFoundError:
         return {}
-    except UnicodeDecodeError:
-        raise StorageError(f"{layout.credentials} is neither UTF-8 nor UTF-16 text; save it as UTF-8") from None
+    except UnreadableText as error:
+        raise StorageError(str(error)) from None
     return {name: value for name, equals, value in (line.partition("=") for line in text.splitlines()) if equals}
 
 

@@ -29,13 +29,17 @@ class _UrlResolved(Exception):
 class AwsSettings:
     """The user's AWS configuration, loaded on demand. It is thread-safe."""
 
-    def __init__(self, environment: Mapping[str, str], profile: str = "", *, reads_files: bool = True) -> None:
+    def __init__(
+        self, environment: Mapping[str, str], profile: str = "", *, reads_files: bool = True, url: str = ""
+    ) -> None:
         """Locate the configuration files.
 
         `profile` is the value of `--profile`. Without `reads_files`, profiles and `~/.aws` are ignored.
+        `url` is the value of `--endpoint-url`, which overrides all configured endpoints.
         """
         self._environment = environment
         self._explicit_profile = profile
+        self._explicit_url = url
         self._lock = threading.RLock()
         self._clients: dict[tuple[str | None, str], Any] = {}
         self._directory = Path(environment.get("HOME") or "~").expanduser() / ".aws"
@@ -69,6 +73,8 @@ class AwsSettings:
 
     def endpoint_url(self, region: str) -> str:
         """Return the configured S3 endpoint, else that of AWS if a profile was chosen, else an empty string."""
+        if self._explicit_url:
+            return self._explicit_url
         if (url := self._url_variable()) and not self._ignores_configured_urls():
             return url
         if not self.profile and not self.has_custom_endpoint(region):
@@ -78,6 +84,8 @@ class AwsSettings:
 
     def has_custom_endpoint(self, region: str) -> bool:
         """Return whether the user has named a URL, so that botocore does not choose one of AWS for each bucket."""
+        if self._explicit_url:
+            return True
         if self._ignores_configured_urls():
             return False
         if self._url_variable() or "endpoint_url" in self._profile_keys:
@@ -190,11 +198,14 @@ class AwsSettings:
     @contextmanager
     def _using_botocore(self) -> Iterator[None]:
         """Serialize access to the session, which is not thread-safe, and translate its errors."""
-        from botocore.exceptions import BotoCoreError  # noqa: PLC0415
+        from botocore.exceptions import BotoCoreError, ConfigParseError  # noqa: PLC0415
 
         try:
             with self._lock:
                 yield
+        except ConfigParseError as error:
+            advice = "Check its syntax, and save it as UTF-8 without a byte-order mark, as aws-cli requires"
+            raise UsageError(f"the AWS configuration cannot be used: {error}. {advice}") from error
         except (BotoCoreError, ValueError, OSError) as error:
             raise UsageError(f"the AWS configuration cannot be used: {error}") from error
 

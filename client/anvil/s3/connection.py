@@ -350,5 +350,7 @@ def _parse_error(reply: http.client.HTTPResponse, body: bytes) -> S3ResponseErro
         return FatalResponseError(status, code, f"{message.rstrip('.')}.{advice}" if advice else message)
     if region and status < 400:
         message += f" The bucket is in the region {region!r}."
+    elif not code and reply.headers.get_content_type() == "text/html" and status in (302, 404):
+        message = "This is a web page, not an S3 response. Check that the URL has the S3 port and not the console's."
     kind = NotFoundError if status == 404 else S3ResponseError
     return kind(status, code or f"{status} {reply.reason}", message.strip(), region)

@@ -13,7 +13,9 @@ from urllib.parse import urlsplit
 
 from anvil.s3.aws_settings import AwsSettings, CredentialSource
 from anvil.s3.errors import UsageError
+from anvil.s3.path_ranges import expand_path_ranges
 from anvil.s3.request_signing import Credential
+from anvil.s3.text_files import decode_text
 
 DEFAULT_REGION: Final = "us-east-1"
 _ALIAS: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{1,62}")
@@ -89,15 +91,15 @@ def validate_url(url: str) -> str:
 
 
 def endpoint_from_environment(
-    environment: Mapping[str, str], profile: str = "", *, instance_role: bool = False
+    environment: Mapping[str, str], profile: str = "", *, instance_role: bool = False, url: str = ""
 ) -> Endpoint:
-    """Resolve the endpoint as aws-cli does. `profile` is the value of `--profile`.
+    """Resolve the endpoint as aws-cli does. `profile` and `url` are the values of `--profile` and `--endpoint-url`.
 
     If the environment names neither an endpoint nor a profile, `credentials.env` of the node in STORAGE_PATH comes
     first. With `instance_role`, the instance metadata service is the last source of credentials for an endpoint at AWS.
     """
-    settings = AwsSettings(environment, profile)
-    has_url = environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL")
+    settings = AwsSettings(environment, profile, url=url)
+    has_url = url or environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL")
     if not has_url and not settings.profile and (local := _local_node_endpoint(environment)) is not None:
         return local
     region = settings.region() or DEFAULT_REGION
@@ -118,10 +120,15 @@ def endpoint_from_environment(
 
 def _local_node_endpoint(environment: Mapping[str, str]) -> Endpoint | None:
     """Return the endpoint in `credentials.env`, which moves to another store when its drive fails."""
-    for store in map(str.strip, environment.get("STORAGE_PATH", "anvil-data").split(",")):
-        path = Path(store) / "credentials.env"
+    text = environment.get("STORAGE_PATH", "anvil-data")
+    try:
+        stores = [Path(store).expanduser() for entry in text.split(",") for store in expand_path_ranges(entry.strip())]
+    except (ValueError, RuntimeError) as error:
+        raise UsageError(f"STORAGE_PATH: {text!r} {error}") from error
+    for store in stores:
+        path = store / "credentials.env"
         try:
-            values = _parse_env_file(path.read_text(encoding="utf-8"))
+            values = _parse_env_file(decode_text(path.read_bytes(), str(path)))
         except OSError:
             continue
         region = values.get("AWS_REGION") or DEFAULT_REGION

@@ -15,6 +15,7 @@ from urllib.parse import SplitResult, urlsplit
 from anvil.s3.aws_settings import AwsSettings
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.errors import UsageError
+from anvil.s3.text_files import read_text_file
 
 BLOCK_BYTES: Final = 1 << 20
 SOCKET_TIMEOUT_SECONDS: Final = 60.0
@@ -82,7 +83,12 @@ class BucketRouter:
         try:
             if os.path.isdir(bundle):  # noqa: PTH112 - Path("") would be the current directory
                 return ssl.create_default_context(capath=bundle)
-            return ssl.create_default_context(cafile=bundle or None)
+            try:
+                return ssl.create_default_context(cafile=bundle or None)
+            except ssl.SSLError:  # OpenSSL does not read UTF-16.
+                if not (text := read_text_file(bundle).encode("ascii", "ignore").decode()):
+                    raise
+                return ssl.create_default_context(cadata=text)
         except OSError as error:
             raise UsageError(f"the CA bundle {bundle} cannot be read ({error}): check AWS_CA_BUNDLE") from error
 

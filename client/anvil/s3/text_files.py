@@ -36,8 +36,8 @@ def read_text_file(path: str | Path, *, secret: bool = False) -> str:
         else:
             with Path(path).open("rb") as file:
                 data = file.read(MAX_BYTES + 1)
-    except OSError as error:
-        raise UnreadableText(name, error.strerror or str(error)) from error
+    except (OSError, ValueError) as error:  # ValueError: the path contains a zero byte.
+        raise UnreadableText(name, getattr(error, "strerror", None) or str(error)) from error
     if len(data) > MAX_BYTES:
         raise UnreadableText(name, f"it is larger than {MAX_BYTES // 2**20} MiB; check that it is the right file")
     return decode_text(data, name, secret=secret)
