@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from django.core.management.base import BaseCommand, CommandError, OutputWrapper
 
+from anvil.s3.text_files import UnreadableText
 from control.management.command_names import cli_name
 
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)")
@@ -45,7 +46,10 @@ class AnvilCommand(BaseCommand):
         self.stderr = _EscapingOutput(options.pop("stderr", None) or sys.stderr)
         self.stderr.style_func = error_style
         try:
-            return super().execute(*args, **options)
+            try:
+                return super().execute(*args, **options)
+            except UnreadableText as error:
+                raise CommandError(str(error), returncode=error.status) from error
         except CommandError as error:
             if not self._called_from_command_line or options["traceback"]:
                 raise

@@ -1,10 +1,13 @@
-"""Validation of caveats before they are stored. The CEL interpreter is optional, so it is imported on first use."""
+"""Validates and evaluates caveats. The CEL interpreter is optional, so it is imported on first use."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from importlib.util import find_spec
+from typing import Any
 
 from dataplane.errors import InvalidArgument
+from dataplane.relations.evaluate import CaveatEvaluator, PermissionResult
 from dataplane.relations.relationship import Relationship
 from dataplane.relations.schema import Schema
 
@@ -25,6 +28,17 @@ def check_caveat_values(schema: Schema, relationship: Relationship) -> None:
         from dataplane.relations.caveats import to_cel_values  # noqa: PLC0415
 
         to_cel_values(schema.caveats[relationship.caveat], relationship.context)
+
+
+def caveat_evaluator(schema: Schema, context: Mapping[str, Any]) -> CaveatEvaluator:
+    """Return a function that evaluates a relationship's caveat with the given context."""
+
+    def evaluate(relationship: Relationship) -> PermissionResult:
+        from dataplane.relations.caveats import evaluate_caveat  # noqa: PLC0415
+
+        return evaluate_caveat(schema.caveats[relationship.caveat], relationship.context, context)
+
+    return evaluate
 
 
 def _require_interpreter(caveat: str) -> None:

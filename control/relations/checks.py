@@ -11,6 +11,7 @@ from django.db import connection, transaction
 
 from control.relations import schemas
 from control.relations.bucket_relations import inherited_from
+from control.relations.caveat_checks import caveat_evaluator
 from control.relations.fact_rows import load_facts
 from control.relations.reachability import reachable_objects, reachable_relationships
 from dataplane.errors import DomainError, InvalidArgument, OperationAborted, OverLimit
@@ -84,7 +85,7 @@ def check_objects(
         _require_defined(schema, subject.type, subject.relation)
         return [(ref, name) for ref in (*refs, *containers) if schema.names(ref.type, name) or name == ELLIPSIS]
 
-    results = _evaluate(tenant_id, subject, targets_of, lambda schema: _conditions(schema, context))
+    results = _evaluate(tenant_id, subject, targets_of, lambda schema: caveat_evaluator(schema, context))
     return [any_of(results.get((each, name), NO) for each in (ref, *inherited.get(ref, ()))) for ref in refs]
 
 
@@ -235,7 +236,7 @@ def lookup_subjects(tenant_id: int, question: CheckRequest) -> list[FoundSubject
         RelationshipSet(relationships, complete=True),
         type_name,
         relation,
-        _conditions(schema, question.context),
+        caveat_evaluator(schema, question.context),
     )
     members = search.union(search.members(each, name) for each in refs)
     found = [FoundSubject(each, result) for each, result in sorted(members.known.items()) if result.holds is not False]
@@ -289,21 +290,12 @@ def _require_defined(schema: Schema, type_name: str, name: str) -> None:
         raise NotDefined("relation or permission", f"{type_name}#{name}")
 
 
-def _conditions(schema: Schema, context: Mapping[str, Any]) -> CaveatEvaluator:
-    def met(relationship: Relationship) -> PermissionResult:
-        from dataplane.relations.caveats import evaluate_caveat  # noqa: PLC0415 - an extra brings what it needs
-
-        return evaluate_caveat(schema.caveats[relationship.caveat], relationship.context, context)
-
-    return met
-
-
 def _conditions_without_context(schema: Schema) -> CaveatEvaluator:
     """Return a caveat evaluator for callers without context.
 
     A caveat that cannot be evaluated has an unknown result.
     """
-    met = _conditions(schema, {})
+    met = caveat_evaluator(schema, {})
 
     def certain(relationship: Relationship) -> PermissionResult:
         try:

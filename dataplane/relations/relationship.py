@@ -92,7 +92,7 @@ def parse_relationship(text: str) -> Relationship:
         part["relation"],
         subject,
         part["caveat"] or "",
-        _context(part["context"]),
+        parse_context(part["context"]),
         _parse_expiration(part["expires"]),
     )
     check_names(relationship)
@@ -142,7 +142,8 @@ def check_id(text: str) -> None:
         )
 
 
-def _context(text: str | None) -> dict[str, Any]:
+def parse_context(text: str | None) -> dict[str, Any]:
+    """Parse the JSON object of a caveat's parameters. Raises `InvalidArgument` if it is malformed."""
     if text is None:
         return {}
     try:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import sys
 from argparse import ArgumentParser
-from pathlib import Path
 from typing import Any
 
 from django.core.management.base import CommandError
@@ -19,7 +17,8 @@ class Command(ControlCommand):
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_tenant(parser)
-        parser.add_argument("file", nargs="?", help="a schema in SpiceDB's language; - reads the standard input")
+        parser.add_argument("file", nargs="?", help="a SpiceDB schema or validation file; - reads standard input")
+        parser.add_argument("--allow-empty", action="store_true", help="accept a file without definitions")
         parser.add_argument(
             "--for-buckets",
             action="store_true",
@@ -28,6 +27,8 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.relations import schemas
+        from control.relations.validation import validated_schema
+        from control.relations.validation_file import read_validation_file
         from dataplane.relations.bucket_schema import DEFAULT_SCHEMA
 
         tenant = tenant_of(options)
@@ -38,12 +39,13 @@ class Command(ControlCommand):
             else:
                 self.show({"schema": text})
             return
-        schema = schemas.write(tenant, _text_of(options["file"]), origin=self.origin(options))
+        file = read_validation_file(options["file"])
+        if not validated_schema(file.schema).definitions and not options["allow_empty"]:
+            raise CommandError(
+                f"The schema in {options['file']!r} has no definitions. To remove the stored ones, add --allow-empty.",
+                returncode=EXIT_USAGE,
+            )
+        schema = schemas.write(tenant, file.schema.text, origin=self.origin(options))
+        if file.relationships:
+            self.stderr.write("Only the schema was stored, not the file's sample relationships.", style_func=str)
         self.show({"definitions": sorted(schema.definitions), "caveats": sorted(schema.caveats)})
-
-
-def _text_of(name: str) -> str:
-    try:
-        return sys.stdin.read() if name == "-" else Path(name).read_text(encoding="utf-8-sig")
-    except (OSError, UnicodeDecodeError) as error:
-        raise CommandError(f"The schema {name!r} cannot be read: {error}", returncode=EXIT_USAGE) from error
