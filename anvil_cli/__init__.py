@@ -14,6 +14,7 @@ COMMANDS: Final = {
     "sync": "copy what is new or newer below a folder",
     "rm": "remove objects",
     "cat": "print objects",
+    "stat": "show the properties of objects or buckets",
     "du": "count and add up what is stored",
     "find": "find objects by name, size and age",
     "diff": "compare two folders",

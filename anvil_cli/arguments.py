@@ -63,6 +63,7 @@ def parser() -> argparse.ArgumentParser:
     subparsers["share"].add_argument("--upload", action="store_true", help="for a PUT of this object instead of a GET")
     for name in ("mb", "rb"):
         subparsers[name].add_argument("places", nargs="+", metavar="bucket", help="s3://BUCKET or ALIAS:BUCKET")
+    _add_lookup_options(subparsers)
     _add_common_options(subparsers)
     _add_personaldb(subparsers["personaldb"])
     _add_alias(subparsers["alias"])
@@ -73,9 +74,28 @@ def parser() -> argparse.ArgumentParser:
     return root
 
 
+def add_endpoint_url(command: argparse.ArgumentParser) -> None:
+    command.add_argument(
+        "--endpoint-url", type=_not_empty, metavar="URL", help="the store for s3://; overrides AWS_ENDPOINT_URL"
+    )
+
+
+def _add_lookup_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
+    subparsers["ls"].add_argument("--versions", action="store_true", help="list all versions and delete markers")
+    subparsers["stat"].add_argument("places", nargs="+", metavar="place", help=f"{_LOCATION_HELP}, or a bucket")
+    subparsers["stat"].add_argument("--version-id", default="", metavar="ID", help="default: the current version")
+    subparsers["find"].add_argument(
+        "--name",
+        type=_not_empty,
+        metavar="TEXT",
+        help="a part of the file name, or a pattern for all of it such as '*.jpg'; ignores case",
+    )
+
+
 def _add_common_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
     for name in COMMANDS.keys() - {"alias", "completion", "personaldb"}:
         subparsers[name].add_argument("--profile", default="", metavar="NAME", help="of ~/.aws/config, for s3://")
+        add_endpoint_url(subparsers[name])
     for name in ("cp", "mv", "sync", "rm", "find", "diff"):
         for option in ("include", "exclude"):
             subparsers[name].add_argument(
@@ -176,6 +196,7 @@ def _add_alias(alias: argparse.ArgumentParser) -> None:
     new.add_argument("secret_key", nargs="?", help="better left out: you are asked, and no other program sees it")
     new.add_argument("--region", default="", help="default: us-east-1")
     new.add_argument("--anonymous", action="store_true", help="without keys")
+    new.add_argument("--no-verify", action="store_true", help="save the alias without trying the URL and the keys")
     verbs.add_parser("list", help="print names and URLs", description="Print names and URLs.", allow_abbrev=False)
     old = verbs.add_parser("remove", help="forget one", description="Forget an endpoint.", allow_abbrev=False)
     old.add_argument("name")
@@ -205,6 +226,12 @@ def duration(text: str) -> int:
     if not (found := re.fullmatch(r"(\d{1,9})([smhdw]?)", text)):
         raise argparse.ArgumentTypeError(f"{text!r} is no time: write 30m, 12h or 7d")
     return int(found[1]) * _SECONDS[found[2] or "s"]
+
+
+def _not_empty(text: str) -> str:
+    if not text:
+        raise argparse.ArgumentTypeError("the value is empty; if it is a shell variable, check that it is set")
+    return text
 
 
 def _share_expiry(text: str) -> int:

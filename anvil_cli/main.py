@@ -91,7 +91,13 @@ def _run(arguments: Namespace, others: Completions) -> int:
     from anvil_cli.session import CommandSession  # noqa: PLC0415
 
     output = CommandOutput(as_json=getattr(arguments, "json", False), quiet=getattr(arguments, "quiet", False))
-    session = CommandSession(os.environ, output, getattr(arguments, "jobs", _JOBS), getattr(arguments, "profile", ""))
+    session = CommandSession(
+        os.environ,
+        output,
+        getattr(arguments, "jobs", _JOBS),
+        getattr(arguments, "profile", ""),
+        getattr(arguments, "endpoint_url", None) or "",
+    )
     try:
         if arguments.command == "personaldb":
             return _with_gc_enabled(_personaldb())(session, arguments) or 0
@@ -131,6 +137,10 @@ def _command(name: str) -> Callable[[CommandSession, Namespace, NameFilter], int
         from anvil_cli.commands import read  # noqa: PLC0415
 
         return getattr(read, name)  # type: ignore[no-any-return]
+    if name == "stat":
+        from anvil_cli.commands.stat import stat  # noqa: PLC0415
+
+        return stat
     from anvil_cli.commands import write  # noqa: PLC0415
 
     return getattr(write, name)  # type: ignore[no-any-return]

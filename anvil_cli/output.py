@@ -9,6 +9,7 @@ import json
 import sys
 import threading
 import time
+from datetime import UTC, datetime
 from typing import Final
 
 from anvil_cli.names import escape_unprintable
@@ -21,6 +22,10 @@ _BAR_WIDTH: Final = 24
 def readable_size(count: float) -> str:
     """Format a size with at most three digits before the decimal point, so that columns stay aligned."""
     return format_size(count, threshold=999.5)
+
+
+def iso_time(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, UTC).isoformat().replace("+00:00", "Z")
 
 
 def progress_bar(done: int, total: int | None, seconds: float) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from fnmatch import translate
+from fnmatch import fnmatchcase, translate
 from typing import Final, NamedTuple
 from unicodedata import normalize
 
@@ -52,6 +52,16 @@ class NameFilter:
     def selects_by_default(self) -> bool:
         """Whether names that no specific rule matches are selected."""
         return self(_ARBITRARY_NAME)
+
+
+def matches_file_name(key: str, text: str) -> bool:
+    """Return whether the last component of `key` contains `text` or matches it as a glob, ignoring case.
+
+    If `text` has a slash, the whole key is compared.
+    """
+    name = key if "/" in text else key.rstrip("/").rpartition("/")[2]
+    name, text = (normalize("NFC", each).casefold() for each in (name, text))
+    return text in name or fnmatchcase(name, text)
 
 
 class _Pattern:

@@ -32,12 +32,20 @@ if TYPE_CHECKING:
 
 
 class CommandSession:
-    def __init__(self, environment: Mapping[str, str], output: CommandOutput, jobs: int, profile: str = "") -> None:
-        """Create a session. `profile` is the AWS profile for `s3://` locations."""
+    def __init__(
+        self,
+        environment: Mapping[str, str],
+        output: CommandOutput,
+        jobs: int,
+        profile: str = "",
+        endpoint_url: str = "",
+    ) -> None:
+        """Create a session. `profile` and `endpoint_url` apply to `s3://` locations."""
         self.output = output
         self._environment = environment
         self._jobs = jobs
         self._profile = profile
+        self._endpoint_url = endpoint_url
         self._stores: dict[str, S3Client] = {}
 
     @cached_property
@@ -60,6 +68,13 @@ class CommandSession:
     def remote(self, text: str) -> RemoteLocation:
         return parse_remote(text, self._aliases)
 
+    def parse_bucket(self, text: str) -> RemoteLocation:
+        """Parse a location that names a bucket, with or without a key."""
+        found = self.remote(text)
+        if not found.place.bucket:
+            raise UsageError(f"{text!r} names no bucket: write s3://BUCKET")
+        return found
+
     def parse_object(self, text: str) -> RemoteLocation:
         found = self.remote(text)
         if not found.place.bucket or not found.place.key:
@@ -69,7 +84,9 @@ class CommandSession:
     def store(self, found: RemoteLocation) -> S3Client:
         if found.alias not in self._stores:
             if found.alias == ENVIRONMENT_ALIAS:
-                endpoint = endpoint_from_environment(self._environment, self._profile, instance_role=True)
+                endpoint = endpoint_from_environment(
+                    self._environment, self._profile, instance_role=True, url=self._endpoint_url
+                )
             else:
                 endpoint = self._aliases[found.alias]
             self._stores[found.alias] = S3Client(S3Connection(endpoint))
@@ -85,13 +102,17 @@ class CommandSession:
 
         return Downloader(self.store(found), self.workers)
 
-    def find(self, requested: RemoteLocation) -> tuple[RemoteLocation, StoredObject]:
+    def find(
+        self, requested: RemoteLocation, *, has_recursive_flag: bool = False
+    ) -> tuple[RemoteLocation, StoredObject]:
         """Look up an object, also trying other Unicode normalizations of its key. Raises `CommandFailed` if missing."""
         for key in (requested.place.key, *unicode_variants(requested.place.key)):
             named = requested.at(key)
             if (found := self.store(requested).find(named.place)) is not None:
                 return named, found
         hint = "patterns go with -r --include" if "*" in requested.place.key else "what is below a folder needs -r"
+        if not has_recursive_flag:
+            hint = "this command needs the full name of one object, as `anvil find` prints it"
         raise CommandFailed(f"there is no object {escape_unprintable(str(requested))}; {hint}")
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:

@@ -40,6 +40,8 @@ _GROUPS = {words[0] for words in _OWN_WORDS.values() if len(words) > 1} - {"poli
 _ALIASES = {info.alias: name for name, info in COMMAND_TABLE.items() if info.alias}
 _ADMIN_NOUNS = {name.partition("_")[0]: words[1] for name, words in _OWN_WORDS.items() if words[0] == "admin"}
 """The current spelling of each noun in a command's name, such as `grants` for `policies`."""
+_SYNONYMS = {"start": "anvil_serve", "status": "cluster_status", "list": "ls", "mirror": "sync", "presign": "share"}
+"""Words from other tools, and the command to suggest for each."""
 MIGRATE = "migrate"
 """The only command besides `anvil_serve` and `recover` that creates a missing database."""
 _OVERVIEW = """\
@@ -55,6 +57,7 @@ usage: anvil COMMAND ...
   smoke              try everything that users depend on, after a deployment
   verify             check that every object has all its shards, intact
   watch              print the changes of a bucket as they happen
+  trace              print requests as the nodes answer them
   search             find objects by their words, key, size, time, tags and metadata
   index create       make the text index of a bucket; also show, delete
   cluster status     show the nodes of the cluster and their health
@@ -62,6 +65,7 @@ usage: anvil COMMAND ...
   repair run         scan for damage now, and repair it
   policy explain     explain why an app is allowed or denied an action
   policy check       list stored policies that do not work as written
+  relation check     check a permission; also schema, validate, add, remove, list, objects, subjects
   debug bundle       collect what a report of a fault needs, without secrets
 
 """
@@ -72,7 +76,7 @@ The node is found by STORAGE_PATH. Django's own commands work too: anvil help --
 
 
 def main(argv: Sequence[str] | None = None) -> None:
-    given = sys.argv[1:] if argv is None else argv
+    given = _command_first(sys.argv[1:] if argv is None else argv)
     match given:
         case ["help", name, *_] if name in COMMANDS:
             _run_client_command([name, "--help"])
@@ -153,7 +157,30 @@ def translate(arguments: Sequence[str]) -> list[str]:
 
 def _name(noun: str, verb: str) -> str:
     name = f"{noun}_{verb}".replace("-", "_")
-    return _ALIASES.get(name, name)
+    if name in _ALIASES or name in COMMAND_TABLE:
+        return _ALIASES.get(name, name)
+    # A renamed noun also accepts its former verbs, as in `grants revoke`.
+    former = (f"{old}_{verb}" for old, current in _ADMIN_NOUNS.items() if current == noun)
+    return next((each for each in former if _OWN_WORDS.get(each, [])[:2] == ["admin", noun]), name)
+
+
+def _suggestion(name: str) -> str:
+    """Return a sentence that names the closest of Anvil's own commands, or an empty string."""
+    candidates = {each: cli_name(each) for each in (*_OWN_WORDS, *COMMANDS, *_GROUPS, MIGRATE)}
+    candidates |= {alias: cli_name(command) for alias, command in _ALIASES.items()}
+    candidates |= {noun: f"anvil admin {noun}" for noun in _ADMIN_NOUNS.values()}
+    candidates |= {word: cli_name(command) for word, command in _SYNONYMS.items()}
+    close = difflib.get_close_matches(name, candidates, n=1)
+    return f" Did you mean `{candidates[close[0]]}`?" if close else ""
+
+
+def _command_first(arguments: Sequence[str]) -> list[str]:
+    """Move `--endpoint-url` and `--profile` behind a client command, since aws-cli accepts them before it."""
+    position = 0
+    while position < len(arguments) and arguments[position].partition("=")[0] in ("--endpoint-url", "--profile"):
+        position += 1 if "=" in arguments[position] else 2
+    end = position + (2 if list(arguments[position : position + 1]) == ["index"] else 1)
+    return [*arguments[position:end], *arguments[:position], *arguments[end:]]
 
 
 def _validate_arguments(arguments: Sequence[str]) -> None:
@@ -161,9 +188,7 @@ def _validate_arguments(arguments: Sequence[str]) -> None:
     name, *rest = arguments
     known = COMMAND_TABLE.keys() | COMMANDS.keys()
     if name not in known:
-        near = difflib.get_close_matches(name, known, n=1)
-        suggestion = f" Did you mean `{cli_name(near[0])}`?" if near else ""
-        _exit(USAGE, f"There is no command {name!r}.{suggestion} `anvil help` lists them.")
+        _exit(USAGE, f"There is no command {name!r}.{_suggestion(name)} `anvil help` lists them.")
     if name in _OWN_WORDS and COMMAND_TABLE[name].parse_early:
         folder = "control" if Path(commands.__path__[0], f"{name}.py").exists() else "anvil_site"
         command = importlib.import_module(f"{folder}.management.commands.{name}").Command()

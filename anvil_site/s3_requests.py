@@ -17,13 +17,13 @@ Caller = Endpoint
 _SCHEME: Final = "s3://"
 
 
-def require_endpoint() -> Endpoint:
-    """Return the endpoint from the AWS environment variables, defaulting to the local node.
+def require_endpoint(url: str | None) -> Endpoint:
+    """Return the endpoint at `url` or from the AWS environment variables, defaulting to the local node.
 
     Raise `CommandError` if a setting is missing.
     """
     try:
-        return endpoint_from_environment(os.environ)
+        return endpoint_from_environment(os.environ, url=url or "")
     except CommandFailed as error:
         raise CommandError(str(error), returncode=error.status) from error
 

@@ -6,7 +6,10 @@ import sys
 from argparse import Namespace
 from collections.abc import Mapping
 from getpass import getpass
+from http.client import HTTPException
+from typing import Final
 
+from anvil.s3.connection import S3Connection, read_error_response
 from anvil.s3.endpoints import (
     DEFAULT_REGION,
     Endpoint,
@@ -17,6 +20,10 @@ from anvil.s3.endpoints import (
 )
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil.s3.request_signing import Credential
+from anvil_cli.names import escape_unprintable
+
+_WRONG_KEY_CODES: Final = ("InvalidAccessKeyId", "SignatureDoesNotMatch")
+_NOT_SAVED: Final = "The alias was not saved; --no-verify saves it anyway."
 
 
 def run_alias(environment: Mapping[str, str], arguments: Namespace) -> None:
@@ -33,7 +40,33 @@ def run_alias(environment: Mapping[str, str], arguments: Namespace) -> None:
         name, url = validate_alias(arguments.name), validate_url(arguments.url)
         region = arguments.region or environment.get("AWS_REGION") or DEFAULT_REGION
         aliases[name] = Endpoint(url, region, None if arguments.anonymous else _credential(environment, arguments))
+        if not arguments.no_verify and (reason := _verify(aliases[name])):
+            sys.stderr.write(
+                escape_unprintable(f"anvil: saving the alias, but it could not be verified: {reason}") + "\n"
+            )
     write_aliases(environment, aliases)
+
+
+def _verify(endpoint: Endpoint) -> str:
+    """Try to list the buckets. Return "" on success, or the reason why the result is inconclusive.
+
+    Raise `CommandFailed` only if the alias is certainly wrong. A store may be offline, or forbid the listing.
+    """
+    try:
+        with S3Connection(endpoint).stream("/", (), {}) as reply:
+            if reply.status in (200, 302) and reply.headers.get_content_type() == "text/html":
+                raise CommandFailed(
+                    f"{endpoint.url} is a web page, not an S3 endpoint. Use the S3 port (50051 for Anvil, 9000 for "
+                    f"MinIO) and not the console's. {_NOT_SAVED}"
+                )
+            if reply.status == 200 or (reply.status == 403 and endpoint.credential is None):
+                return ""
+            refusal = read_error_response(reply)
+    except (OSError, HTTPException) as error:
+        return f"cannot connect to {endpoint.url}: {error}"
+    if refusal.code in _WRONG_KEY_CODES:
+        raise CommandFailed(f"{endpoint.url} rejects these keys ({refusal.code}). Check both of them. {_NOT_SAVED}")
+    return f"listing the buckets failed with {refusal}"
 
 
 def _credential(environment: Mapping[str, str], arguments: Namespace) -> Credential:

@@ -49,7 +49,7 @@ class _Source:
                 raise CommandFailed(
                     f"there is no object to copy in {escape_unprintable(str(self.location))}; a bucket needs -r"
                 )
-            self.location, found = session.find(self.location)
+            self.location, found = session.find(self.location, has_recursive_flag=True)
             return TreeEntry(found.key.rpartition("/")[2], found.size, found.modified, found.etag)
         path = Path(self.location.path)
         try:

@@ -6,13 +6,13 @@ import sys
 import time
 from argparse import Namespace
 from collections.abc import Iterator
-from datetime import UTC, datetime
 
 from anvil.s3.errors import CommandFailed, UsageError
+from anvil.s3.protocol import Version
 from anvil_cli.commands.content_compare import ComparisonSide, resolve_link, same_content
 from anvil_cli.names import escape_unprintable
-from anvil_cli.output import readable_size
-from anvil_cli.patterns import NameFilter
+from anvil_cli.output import iso_time, readable_size
+from anvil_cli.patterns import NameFilter, matches_file_name
 from anvil_cli.s3.client import ListedPrefix, StoredObject
 from anvil_cli.s3.locations import RemoteLocation
 from anvil_cli.session import CommandSession
@@ -22,23 +22,30 @@ DIFFERENT = 1
 
 
 def ls(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
-    requested = session.remote(arguments.place)
+    requested = session.parse_bucket(arguments.place) if arguments.versions else session.remote(arguments.place)
     if not requested.place.bucket:
         for name, created in session.store(requested).buckets():
             found = RemoteLocation(requested.alias, requested.place._replace(bucket=name))
             session.output.result(
                 f"{_local_time(created)}  {'':>10}  {escape_unprintable(name)}/",
                 name=str(found),
-                created=_iso_time(created),
+                created=iso_time(created),
             )
         return
     is_empty = True
-    for entry in _list_entries(session, requested, recursive=arguments.recursive):
+    entries: Iterator[StoredObject | Version | ListedPrefix]
+    if arguments.versions:
+        entries = _list_versions(session, requested, recursive=arguments.recursive)
+    else:
+        entries = _list_entries(session, requested, recursive=arguments.recursive)
+    for entry in entries:
         is_empty = False
         start = len(requested.place.key.rpartition("/")[0]) + 1 if "/" in requested.place.key else 0
         if isinstance(entry, ListedPrefix):
             line = f"{'':16}  {'':>10}  {escape_unprintable(entry.prefix[start:])}"
             session.output.result(line, name=str(requested.at(entry.prefix)), folder=True)
+        elif isinstance(entry, Version):
+            _print_version(session, requested.at(entry.key), entry, entry.key[start:])
         else:
             _print_object(session, requested.at(entry.key), entry, escape_unprintable(entry.key[start:]))
     if is_empty and requested.place.key:
@@ -59,6 +66,17 @@ def _list_entries(
     yield from store.entries(requested.folder().place, delimiter=delimiter)
 
 
+def _list_versions(
+    session: CommandSession, requested: RemoteLocation, *, recursive: bool
+) -> Iterator[Version | ListedPrefix]:
+    """Yield the versions of the object with this name, followed by those in the folder with this name."""
+    store, key = session.store(requested), requested.place.key
+    if key and not key.endswith("/"):
+        similar = store.versions(requested.place, delimiter="/")
+        yield from (entry for entry in similar if isinstance(entry, Version) and entry.key == key)
+    yield from store.versions(requested.folder().place, delimiter="" if recursive else "/")
+
+
 def cat(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     for text in arguments.places:
         named, found = session.find(session.parse_object(text))
@@ -68,7 +86,7 @@ def cat(session: CommandSession, arguments: Namespace, name_filter: NameFilter) 
 
 def du(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     for text in arguments.places:
-        requested = _require_bucket(session, text)
+        requested = session.parse_bucket(text)
         count = size = 0
         for entry in _list_entries(session, requested, recursive=True):
             if isinstance(entry, StoredObject):
@@ -78,20 +96,21 @@ def du(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -
 
 
 def find(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
-    requested = _require_bucket(session, arguments.place)
+    requested = session.parse_bucket(arguments.place)
     now, start = time.time(), len(requested.folder().place.key)
     for entry in _list_entries(session, requested, recursive=True):
         if not isinstance(entry, StoredObject) or not name_filter(entry.key[start:] or entry.key):
             continue
         age = now - entry.modified
         if (
-            (arguments.larger is None or entry.size > arguments.larger)
+            (arguments.name is None or matches_file_name(entry.key, arguments.name))
+            and (arguments.larger is None or entry.size > arguments.larger)
             and (arguments.smaller is None or entry.size < arguments.smaller)
             and (arguments.newer is None or age < arguments.newer)
             and (arguments.older is None or age > arguments.older)
         ):
             found = requested.at(entry.key)
-            fields = {"name": str(found), "size": entry.size, "modified": _iso_time(entry.modified), "etag": entry.etag}
+            fields = {"name": str(found), "size": entry.size, "modified": iso_time(entry.modified), "etag": entry.etag}
             session.output.result(escape_unprintable(str(found)), **fields)
 
 
@@ -139,22 +158,27 @@ def share(session: CommandSession, arguments: Namespace, name_filter: NameFilter
     session.output.result(url, name=str(requested), url=url, method=method, expires_seconds=int(arguments.expires))
 
 
-def _require_bucket(session: CommandSession, text: str) -> RemoteLocation:
-    requested = session.remote(text)
-    if not requested.place.bucket:
-        raise UsageError(f"{text!r} names no bucket: write s3://BUCKET")
-    return requested
-
-
 def _print_object(session: CommandSession, found: RemoteLocation, entry: StoredObject, name: str) -> None:
     line = f"{_local_time(entry.modified)}  {readable_size(entry.size):>10}  {name}"
-    moment = _iso_time(entry.modified)
+    moment = iso_time(entry.modified)
     session.output.result(line, name=str(found), size=entry.size, modified=moment, etag=entry.etag)
+
+
+def _print_version(session: CommandSession, found: RemoteLocation, entry: Version, name: str) -> None:
+    modified, version_id = entry.modified.timestamp(), entry.id or "null"
+    size = "deleted" if entry.is_marker else readable_size(entry.size)
+    line = f"{_local_time(modified)}  {size:>10}  {version_id:<36}  {'latest' if entry.is_latest else '':6}  {name}"
+    session.output.result(
+        escape_unprintable(line),
+        name=str(found),
+        size=entry.size,
+        modified=iso_time(modified),
+        etag=entry.etag,
+        version_id=version_id,
+        latest=entry.is_latest,
+        delete_marker=entry.is_marker,
+    )
 
 
 def _local_time(seconds: float) -> str:
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(seconds))
-
-
-def _iso_time(seconds: float) -> str:
-    return datetime.fromtimestamp(seconds, UTC).isoformat().replace("+00:00", "Z")

@@ -20,6 +20,7 @@ from anvil.personaldb.engine.reference_list import list_references
 from anvil.personaldb.engine.sync import SharedFile, SyncReport
 from anvil.personaldb.engine.verify import verify
 from anvil.s3.errors import CommandFailed
+from anvil.s3.text_files import read_text_file
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import readable_size
 from anvil_cli.personaldb.conflict_commands import print_conflicts, run_conflicts
@@ -120,7 +121,7 @@ def _references(session: CommandSession, path: Path) -> None:
 def _project(session: CommandSession, group: HttpGroup, definition: str) -> None:
     status, bucket = group.projections(None), group.name.partition("/")[0]
     if definition:
-        former, status = status["projections"], _define(group, Path(definition).read_bytes())
+        former, status = status["projections"], _define(group, read_text_file(definition).encode())
         for key in sorted(former.keys() - status["projections"].keys()):
             session.output.notice(
                 escape_unprintable(f"{bucket}/{key} is no longer updated, and keeps its rows until you delete it")

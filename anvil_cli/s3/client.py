@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from typing import Final, NamedTuple
 from urllib.parse import quote
@@ -15,7 +16,7 @@ from anvil.s3 import protocol
 from anvil.s3.connection import Body, BufferedResponse, S3Connection
 from anvil.s3.endpoints import DEFAULT_REGION
 from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
-from anvil.s3.protocol import DeleteTarget, StoredPart
+from anvil.s3.protocol import DeleteTarget, StoredPart, Version
 from anvil_cli.names import as_path
 from anvil_cli.s3.part_plan import PartRange
 
@@ -112,6 +113,35 @@ class S3Client:
                     )
                 yield entry
 
+    def versions(self, place: ObjectPath, *, delimiter: str = "") -> Iterator[Version | ListedPrefix]:
+        """List versions and delete markers. A store without versioning gives each object as its null version.
+
+        Raise `CommandFailed` if the listing is incomplete.
+        """
+        query = protocol.versions_query(place.key, delimiter=delimiter)
+        while True:
+            try:
+                page = protocol.read_versions(self.connection.request("GET", f"/{place.bucket}", query).body)
+            except S3ResponseError as error:
+                if error.http_status != 501 or "key-marker" in query:
+                    raise
+                page = None
+            if page is None or page.root_tag == "ListBucketResult":
+                for each in self.entries(place, delimiter=delimiter) if delimiter else self.objects(place):
+                    yield _null_version(each) if isinstance(each, StoredObject) else each
+                return
+            if page.root_tag != "ListVersionsResult":
+                raise CommandFailed(f"the store answered a listing with <{page.root_tag}>: check its URL")
+            found: list[Version | ListedPrefix] = [*page.versions, *map(ListedPrefix, page.folders)]
+            yield from sorted(found, key=_name) if delimiter else found
+            if not page.is_truncated:
+                return
+            if not page.next_key or page.markers.items() <= query.items():
+                raise CommandFailed(
+                    f"the listing of {place.bucket} is truncated, and the store does not say where it resumes"
+                )
+            query |= page.markers
+
     def preserves_key(self, place: ObjectPath) -> bool:
         """Return whether an object written to this key would have exactly this key.
 
@@ -139,12 +169,13 @@ class S3Client:
     def tags(self, place: ObjectPath) -> dict[str, str]:
         return protocol.read_tags(self._request("GET", f"/{place}", {"tagging": ""}).body)
 
-    def head(self, place: ObjectPath) -> tuple[StoredObject, BufferedResponse]:
+    def head(self, place: ObjectPath, version_id: str = "") -> tuple[StoredObject, BufferedResponse]:
         """Send a HEAD request and return the object's description and the response.
 
         Raises `NotFoundError` if missing.
         """
-        reply = self._request("HEAD", f"/{place}", headers={"x-amz-checksum-mode": "ENABLED"})
+        query = {"versionId": version_id} if version_id else None
+        reply = self._request("HEAD", f"/{place}", query, headers={"x-amz-checksum-mode": "ENABLED"})
         return object_from_headers(place.key, reply), reply
 
     def find(self, place: ObjectPath) -> StoredObject | None:
@@ -267,5 +298,19 @@ def _copy_source(place: ObjectPath, etag: str) -> dict[str, str]:
     return {"x-amz-copy-source": quote(f"/{place}", safe="/-._~"), **condition}
 
 
-def _name(entry: StoredObject | ListedPrefix) -> str:
-    return entry.key if isinstance(entry, StoredObject) else entry.prefix
+def _null_version(entry: StoredObject) -> Version:
+    modified = datetime.fromtimestamp(entry.modified, UTC)
+    return Version(
+        entry.key,
+        "null",
+        is_latest=True,
+        is_marker=False,
+        modified=modified,
+        size=entry.size,
+        etag=entry.etag,
+        owner="",
+    )
+
+
+def _name(entry: StoredObject | Version | ListedPrefix) -> str:
+    return entry.prefix if isinstance(entry, ListedPrefix) else entry.key

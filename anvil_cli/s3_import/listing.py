@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from itertools import groupby
 from typing import Final
 
 from anvil.s3 import protocol
-from anvil.s3.errors import CommandFailed, S3ResponseError
 from anvil_cli.s3.client import ObjectPath, S3Client
 from dataplane.contracts.guards import ObservedVersion
 from dataplane.metadata.versions.version_ids import can_preserve_id, derived_id, id_timestamp
@@ -90,30 +89,9 @@ def list_versions(store: S3Client, place: ObjectPath) -> Iterator[ImportListingE
 
     Raise `CommandFailed` if the listing is incomplete, because the missing entries would look like deletions.
     """
-    query = protocol.versions_query(place.key)
-    while True:
-        try:
-            page = protocol.read_versions(store.connection.request("GET", f"/{place.bucket}", query).body)
-        except S3ResponseError as error:
-            if error.http_status != 501 or "key-marker" in query:
-                raise
-            page = None
-        if page is None or page.root_tag == "ListBucketResult":  # The store has no versioning.
-            for each in store.objects(place):
-                modified = datetime.fromtimestamp(each.modified, UTC)
-                yield ImportListingEntry(ObjectPath(place.bucket, each.key), NULL, each.size, each.etag, modified)
-            return
-        if page.root_tag != "ListVersionsResult":
-            raise CommandFailed(f"the store answered a listing with <{page.root_tag}>: check its URL")
-        for entry in page.versions:
+    for entry in store.versions(place):
+        if isinstance(entry, protocol.Version):
             yield _version(entry, place.bucket)
-        if not page.is_truncated:
-            return
-        if not page.next_key or page.markers.items() <= query.items():
-            raise CommandFailed(
-                f"the listing of {place.bucket} is truncated, and the store does not say where it resumes"
-            )
-        query |= page.markers
 
 
 def _version(entry: protocol.Version, bucket: str) -> ImportListingEntry:

@@ -45,7 +45,7 @@ def key_of(options: Mapping[str, Any]) -> EncryptionKey:
 
 
 def add_webhook(parser: ArgumentParser) -> None:
-    parser.add_argument("--tenant-name", required=True)
+    parser.add_argument("--tenant-name", help="optional if there is only one tenant")
     parser.add_argument("--webhook-name", required=True)
 
 

@@ -16,13 +16,13 @@ RELATIONSHIP_SYNTAX = "TYPE:ID#RELATION@TYPE:ID, e.g. document:plan#reader@group
 
 
 def add_tenant(parser: ArgumentParser) -> None:
-    parser.add_argument("--tenant-name", required=True, help="whose relationships")
+    parser.add_argument("--tenant-name", help="optional if there is only one tenant")
 
 
 def tenant_of(options: Mapping[str, Any]) -> Tenant:
-    from control.services.lookup import get_tenant
+    from control.services.lookup import get_tenant_or_only
 
-    return get_tenant(options["tenant_name"])
+    return get_tenant_or_only(options["tenant_name"])
 
 
 def add_context(parser: ArgumentParser) -> None:

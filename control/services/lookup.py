@@ -28,6 +28,8 @@ def get_tenant_or_only(name: str | None) -> Tenant:
     if name is not None:
         return get_tenant(name)
     found = list(Tenant.objects.all()[:2])
+    if not found:
+        raise InvalidArgument("tenant name", "", "there is no tenant yet; `anvil admin tenants create` creates one.")
     if len(found) != 1:
         raise InvalidArgument("tenant name", "", "there is more than one tenant; name the one you mean.")
     return found[0]
@@ -83,15 +85,17 @@ def get_user(username: str) -> AdminUser:
     return user
 
 
-def get_webhook(name: str, *, tenant_name: str) -> Webhook:
-    webhook = Webhook.objects.filter(tenant=get_tenant(tenant_name), name=name).select_related("tenant").first()
+def get_webhook(name: str, *, tenant_name: str | None) -> Webhook:
+    tenant = get_tenant_or_only(tenant_name)
+    webhook = Webhook.objects.filter(tenant=tenant, name=name).select_related("tenant").first()
     if webhook is None:
-        raise NoSuchResource("webhook", f"{tenant_name}/{name}")
+        raise NoSuchResource("webhook", f"{tenant.name}/{name}")
     return webhook
 
 
-def get_remote(name: str, *, tenant_name: str) -> Remote:
-    remote = Remote.objects.filter(tenant=get_tenant(tenant_name), name=name).select_related("tenant").first()
+def get_remote(name: str, *, tenant_name: str | None) -> Remote:
+    tenant = get_tenant_or_only(tenant_name)
+    remote = Remote.objects.filter(tenant=tenant, name=name).select_related("tenant").first()
     if remote is None:
-        raise NoSuchResource("remote", f"{tenant_name}/{name}")
+        raise NoSuchResource("remote", f"{tenant.name}/{name}")
     return remote

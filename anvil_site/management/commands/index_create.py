@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
+from anvil_cli.arguments import add_endpoint_url
 from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_json_request
 from control.management.command import AnvilCommand
 from dataplane.search.model.languages import DEFAULT_LANGUAGE, LANGUAGES
@@ -38,6 +39,7 @@ class Command(AnvilCommand):
             f"(default: {DEFAULT_LANGUAGE})",
         )
         parser.add_argument("--fields-only", action="store_true", help="no words: quicker and smaller")
+        add_endpoint_url(parser)
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, prefix = bucket_and_prefix(given["target"])
@@ -46,7 +48,7 @@ class Command(AnvilCommand):
             definition["language"] = given["language"]
         if given["fields_only"]:
             definition["fields_only"] = True
-        send_json_request(require_endpoint(), "PUT", bucket, {"searchIndex": ""}, definition)
+        send_json_request(require_endpoint(given["endpoint_url"]), "PUT", bucket, {"searchIndex": ""}, definition)
         self.stdout.write(f"The index is being built; `anvil index show s3://{bucket}` says when it is ready.")
 
 

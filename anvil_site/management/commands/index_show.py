@@ -6,6 +6,7 @@ import json
 from argparse import ArgumentParser
 from typing import Any
 
+from anvil_cli.arguments import add_endpoint_url
 from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_json_request
 from control.management.command import AnvilCommand
 from dataplane.search.model.texts import MissingTextReason
@@ -22,10 +23,11 @@ class Command(AnvilCommand):
             help="list the files with this reason (default: all reasons but binary, picture and empty)",
         )
         parser.add_argument("--all", action="store_true", help="list all of these files, not only the first 100")
+        add_endpoint_url(parser)
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, _prefix = bucket_and_prefix(given["target"])
-        caller, query = require_endpoint(), {"searchIndex": "", "reason": given["reason"] or ""}
+        caller, query = require_endpoint(given["endpoint_url"]), {"searchIndex": "", "reason": given["reason"] or ""}
         found = page = send_json_request(caller, "GET", bucket, {**query, "counts": ""})
         while (after := page.pop("next_after", None)) and given["all"]:
             page.pop("incomplete", None)

@@ -7,6 +7,7 @@ from argparse import ArgumentParser
 from pathlib import Path
 from typing import Any
 
+from anvil.s3.text_files import read_text_file
 from anvil_site.configuration.option_sources import load_options
 from control.management.output import ControlCommand
 from dataplane.errors import InvalidArgument
@@ -47,10 +48,16 @@ class Command(ControlCommand):
             options["resource"],
             source_ip=options["source_ip"],
             access_key=client_id,
-            policy="" if options["with_policy"] is None else options["with_policy"].read_text(),
+            policy="" if options["with_policy"] is None else _read_policy(options["with_policy"]),
         )
         node = load_options(os.environ)
         found = explain(question, accountless=node.accountless_tenant, region=node.region)
         rules = [f"{rule.effect}: {rule.source}, {rule.statement}" for rule in found.voices]
         shown = {"allowed": found.decision.allowed, "reason": found.decision.reason.value, "who_speaks_of_it": rules}
         self.show({**shown, "note": found.note} if found.note else shown)
+
+
+def _read_policy(path: Path) -> str:
+    if not (text := read_text_file(path)).strip():
+        raise InvalidArgument("policy file", str(path), "it is empty.")
+    return text

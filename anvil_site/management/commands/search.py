@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import math
 import re
+import shlex
 from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeAlias
 
 from django.core.management.base import CommandError
 
+from anvil_cli.arguments import add_endpoint_url
 from anvil_site.s3_requests import bucket_and_prefix, require_endpoint, send_json_request
 from control.management.command import AnvilCommand
 from control.management.output import printable
@@ -85,6 +87,7 @@ class Command(AnvilCommand):
         parser.add_argument("--limit", type=int, default=100, help="print so many at the most (default: 100)")
         parser.add_argument("--all", action="store_true", help="print all hits, whatever --limit says")
         parser.add_argument("--json", action="store_true", help="a line of JSON for each object")
+        add_endpoint_url(parser)
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, prefix = bucket_and_prefix(given["target"])
@@ -100,7 +103,7 @@ class Command(AnvilCommand):
             "near": _near(given["near"], given["vector"]),
             "after": given["after"],
         }
-        caller = require_endpoint()
+        caller = require_endpoint(given["endpoint_url"])
         if given["text"]:
             query["names_only" if given["names_only"] else "names_while_building"] = True
 
@@ -115,12 +118,13 @@ class Command(AnvilCommand):
             self.stdout.write(json.dumps(page["facets"], indent=2, ensure_ascii=False))
             self._report(page, "" if page["facets"]["complete"] else _NOT_ALL_COUNTED)
         else:
-            self._print_hits(
-                fetch, math.inf if given["all"] else given["limit"], _as_json if given["json"] else _as_text
-            )
+            limit = math.inf if given["all"] else given["limit"]
+            self._print_hits(fetch, limit, _as_json if given["json"] else _as_text, _no_hits_hint(given))
 
-    def _print_hits(self, fetch: Callable[..., Page], limit: float, show: Callable[[Mapping[str, Any]], str]) -> None:
-        """Print up to `limit` hits, page by page.
+    def _print_hits(
+        self, fetch: Callable[..., Page], limit: float, show: Callable[[Mapping[str, Any]], str], hint: str
+    ) -> None:
+        """Print up to `limit` hits, page by page, or `hint` if there are none.
 
         A page can be empty although more follow. One extra hit is requested to detect whether there are more.
         """
@@ -134,7 +138,7 @@ class Command(AnvilCommand):
                 printed += 1
             token = page["next_token"]
             if token is None:
-                return self._report(page, _INCOMPLETE if page.get("incomplete") else "")
+                return self._report(page, _INCOMPLETE if page.get("incomplete") else ("" if printed else hint))
             if printed >= limit and page.get("incomplete"):
                 return self._report(page, _MORE.format(count=printed, are="may be"))
 
@@ -146,6 +150,14 @@ class Command(AnvilCommand):
             self.stderr.write(line, style_func=str)
         if building:
             raise CommandError(building)
+
+
+def _no_hits_hint(given: Mapping[str, Any]) -> str:
+    if not given["text"] or given["json"]:
+        return ""
+    endpoint = ["--endpoint-url", given["endpoint_url"]] if given["endpoint_url"] else []
+    command = shlex.join(["anvil", "find", given["target"], f"--name={given['text']}", *endpoint])
+    return f"Nothing was found. To look for a part of a file name, run: {printable(command)}"
 
 
 def _near(index: str | None, vector: object) -> dict[str, Any] | None:

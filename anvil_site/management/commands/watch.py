@@ -9,6 +9,7 @@ from urllib.parse import unquote_plus
 
 from django.core.management.base import CommandError
 
+from anvil_cli.arguments import add_endpoint_url
 from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
 from anvil_site.s3_requests import bucket_and_prefix, require_endpoint
 from control.management.command import AnvilCommand
@@ -33,6 +34,7 @@ class Command(AnvilCommand):
             help="only such events, as s3:ObjectCreated:*; repeatable",
         )
         parser.add_argument("--json", action="store_true", help="a line of JSON for each event, with its token")
+        add_endpoint_url(parser)
 
     def handle(self, *_: Any, **given: Any) -> None:
         bucket, prefix = bucket_and_prefix(given["target"])
@@ -42,7 +44,7 @@ class Command(AnvilCommand):
             query.append(("initial", "true"))
         show = _as_json if given["json"] else _as_text
         try:
-            for event in follow_events(require_endpoint(), bucket, query, given["after"]):
+            for event in follow_events(require_endpoint(given["endpoint_url"]), bucket, query, given["after"]):
                 if line := show(event):
                     self.stdout.write(line)
                     self.stdout.flush()

@@ -13,16 +13,16 @@ class Command(ControlCommand):
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("--tenant-name", required=True)
+        parser.add_argument("--tenant-name", help="optional if there is only one tenant")
         parser.add_argument("--app-name", required=True)
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
         from control.services.accounts import apps
-        from control.services.lookup import get_tenant
+        from control.services.lookup import get_tenant_or_only
 
         issued = apps.create(
-            get_tenant(options["tenant_name"]),
+            get_tenant_or_only(options["tenant_name"]),
             options["app_name"],
             key_ring=get_deployment().key_ring,
             origin=self.origin(options),

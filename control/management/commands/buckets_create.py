@@ -14,7 +14,7 @@ class Command(ControlCommand):
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--bucket", required=True)
-        parser.add_argument("--tenant-name", required=True)
+        parser.add_argument("--tenant-name", help="optional if there is only one tenant")
         parser.add_argument("--region", help="default: the region of this node")
         parser.add_argument(
             "--object-lock", action="store_true", help="enable object lock; enables versioning permanently"
@@ -24,12 +24,12 @@ class Command(ControlCommand):
         from control.deployment import get_deployment
         from control.management.rows import bucket_row
         from control.services.buckets import buckets
-        from control.services.lookup import get_tenant
+        from control.services.lookup import get_tenant_or_only
 
         regional = get_deployment().regional
         bucket = buckets.create(
             options["bucket"],
-            tenant_id=get_tenant(options["tenant_name"]).pk,
+            tenant_id=get_tenant_or_only(options["tenant_name"]).pk,
             region=options["region"] or regional.region,
             object_lock=options["object_lock"],
             origin=self.origin(options),

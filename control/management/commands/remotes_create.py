@@ -6,6 +6,7 @@ from argparse import ArgumentParser
 from pathlib import Path
 from typing import Any
 
+from anvil.s3.text_files import read_text_file
 from control.management.output import ControlCommand
 
 
@@ -14,28 +15,28 @@ class Command(ControlCommand):
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("--tenant-name", required=True)
+        parser.add_argument("--tenant-name", help="optional if there is only one tenant")
         parser.add_argument("--name", required=True, help="rules say arn:minio:replication::NAME:BUCKET")
         parser.add_argument("--url", required=True, help="http://HOST:PORT or https://HOST")
         parser.add_argument("--remote-region", default="us-east-1", help="for signatures; default: us-east-1")
         parser.add_argument("--access-key", required=True)
         parser.add_argument(
-            "--secret-key-file", type=Path, required=True, help="holds the secret key; /dev/stdin reads it"
+            "--secret-key-file", type=Path, required=True, help="holds the secret key; - reads standard input"
         )
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
         from control.management.rows import remote_row
         from control.services.accounts import remotes
-        from control.services.lookup import get_tenant
+        from control.services.lookup import get_tenant_or_only
 
         given = {
             "url": options["url"],
             "region": options["remote_region"],
             "access_key": options["access_key"],
-            "secret_key": options["secret_key_file"].read_text().strip(),
+            "secret_key": read_text_file(options["secret_key_file"], secret=True).strip(),
         }
-        tenant = get_tenant(options["tenant_name"])
+        tenant = get_tenant_or_only(options["tenant_name"])
         remote = remotes.create(
             tenant, options["name"], given, key_ring=get_deployment().key_ring, origin=self.origin(options)
         )

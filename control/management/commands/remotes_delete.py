@@ -13,7 +13,7 @@ class Command(ControlCommand):
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("--tenant-name", required=True)
+        parser.add_argument("--tenant-name", help="optional if there is only one tenant")
         parser.add_argument("--name", required=True)
 
     def run(self, **options: Any) -> None:

@@ -6,6 +6,7 @@ from argparse import ArgumentParser
 from pathlib import Path
 from typing import Any
 
+from anvil.s3.text_files import read_text_file
 from control.management.output import ControlCommand
 
 
@@ -14,12 +15,12 @@ class Command(ControlCommand):
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("--tenant-name", required=True)
+        parser.add_argument("--tenant-name", help="optional if there is only one tenant")
         parser.add_argument("--name", required=True)
         parser.add_argument("--url", help="http://HOST:PORT or https://HOST")
         parser.add_argument("--remote-region", help="for signatures")
         parser.add_argument("--access-key")
-        parser.add_argument("--secret-key-file", type=Path, help="holds the secret key; /dev/stdin reads it")
+        parser.add_argument("--secret-key-file", type=Path, help="holds the secret key; - reads standard input")
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
@@ -32,7 +33,7 @@ class Command(ControlCommand):
             "url": options["url"],
             "region": options["remote_region"],
             "access_key": options["access_key"],
-            "secret_key": None if file is None else file.read_text().strip(),
+            "secret_key": None if file is None else read_text_file(file, secret=True).strip(),
         }
         remote = remotes.update(
             get_remote(options["name"], tenant_name=options["tenant_name"]),

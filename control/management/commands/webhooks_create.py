@@ -20,10 +20,10 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
         from control.services.accounts import webhooks
-        from control.services.lookup import get_tenant
+        from control.services.lookup import get_tenant_or_only
 
         issued = webhooks.create(
-            get_tenant(options["tenant_name"]),
+            get_tenant_or_only(options["tenant_name"]),
             options["webhook_name"],
             options["url"],
             key_ring=get_deployment().key_ring,

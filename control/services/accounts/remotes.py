@@ -83,7 +83,7 @@ def decrypt_secret(remote: Remote, *, key_ring: KeyRing) -> str:
 def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) -> None:
     for name, value in values.items():
         if not value or not value.isprintable() or " " in value:
-            shown = "" if name == "secret_key" else value
+            shown = "(hidden)" if name == "secret_key" and value else value
             raise InvalidArgument(
                 name.replace("_", " "), shown, "it is needed, and has no spaces or control characters."
             )

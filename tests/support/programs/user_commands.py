@@ -49,7 +49,8 @@ class Anvil:
                 self._monkeypatch.setenv(name, value)
 
     def alias(self, name: str, store: OtherStore) -> None:
-        self.succeeds("alias", "set", name, store.url, store.access_key, store.secret_key, "--region", store.region)
+        keys = (store.access_key, store.secret_key)
+        self.succeeds("alias", "set", name, store.url, *keys, "--region", store.region, "--no-verify")
 
 
 @pytest.fixture
