@@ -55,8 +55,9 @@ class CorsRule:
 def parse_cors(root: Element) -> tuple[CorsRule, ...]:
     """Parse a `CORSConfiguration`. Raises MalformedXML, or InvalidRequest for a value that S3 does not support."""
     rules = tuple(_parse_rule(element) for element in root.all("CORSRule"))
-    if root.name != "CORSConfiguration" or not 1 <= len(rules) <= MAX_RULES:
-        raise S3Error("MalformedXML")
+    root.require_name("CORSConfiguration")
+    if not 1 <= len(rules) <= MAX_RULES:
+        raise root.malformed(f"needs 1 to {MAX_RULES} <CORSRule> elements")
     return rules
 
 
@@ -67,7 +68,7 @@ def _parse_rule(element: Element) -> CorsRule:
     origins, methods, headers = texts("AllowedOrigin"), texts("AllowedMethod"), texts("AllowedHeader")
     exposed, age = texts("ExposeHeader"), element.text_of("MaxAgeSeconds")
     if not origins or not methods or (age is not None and not (age.isascii() and age.isdigit() and len(age) < 10)):
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs <AllowedOrigin> and <AllowedMethod>; <MaxAgeSeconds> must be a whole number")
     for method in methods:
         if method not in _METHODS:
             raise S3Error(

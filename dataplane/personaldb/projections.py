@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from anvil.personaldb.format.entries import PROJECTION
+from dataplane.contracts.json_errors import describe_json_error
 from dataplane.errors import InvalidArgument
 from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
 from dataplane.personaldb.stored_history import ReadPayload, load_history
@@ -42,6 +43,9 @@ def read_definition(text: bytes) -> ProjectionDefinition:
                     isinstance(value, str | int | float | None) for value in selection.get("where", {}).values()
                 ):
                     raise ValueError
+    except json.JSONDecodeError as error:
+        reason = f"it must be JSON, but has an error at {describe_json_error(error)}"
+        raise InvalidArgument("body", text[:80].decode(errors="replace"), reason) from error
     except (ValueError, TypeError, AttributeError, RecursionError) as error:
         raise InvalidArgument(
             "body",

@@ -57,13 +57,18 @@ class _Token:
 
 
 def parse_schema(text: str) -> Schema:
-    """Parse a schema. A syntax error raises `InvalidArgument` with the line number and what was expected."""
+    """Parse a schema. A syntax error raises `InvalidArgument` with the position and what was expected."""
     if len(text.encode(errors="replace")) > MAX_SCHEMA_BYTES:
         raise InvalidArgument("schema", f"{len(text)} characters", f"at most {MAX_SCHEMA_BYTES} bytes are allowed")
     if found := _INVALID_CHARACTERS.search(text):
-        line = text.count("\n", 0, found.start()) + 1
-        raise InvalidArgument("schema", found.group(), f"line {line}: this character is no text; save it as UTF-8")
+        position = _position(text, found.start())
+        raise InvalidArgument("schema", found.group(), f"{position}: this character is no text; save it as UTF-8")
     return _Parser(text.removeprefix("\ufeff")).schema()
+
+
+def _position(text: str, offset: int) -> str:
+    line, column = text.count("\n", 0, offset) + 1, offset - text.rfind("\n", 0, offset)
+    return f"line {line}, column {column}"
 
 
 class _Parser:
@@ -296,5 +301,4 @@ class _Parser:
 
     def _fail(self, reason: str, *, back: int = 0) -> NoReturn:
         token = self._tokens[max(0, self._position - back)]
-        line = self._text.count("\n", 0, token.start) + 1
-        raise InvalidArgument("schema", token.text[:64] or "its end", f"line {line}: {reason}")
+        raise InvalidArgument("schema", token.text[:64] or "its end", f"{_position(self._text, token.start)}: {reason}")

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
+from dataplane.contracts.json_errors import describe_json_error
 from s3gateway.http.errors import S3Error
 
 _EXEMPT_FIELDS: Final = frozenset(("awsaccesskeyid", "signature", "x-amz-signature", "policy"))
@@ -72,6 +73,8 @@ def parse_post_policy(encoded: str) -> PostPolicy:
     """Parse the base64-encoded JSON of a `policy` field. Raises InvalidPolicyDocument with the reason."""
     try:
         document = json.loads(binascii.a2b_base64("".join(encoded.split()), strict_mode=True))
+    except json.JSONDecodeError as error:
+        raise _invalid(f"Invalid JSON at {describe_json_error(error)}.") from None
     except (ValueError, RecursionError):
         raise _invalid("Invalid JSON.") from None
     if not isinstance(document, dict):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from dataplane.contracts.buckets import DocumentKind
-from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.s3_control import NAMESPACE
@@ -32,8 +31,9 @@ async def tag_resource(call: Call) -> Response:
     """Add or update tags, preserving those with other keys, and respond with 204."""
     root = await call.xml_body()
     tags = root.child("Tags")
-    if root.name != "TagResourceRequest" or tags is None:
-        raise S3Error("MalformedXML")
+    root.require_name("TagResourceRequest")
+    if tags is None:
+        raise root.malformed("needs <Tags>")
     added = parse_tag_set(tags, MAX_BUCKET_TAGS)
     return await _change(call, lambda present: validate_tags({**present, **added}.items(), MAX_BUCKET_TAGS))
 

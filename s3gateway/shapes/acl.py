@@ -85,8 +85,9 @@ def _write_grant(xml: XmlWriter, grant: AclGrant) -> None:
 def parse_acl(root: Element, owner: str) -> list[RequestedGrant]:
     """Parse an `AccessControlPolicy`. Raises MalformedACLError, or AccessDenied if it names a different owner."""
     owner_element, listed = root.child("Owner"), root.child("AccessControlList")
-    if root.name != "AccessControlPolicy" or owner_element is None or listed is None:
-        raise S3Error("MalformedACLError")
+    root.require_name("AccessControlPolicy", "MalformedACLError")
+    if owner_element is None or listed is None:
+        raise root.malformed("needs <Owner> and <AccessControlList>", "MalformedACLError")
     if owner_element.text_of("ID") != owner:
         raise S3Error("AccessDenied", "An ACL does not change whose a bucket or an object is.")
     return _check_grant_count([_parse_grant(element) for element in listed.children])
@@ -94,11 +95,12 @@ def parse_acl(root: Element, owner: str) -> list[RequestedGrant]:
 
 def _parse_grant(element: Element) -> RequestedGrant:
     grantee, permission = element.child("Grantee"), element.text_of("Permission")
-    if element.name != "Grant" or grantee is None or permission not in _PERMISSIONS:
-        raise S3Error("MalformedACLError")
+    element.require_name("Grant", "MalformedACLError")
+    if grantee is None or permission not in _PERMISSIONS:
+        raise element.malformed("needs <Grantee> and a valid <Permission>, such as READ", "MalformedACLError")
     named = [(_ELEMENTS[child.name], child.text.strip()) for child in grantee.children if child.name in _ELEMENTS]
     if len(named) != 1:
-        raise S3Error("MalformedACLError")
+        raise grantee.malformed("needs exactly one of <ID>, <URI> and <EmailAddress>", "MalformedACLError")
     return RequestedGrant(*named[0], AclPermission(permission))
 
 
@@ -132,12 +134,13 @@ def _check_grant_count(grants: list[RequestedGrant]) -> list[RequestedGrant]:
 def parse_ownership(root: Element) -> Ownership:
     """Parse an `OwnershipControls` document. Raises MalformedXML."""
     rules = list(root.all("Rule"))
-    if root.name != "OwnershipControls" or len(rules) != 1:
-        raise S3Error("MalformedXML")
+    root.require_name("OwnershipControls")
+    if len(rules) != 1:
+        raise root.malformed("needs exactly one <Rule>")
     try:
         return Ownership(rules[0].text_of("ObjectOwnership") or "")
     except ValueError:
-        raise S3Error("MalformedXML") from None
+        raise rules[0].malformed("needs a valid <ObjectOwnership>, such as BucketOwnerEnforced") from None
 
 
 def ownership_document(ownership: Ownership) -> bytes:

@@ -42,8 +42,7 @@ def buckets_document(
 
 def parse_new_bucket(root: Element) -> tuple[str, dict[str, str]]:
     """Parse a `CreateBucketConfiguration` into its location constraint ("" if absent) and tags."""
-    if root.name != "CreateBucketConfiguration":
-        raise S3Error("MalformedXML")
+    root.require_name("CreateBucketConfiguration")
     if root.child("Bucket") is not None or root.child("Location") is not None:
         raise not_implemented("A directory bucket (CreateBucketConfiguration/Bucket)")
     tags = root.child("Tags")
@@ -59,11 +58,10 @@ def location_document(region: str) -> bytes:
 
 
 def parse_versioning(root: Element) -> Versioning:
-    if root.name != "VersioningConfiguration":
-        raise S3Error("MalformedXML")
+    root.require_name("VersioningConfiguration")
     mfa_delete = root.text_of("MfaDelete", "Disabled")
     if mfa_delete not in ("Enabled", "Disabled"):
-        raise S3Error("MalformedXML")
+        raise root.malformed("needs Enabled or Disabled in <MfaDelete>")
     if mfa_delete == "Enabled":
         raise not_implemented("MFA delete (VersioningConfiguration/MfaDelete)")
     match root.text_of("Status"):
@@ -74,7 +72,7 @@ def parse_versioning(root: Element) -> Versioning:
         case None:
             raise S3Error("IllegalVersioningConfigurationException")
         case _:
-            raise S3Error("MalformedXML")
+            raise root.malformed("needs Enabled or Suspended in <Status>")
 
 
 def versioning_document(versioning: Versioning) -> bytes:

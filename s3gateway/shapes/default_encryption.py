@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
 
-from s3gateway.http.errors import S3Error, invalid_argument
+from s3gateway.http.errors import invalid_argument
 from s3gateway.xml.reader import Element, parse
 from s3gateway.xml.writer import XmlWriter
 
@@ -33,17 +33,20 @@ SSE_S3_DEFAULT: Final = DefaultEncryption()
 def parse_default_encryption(root: Element) -> DefaultEncryption:
     """Parse a `ServerSideEncryptionConfiguration`. Raises MalformedXML or InvalidArgument."""
     rules = list(root.all("Rule"))
-    if root.name != _ROOT or len(rules) != 1:
-        raise S3Error("MalformedXML")
+    root.require_name(_ROOT)
+    if len(rules) != 1:
+        raise root.malformed("needs exactly one <Rule>")
     (rule,) = rules
     default, blocked = rule.child(_DEFAULT), rule.child(_BLOCKED)
     algorithm, key = "AES256", ""
     if default is not None:
         algorithm, key = default.text_of("SSEAlgorithm") or "", default.text_of("KMSMasterKeyID") or ""
     elif blocked is None and rule.child("BucketKeyEnabled") is None:
-        raise S3Error("MalformedXML")
+        raise rule.malformed("needs <ApplyServerSideEncryptionByDefault>")
     if algorithm not in ("AES256", "aws:kms", "aws:kms:dsse") or len(key) > _MAX_KEY_CHARACTERS:
-        raise S3Error("MalformedXML")
+        raise rule.malformed(
+            f"needs AES256 or aws:kms in <SSEAlgorithm>, and a key ID of at most {_MAX_KEY_CHARACTERS} characters"
+        )
     if key and algorithm == "AES256":
         raise invalid_argument(
             "KMSMasterKeyID",
@@ -52,7 +55,7 @@ def parse_default_encryption(root: Element) -> DefaultEncryption:
         )
     types = set() if blocked is None else {element.text.strip() for element in blocked.all("EncryptionType")}
     if not types <= {"NONE", "SSE-C"} or len(types) > 1:
-        raise S3Error("MalformedXML")
+        raise rule.malformed("needs either NONE or SSE-C in <EncryptionType>")
     return DefaultEncryption(algorithm, key, _flag(rule, "BucketKeyEnabled"), "SSE-C" in types)
 
 
@@ -81,5 +84,5 @@ def read_default_encryption(text: str) -> DefaultEncryption:
 def _flag(rule: Element, name: str) -> bool:
     value = rule.text_of(name, "false")
     if value not in ("true", "false"):
-        raise S3Error("MalformedXML")
+        raise rule.malformed(f"needs true or false in <{name}>")
     return value == "true"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from dataplane.contracts.objects import NO_CONDITIONS, DeleteItem, DeleteResult, WriteConditions
-from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import parse_version_id, version_text
 from s3gateway.http.preconditions import parse_condition_date, parse_condition_size, parse_one_etag
 from s3gateway.xml.reader import Element
@@ -24,21 +23,20 @@ def parse_delete(root: Element) -> DeleteRequest:
 
     Raises `MalformedXML` if it has no objects or more than 1,000, an object without a key, or an invalid boolean.
     """
-    if root.name != "Delete":
-        raise S3Error("MalformedXML")
+    root.require_name("Delete")
     objects = list(root.all("Object"))
     if not objects or len(objects) > MAX_DELETES:
-        raise S3Error("MalformedXML")
+        raise root.malformed(f"needs 1 to {MAX_DELETES} <Object> elements")
     quiet = (root.text_of("Quiet", "false") or "false").lower()
     if quiet not in ("true", "false"):
-        raise S3Error("MalformedXML")
+        raise root.malformed("needs true or false in <Quiet>")
     return DeleteRequest(tuple(_item(element) for element in objects), quiet == "true")
 
 
 def _item(element: Element) -> DeleteItem:
     key = element.raw_text_of("Key")
     if not key:
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs a <Key> that is not empty")
     version = element.text_of("VersionId")
     return DeleteItem(key, parse_version_id(version) if version else None, _conditions(element))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from s3gateway.http.errors import S3Error, not_implemented
+from s3gateway.http.errors import not_implemented
 from s3gateway.shapes.rules.key_filter import write_key_filter
 from s3gateway.shapes.rules.logging_rule import NO_FILTER, KeyFilter, KeyFormat, LoggingRule
 from s3gateway.xml.reader import Element
@@ -28,14 +28,13 @@ def parse_logging(root: Element) -> LoggingRule | None:
     Raises MalformedXML, or NotImplemented for a regular expression filter.
     """
     enabled = root.child("LoggingEnabled")
-    if root.name != "BucketLoggingStatus":
-        raise S3Error("MalformedXML")
+    root.require_name("BucketLoggingStatus")
     if enabled is None:
         return None
     target, prefix = enabled.text_of("TargetBucket"), enabled.raw_text_of("TargetPrefix")
     journal = _JOURNAL_OF.get(enabled.text_of("LoggingType", "Standard") or "")
     if not target or prefix is None or journal is None:
-        raise S3Error("MalformedXML")
+        raise enabled.malformed("needs <TargetBucket> and <TargetPrefix>; <LoggingType> must be Standard or Journal")
     roll_seconds = _number(enabled, "ObjectRollTime", _MAX_ROLL_SECONDS)
     return LoggingRule(
         target_bucket=target,
@@ -79,7 +78,7 @@ def _key_format(element: Element | None) -> KeyFormat:
     partitioned = element.child("PartitionedPrefix")
     source = "" if partitioned is None else partitioned.text_of("PartitionDateSource", "DeliveryTime")
     if source not in _DATE_SOURCES:
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs DeliveryTime or EventTime in <PartitionDateSource>")
     return _DATE_SOURCES[source]
 
 
@@ -104,7 +103,7 @@ def _key_filter(element: Element | None) -> KeyFilter:
         if name == "regex":
             raise not_implemented("A filter of access logs by a regular expression")
         if name not in ("prefix", "suffix") or name in found or value is None:
-            raise S3Error("MalformedXML")
+            raise rule.malformed("needs a <Value>, and prefix or suffix as a <Name> that no other rule has")
         found[name] = value
     return KeyFilter(**found)
 
@@ -114,5 +113,5 @@ def _number(element: Element, name: str, maximum: int) -> int | None:
     if text is None:
         return None
     if not text.isascii() or not text.isdigit() or len(text) > 20 or int(text) > maximum:
-        raise S3Error("MalformedXML")
+        raise element.malformed(f"needs a whole number up to {maximum} in <{name}>")
     return int(text)

@@ -36,11 +36,10 @@ def parse_complete(root: Element) -> tuple[CompletedPart, ...]:
 
     Raises `MalformedXML`, `InvalidPartOrder`, or `InvalidArgument` for an invalid part number or checksum.
     """
-    if root.name != "CompleteMultipartUpload":
-        raise S3Error("MalformedXML")
+    root.require_name("CompleteMultipartUpload")
     parts = tuple(_completed_part(element) for element in root.all("Part"))
     if not parts or len(parts) > MAX_PART_NUMBER:
-        raise S3Error("MalformedXML")
+        raise root.malformed(f"needs 1 to {MAX_PART_NUMBER} <Part> elements")
     if any(after.number <= before.number for before, after in pairwise(parts)):
         raise S3Error("InvalidPartOrder")
     return parts
@@ -49,9 +48,9 @@ def parse_complete(root: Element) -> tuple[CompletedPart, ...]:
 def _completed_part(element: Element) -> CompletedPart:
     number_text, etag = element.text_of("PartNumber"), element.text_of("ETag")
     if number_text is None or etag is None:
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs <PartNumber> and <ETag>")
     if not (number_text.isascii() and number_text.isdecimal() and len(number_text) <= 9):
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs a whole number in <PartNumber>")
     number = int(number_text)
     if not 1 <= number <= MAX_PART_NUMBER:
         raise invalid_argument("PartNumber", number_text, "PartNumber must be >= 1 and <= 10000")

@@ -42,8 +42,7 @@ def parse_notifications(root: Element, new_id: Callable[[], str], since: datetim
 
     Raises MalformedXML, InvalidArgument or TooManyConfigurations.
     """
-    if root.name != "NotificationConfiguration":
-        raise S3Error("MalformedXML")
+    root.require_name("NotificationConfiguration")
     if len(root.children) > MAX_CONFIGURATIONS:
         raise S3Error("TooManyConfigurations")
     found = tuple(_subscription(element, new_id, since) for element in root.children)
@@ -78,7 +77,7 @@ def _subscription(element: Element, new_id: Callable[[], str], since: datetime) 
     if element.name == "EventBridgeConfiguration":
         raise not_implemented("Notifying EventBridge (EventBridgeConfiguration)")
     if element.name not in _FORMS:
-        raise S3Error("MalformedXML")
+        raise element.malformed(f"is none of {', '.join(_FORMS)}")
     subscription_id = element.text_of("Id") or new_id()
     if len(subscription_id) > _MAX_ID_CHARACTERS:
         raise invalid_argument("Id", subscription_id, f"An Id has at most {_MAX_ID_CHARACTERS} characters.")
@@ -97,7 +96,7 @@ def _destination(element: Element) -> NotificationDestination:
     name, service = _FORMS[element.name]
     arn = element.text_of(name)
     if not arn:
-        raise S3Error("MalformedXML")
+        raise element.malformed(f"needs an ARN in <{name}>")
     if service == "sqs" and _MINIO_ARN.fullmatch(arn):
         return NotificationDestination(arn)
     match = _ARN.fullmatch(arn)
@@ -111,7 +110,7 @@ def _destination(element: Element) -> NotificationDestination:
 def _events(element: Element) -> tuple[str, ...]:
     events = tuple(dict.fromkeys(event.text.strip() for event in element.all("Event")))
     if not events:
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs at least one <Event>")
     if unknown := next((event for event in events if event not in SUPPORTED_EVENTS), None):
         raise invalid_argument("Event", unknown, f"The event '{unknown}' is not supported for notifications.")
     return events

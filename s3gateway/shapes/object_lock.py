@@ -26,14 +26,15 @@ _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,9}", re.ASCII)
 def parse_retention(root: Element, now: datetime) -> Retention | None:
     """Parse a `Retention` document. Return None for an empty one, which removes the retention."""
     mode, until = root.text_of("Mode"), root.text_of("RetainUntilDate")
-    if root.name != "Retention" or (mode is None) != (until is None):
-        raise S3Error("MalformedXML")
+    root.require_name("Retention")
+    if (mode is None) != (until is None):
+        raise root.malformed("needs both <Mode> and <RetainUntilDate>, or neither")
     if mode is None or until is None:
         return None
     end = _parse_retain_until(until)
     if end is None:
-        raise S3Error("MalformedXML")
-    retention = Retention(_parse_mode(mode), end)
+        raise root.malformed("needs a time such as 2030-01-31T00:00:00Z in <RetainUntilDate>")
+    retention = Retention(_parse_mode(root), end)
     if end <= now:
         raise _past_date_error("RetainUntilDate", until)
     return retention
@@ -79,8 +80,9 @@ def parse_hold_header(headers: Mapping[bytes, bytes]) -> bool | None:
 
 def parse_legal_hold(root: Element) -> bool:
     status = root.text_of("Status")
-    if root.name != "LegalHold" or status not in ("ON", "OFF"):
-        raise S3Error("MalformedXML")
+    root.require_name("LegalHold")
+    if status not in ("ON", "OFF"):
+        raise root.malformed("needs ON or OFF in <Status>")
     return status == "ON"
 
 
@@ -92,19 +94,20 @@ def legal_hold_document(*, on: bool) -> bytes:
 
 def parse_lock_configuration(root: Element) -> DefaultRetention | None:
     """Parse an `ObjectLockConfiguration` and return its default retention, or None if it has no rule."""
-    if root.name != "ObjectLockConfiguration" or root.text_of("ObjectLockEnabled") != "Enabled":
-        raise S3Error("MalformedXML")
+    root.require_name("ObjectLockConfiguration")
+    if root.text_of("ObjectLockEnabled") != "Enabled":
+        raise root.malformed("needs Enabled in <ObjectLockEnabled>")
     rule = root.child("Rule")
     if rule is None:
         return None
     default = rule.child("DefaultRetention")
     if default is None:
-        raise S3Error("MalformedXML")
-    mode = _parse_mode(default.text_of("Mode") or "")
+        raise rule.malformed("needs <DefaultRetention>")
+    mode = _parse_mode(default)
     days, years = default.text_of("Days"), default.text_of("Years")
     if (days is None) == (years is None):
-        raise S3Error("MalformedXML")
-    return DefaultRetention(mode, _period("Days", days), _period("Years", years))
+        raise default.malformed("needs either <Days> or <Years>")
+    return DefaultRetention(mode, _period(default, "Days", days), _period(default, "Years", years))
 
 
 def lock_configuration_document(default: DefaultRetention | None) -> bytes:
@@ -130,10 +133,10 @@ def _mode(value: str) -> LockMode | None:
         return None
 
 
-def _parse_mode(value: str) -> LockMode:
-    mode = _mode(value)
+def _parse_mode(parent: Element) -> LockMode:
+    mode = _mode(parent.text_of("Mode") or "")
     if mode is None:
-        raise S3Error("MalformedXML")
+        raise parent.malformed("needs GOVERNANCE or COMPLIANCE in <Mode>")
     return mode
 
 
@@ -153,12 +156,12 @@ def _past_date_error(name: str, value: str) -> S3Error:
     return invalid_argument(name, value, "The retain until date must be in the future!")
 
 
-def _period(unit: str, value: str | None) -> int:
+def _period(parent: Element, unit: str, value: str | None) -> int:
     """Parse a retention period in days or years, or return 0 if it is absent."""
     if value is None:
         return 0
     if _NUMBER.fullmatch(value) is None:
-        raise S3Error("MalformedXML")
+        raise parent.malformed(f"needs a whole number in <{unit}>")
     number = int(value)
     if number <= 0:
         raise S3Error("InvalidRetentionPeriod", fields={"ArgumentName": unit, "ArgumentValue": value})

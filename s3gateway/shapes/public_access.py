@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from dataplane.access.rules import PublicAccessBlock
-from s3gateway.http.errors import S3Error
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter
 
@@ -20,13 +19,12 @@ _SWITCHES: Final = {
 
 def parse_public_access(root: Element) -> PublicAccessBlock:
     """Parse a public access block. Omitted settings are false. Raises MalformedXML."""
-    if root.name != _ROOT:
-        raise S3Error("MalformedXML")
+    root.require_name(_ROOT)
     found: dict[str, bool] = {}
     for element in root.children:
         name, value = _SWITCHES.get(element.name), element.text.strip().lower()
         if name is None or name in found or value not in ("true", "false"):
-            raise S3Error("MalformedXML")
+            raise element.malformed(f"must be true or false, occur once, and be one of {', '.join(_SWITCHES)}")
         found[name] = value == "true"
     return PublicAccessBlock(**found)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
+from s3gateway.http.errors import invalid_argument, not_implemented
 from s3gateway.xml.reader import Element
 
 MAX_DAYS: Final = 2**31 - 1
@@ -22,18 +22,17 @@ _SELECT_ELEMENTS: Final = ("Type", "SelectParameters", "OutputLocation")
 
 def parse_restore(root: Element) -> int:
     """Parse a `RestoreRequest` and return its number of days."""
-    if root.name != "RestoreRequest":
-        raise S3Error("MalformedXML")
+    root.require_name("RestoreRequest")
     for name in _SELECT_ELEMENTS:
         if root.text_of(name) is not None:
             raise not_implemented(f"RestoreRequest/{name}")
     days = root.text_of("Days")
     if days is None or any(child.name not in _KNOWN for child in root.children):
-        raise S3Error("MalformedXML")
+        raise root.malformed(f"needs <Days>, and can contain only {', '.join(sorted(_KNOWN))}")
     _check_tier(root)
     number = int(days) if _NUMBER.fullmatch(days) else None
     if number is None or number > MAX_DAYS:
-        raise S3Error("MalformedXML")
+        raise root.malformed(f"needs a whole number up to {MAX_DAYS} in <Days>")
     if number < 1:
         raise invalid_argument("Days", days, "restoration days should be at least 1")
     return number
@@ -43,4 +42,4 @@ def _check_tier(root: Element) -> None:
     for parent in (root, *root.all("GlacierJobParameters")):
         tier = parent.text_of("Tier")
         if tier not in _TIERS and (tier is not None or parent is not root):
-            raise S3Error("MalformedXML")
+            raise parent.malformed("needs Standard, Bulk or Expedited in <Tier>")

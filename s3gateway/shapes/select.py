@@ -25,7 +25,7 @@ _MAX_DELIMITER_CHARACTERS: Final = 2
 def parse_selection(root: Element) -> SelectRequest:
     """Parse and validate a request. Raises MalformedXML or a more specific code from `s3gateway.select.errors`."""
     if root.name not in ("SelectObjectContentRequest", "SelectRequest"):
-        raise S3Error("MalformedXML")
+        raise root.malformed("is not allowed here; expected <SelectObjectContentRequest>")
     expression = root.raw_text_of("Expression")
     source, output = root.child("InputSerialization"), root.child("OutputSerialization")
     kind = root.text_of("ExpressionType")

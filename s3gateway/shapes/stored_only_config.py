@@ -59,12 +59,13 @@ def normalize_config(form: ConfigSchema, root: Element, name: str) -> bytes:
     document has a different ID.
     """
     present = {child.name: child.text.strip() for child in root.children}
-    if (
-        root.name != form.root
-        or any(required not in present for required in form.required)
-        or any(element in present and present[element] not in known for element, known in form.choices.items())
-    ):
-        raise S3Error("MalformedXML")
+    root.require_name(form.root)
+    for required in form.required:
+        if required not in present:
+            raise root.malformed(f"needs <{required}>")
+    for element, known in form.choices.items():
+        if element in present and present[element] not in known:
+            raise root.malformed(f"needs one of {', '.join(sorted(known))} in <{element}>")
     if name and present["Id"] != name:
         raise S3Error("InvalidArgument", fields={"ArgumentName": "id", "ArgumentValue": name})
     xml = XmlWriter(form.root)

@@ -63,8 +63,9 @@ def parse_tag_header(value: bytes) -> dict[str, str]:
 def parse_tagging(root: Element, limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
     """Parse a `Tagging` document. An empty one, which SDKs send for a missing TagSet, means no tags."""
     tag_set = root.child("TagSet")
-    if root.name != "Tagging" or (tag_set is None and root.children):
-        raise S3Error("MalformedXML")
+    root.require_name("Tagging")
+    if tag_set is None and root.children:
+        raise root.malformed("needs <TagSet>")
     return {} if tag_set is None else parse_tag_set(tag_set, limit)
 
 
@@ -73,8 +74,9 @@ def parse_tag_set(tag_set: Element, limit: int) -> dict[str, str]:
     pairs = []
     for tag in tag_set.children:
         key, value = tag.raw_text_of("Key"), tag.raw_text_of("Value")
-        if tag.name != "Tag" or key is None or value is None:
-            raise S3Error("MalformedXML")
+        tag.require_name("Tag")
+        if key is None or value is None:
+            raise tag.malformed("needs <Key> and <Value>")
         pairs.append((key, value))
     return validate_tags(pairs, limit)
 

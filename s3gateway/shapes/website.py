@@ -25,8 +25,7 @@ def parse_website(root: Element) -> Website:
         root.child(name) for name in ("RedirectAllRequestsTo", "IndexDocument", "ErrorDocument")
     )
     rules = root.child("RoutingRules")
-    if root.name != "WebsiteConfiguration":
-        raise S3Error("MalformedXML")
+    root.require_name("WebsiteConfiguration")
     if redirect_all is not None:
         if index is not None or error is not None or rules is not None:
             raise S3Error(
@@ -34,7 +33,7 @@ def parse_website(root: Element) -> Website:
             )
         host = redirect_all.text_of("HostName")
         if not host:
-            raise S3Error("MalformedXML")
+            raise redirect_all.malformed("needs <HostName>")
         return Website(everything=RedirectTarget(host=host, protocol=_protocol(redirect_all)))
     suffix = None if index is None else index.text_of("Suffix")
     if index is None or suffix is None:
@@ -47,7 +46,7 @@ def parse_website(root: Element) -> Website:
         raise invalid_argument("IndexDocument", suffix, "The IndexDocument Suffix is not well formed")
     error_key = "" if error is None else error.raw_text_of("Key")
     if error_key is None or (error is not None and not error_key):
-        raise S3Error("MalformedXML")
+        raise root.malformed("needs a <Key> in <ErrorDocument>")
     listed = [] if rules is None else list(rules.all("RoutingRule"))
     if len(listed) > MAX_RULES:
         raise S3Error("InvalidRequest", f"{len(listed)} routing rules were given; at most {MAX_RULES} are allowed.")
@@ -75,7 +74,7 @@ def check_website(site: Website) -> None:
 def _rule(element: Element) -> RoutingRule:
     redirect, condition = element.child("Redirect"), element.child("Condition")
     if redirect is None:
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs <Redirect>")
     target = RedirectTarget(
         host=redirect.text_of("HostName"),
         protocol=_protocol(redirect),
@@ -86,7 +85,7 @@ def _rule(element: Element) -> RoutingRule:
     if target.key is not None and target.key_prefix is not None:
         raise S3Error("InvalidRequest", "You can only define ReplaceKeyPrefix or ReplaceKey but not both.")
     if target == RedirectTarget():
-        raise S3Error("MalformedXML")
+        raise redirect.malformed("is empty; name the host, protocol or key to redirect to")
     if condition is None:
         return RoutingRule(target)
     prefix = condition.raw_text_of("KeyPrefixEquals")

@@ -58,7 +58,7 @@ def test_forms_are_judged_by_their_fields(s3_node: S3Node, s3: Any, bucket: str)
     ("document", "message"),
     [
         ("", "Policies must be valid JSON and the first byte must be '{'"),
-        ("{", "This policy contains invalid Json"),
+        ('{\n"Id" 1}', "This policy contains invalid Json at line 2, column 6: expecting ':' delimiter"),
         ('{"Statement": []}', "Could not parse the policy: Statement is empty!"),
         (
             json.dumps({"Statement": statement("some-other-bucket", "s3:GetObject")}),

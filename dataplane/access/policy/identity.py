@@ -170,20 +170,22 @@ def warn_unsupported_keys(policy: Policy, *, trust: bool = False) -> Policy:
 def _statements(text: str, fields: frozenset[str]) -> list[dict[str, Any]]:
     try:
         document = load_document(text)
-    except MalformedPolicy:
-        raise MalformedPolicy("Syntax errors in policy.") from None
+    except MalformedPolicy as error:
+        raise MalformedPolicy(f"Syntax errors in policy. {error}.") from None
     if document.get("Version", _VERSIONS[-1]) not in _VERSIONS:
         raise MalformedPolicy("Policy document must be version 2012-10-17 or greater.")
     if "${" in text and document.get("Version") != _VERSIONS[0]:
         raise MalformedPolicy(f"Policy variables need the Version {_VERSIONS[0]}.")
-    if not document.keys() <= {"Version", "Id", "Statement"} or not document.get("Statement"):
-        raise MalformedPolicy("Syntax errors in policy.")
+    if unknown := document.keys() - {"Version", "Id", "Statement"}:
+        raise MalformedPolicy(f"Syntax errors in policy. {min(unknown)[:100]!r} is none of Version, Id and Statement.")
+    if not document.get("Statement"):
+        raise MalformedPolicy("Syntax errors in policy. Statement is missing or empty.")
     given = document["Statement"]
     listed: list[Any] = given if isinstance(given, list) else [given]
     sids = []
-    for item in listed:
+    for number, item in enumerate(listed, start=1):
         if not isinstance(item, dict):
-            raise MalformedPolicy("Syntax errors in policy.")
+            raise MalformedPolicy(f"Syntax errors in policy. Statement {number} is not a JSON object.")
         for name in item:
             if name not in fields:
                 if name in ("Principal", "NotPrincipal"):
@@ -264,7 +266,7 @@ def _actions(item: dict[str, Any]) -> tuple[tuple[PolicyPattern, ...], bool]:
 def _conditions(item: dict[str, Any]) -> tuple[PolicyCondition, ...]:
     given = item.get("Condition", {})
     if not isinstance(given, dict) or not all(isinstance(keys, dict) and keys for keys in given.values()):
-        raise MalformedPolicy("Syntax errors in policy.")
+        raise MalformedPolicy('Syntax errors in policy. Write a Condition as {"OPERATOR": {"KEY": "VALUE"}}.')
     return tuple(
         parse_condition(operator_name, name, values)
         for operator_name, keys in given.items()

@@ -19,6 +19,7 @@ from dataplane.access.policy.key_support import require_supported
 from dataplane.access.policy.patterns import PolicyPattern
 from dataplane.access.policy.principals import PrincipalSet, parse_principals
 from dataplane.access.policy.public_check import is_public
+from dataplane.contracts.json_errors import describe_json_error
 from dataplane.errors import MalformedPolicy
 
 MAX_POLICY_BYTES: Final = 20 * 1024
@@ -89,6 +90,8 @@ def load_document(text: str) -> dict[str, Any]:
         )
         if len(json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()) > MAX_POLICY_BYTES:
             _too_large()
+    except json.JSONDecodeError as error:
+        raise MalformedPolicy(f"This policy contains invalid Json at {describe_json_error(error)}") from None
     except (ValueError, RecursionError):
         raise MalformedPolicy("This policy contains invalid Json") from None
     if text.count("?") > MAX_SINGLE_WILDCARDS:

@@ -44,7 +44,7 @@ def parse_lifecycle(root: Element, transition_minimum: str | None, new_id: Calla
     if minimum not in TRANSITION_MINIMUMS:
         raise S3Error("InvalidRequest", f"Invalid TransitionDefaultMinimumObjectSize found: {minimum}")
     if root.name != "LifecycleConfiguration" or not 1 <= len(root.children) <= MAX_RULES:
-        raise _malformed(root, f"must be a <LifecycleConfiguration> with 1 to {MAX_RULES} rules")
+        raise root.malformed(f"must be a <LifecycleConfiguration> with 1 to {MAX_RULES} rules")
     rules = tuple(_rule(element, new_id) for element in root.children)
     _check_consistency(rules)
     return LifecycleConfig(rules, minimum)
@@ -69,13 +69,13 @@ def _check_consistency(rules: Iterable[LifecycleRule]) -> None:
 
 def _rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
     if element.name != "Rule":
-        raise _malformed(element, "is not a <Rule>")
+        raise element.malformed("is not a <Rule>")
     fields = children_by_name(element, ("ID", "Status", "Prefix", "Filter", *_ACTIONS), repeated=_TRANSITIONS)
     status = fields.get("Status")
     if status is None or status.text not in ("Enabled", "Disabled"):
-        raise _malformed(element, "needs a <Status> of Enabled or Disabled")
+        raise element.malformed("needs a <Status> of Enabled or Disabled")
     if ("Prefix" in fields) == ("Filter" in fields):
-        raise _malformed(element, "needs either <Filter> or <Prefix>")
+        raise element.malformed("needs either <Filter> or <Prefix>")
     name = fields["ID"].text if "ID" in fields else ""
     if len(name) > MAX_ID_CHARACTERS:
         raise invalid_argument("ID", name, f"ID length should not exceed allowed limit of {MAX_ID_CHARACTERS}")
@@ -102,18 +102,14 @@ def _rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
     return rule
 
 
-def _malformed(element: Element, problem: str) -> S3Error:
-    return S3Error("MalformedXML", f"The XML you provided is not valid: <{element.name[:100]}> {problem}.")
-
-
 def children_by_name(element: Element, known: Collection[str], *, repeated: Collection[str] = ()) -> dict[str, Element]:
     """Return an element's children by name. Raises MalformedXML for unknown children or disallowed duplicates."""
     fields: dict[str, Element] = {}
     for child in element.children:
         if child.name not in known:
-            raise _malformed(element, f"cannot contain <{child.name[:100]}>. It can contain {', '.join(known)}")
+            raise element.malformed(f"cannot contain <{child.name[:100]}>. It can contain {', '.join(known)}")
         if child.name in fields and child.name not in repeated:
-            raise _malformed(element, f"can contain only one <{child.name}>")
+            raise element.malformed(f"can contain only one <{child.name}>")
         fields[child.name] = child
     return fields
 
@@ -133,12 +129,12 @@ def parse_filter(element: Element) -> RuleFilter:
         return _predicates(fields, tags)
     inside = children_by_name(joined, ("Tag", *_PREDICATES), repeated=("Tag",))
     if len(joined.children) < 2:
-        raise _malformed(joined, "needs at least two conditions")
+        raise joined.malformed("needs at least two conditions")
     prefixes = sorted((each["Prefix"] for each in (fields, inside) if "Prefix" in each), key=lambda one: len(one.text))
     if len(prefixes) > 1 and not prefixes[1].text.startswith(prefixes[0].text):
-        raise _malformed(element, "has two prefixes that exclude each other")
+        raise element.malformed("has two prefixes that exclude each other")
     if (fields.keys() & inside.keys()) - {"Prefix", "Tag"}:
-        raise _malformed(element, "has the same size limit inside and outside of <And>")
+        raise element.malformed("has the same size limit inside and outside of <And>")
     both = fields | inside | ({"Prefix": prefixes[-1]} if prefixes else {})
     return _predicates(both, tags + list(joined.all("Tag")))
 
@@ -178,7 +174,7 @@ def _tags(elements: Iterable[Element]) -> tuple[tuple[str, str], ...]:
     for element in elements:
         fields = children_by_name(element, ("Key", "Value"))
         if len(fields) != 2:
-            raise _malformed(element, "needs <Key> and <Value>")
+            raise element.malformed("needs <Key> and <Value>")
         key, value = fields["Key"].text, fields["Value"].text
         if not 1 <= len(key) <= MAX_KEY_CHARACTERS:
             raise S3Error("InvalidRequest", f"A Tag's Key must be a length between 1 and {MAX_KEY_CHARACTERS}.")
@@ -196,14 +192,14 @@ def _tags(elements: Iterable[Element]) -> tuple[tuple[str, str], ...]:
 def _expiration(element: Element, rule_filter: RuleFilter) -> Expiration:
     fields = children_by_name(element, ("Days", "Date", "ExpiredObjectDeleteMarker"))
     if len(fields) != 1:
-        raise _malformed(element, "needs exactly one of <Days>, <Date> and <ExpiredObjectDeleteMarker>")
+        raise element.malformed("needs exactly one of <Days>, <Date> and <ExpiredObjectDeleteMarker>")
     if "Days" in fields:
         return Expiration(days=_positive(fields["Days"], "Expiration"))
     if "Date" in fields:
         return Expiration(date=_midnight(fields["Date"]))
     flag = fields["ExpiredObjectDeleteMarker"].text.strip().lower()
     if flag not in ("true", "false"):
-        raise _malformed(fields["ExpiredObjectDeleteMarker"], "must be true or false")
+        raise fields["ExpiredObjectDeleteMarker"].malformed("must be true or false")
     _require_prefix_only(rule_filter, "ExpiredObjectDeleteMarker")
     return Expiration(expired_marker=flag == "true")
 
@@ -212,7 +208,7 @@ def _noncurrent(element: Element, old_form: bool) -> NoncurrentExpiration:
     action = "NoncurrentVersionExpiration"
     fields = children_by_name(element, ("NoncurrentDays", "NewerNoncurrentVersions"))
     if "NoncurrentDays" not in fields:
-        raise _malformed(element, "needs <NoncurrentDays>")
+        raise element.malformed("needs <NoncurrentDays>")
     days = _positive(fields["NoncurrentDays"], action)
     return NoncurrentExpiration(days, _newer_versions(fields, action, old_form))
 
@@ -228,7 +224,7 @@ def _newer_versions(fields: Mapping[str, Element], action: str, old_form: bool) 
 def _abort(element: Element, rule_filter: RuleFilter) -> int:
     fields = children_by_name(element, ("DaysAfterInitiation",))
     if not fields:
-        raise _malformed(element, "needs <DaysAfterInitiation>")
+        raise element.malformed("needs <DaysAfterInitiation>")
     _require_prefix_only(rule_filter, element.name)
     return _positive(fields["DaysAfterInitiation"], element.name)
 
@@ -246,10 +242,10 @@ def _transition(element: Element, old_form: bool) -> Transition:
     fields = children_by_name(element, ("StorageClass", days_name, "NewerNoncurrentVersions" if noncurrent else "Date"))
     date = _midnight(fields["Date"]) if "Date" in fields else None
     if "StorageClass" not in fields or (days_name in fields) == (date is not None):
-        raise _malformed(element, f"needs <StorageClass> and <{days_name}>" + ("" if noncurrent else " or <Date>"))
+        raise element.malformed(f"needs <StorageClass> and <{days_name}>" + ("" if noncurrent else " or <Date>"))
     storage_class = fields["StorageClass"].text.strip()
     if storage_class not in STORAGE_CLASSES:
-        raise _malformed(fields["StorageClass"], f"must be one of {', '.join(_TARGETS)}, not {storage_class[:100]!r}")
+        raise fields["StorageClass"].malformed(f"must be one of {', '.join(_TARGETS)}, not {storage_class[:100]!r}")
     if storage_class not in _TARGETS:
         raise invalid_argument("StorageClass", storage_class, "Invalid target Storage class for Transition action")
     if date is not None:
@@ -299,14 +295,14 @@ def _integer(element: Element) -> int:
     text = element.text.strip()
     digits = text.removeprefix("-")
     if not (digits.isascii() and digits.isdecimal() and len(digits) <= 18):
-        raise _malformed(element, "must be an integer")
+        raise element.malformed("must be an integer")
     return int(text)
 
 
 def _count(element: Element) -> int:
     number = _integer(element)
     if number >= 2**31:
-        raise _malformed(element, f"must be less than {2**31}")
+        raise element.malformed(f"must be less than {2**31}")
     return number
 
 
@@ -324,7 +320,7 @@ def _midnight(element: Element) -> datetime:
         moment = datetime.fromisoformat(element.text.strip())
         moment = moment.replace(tzinfo=UTC) if moment.tzinfo is None else moment.astimezone(UTC)
     except (ValueError, OverflowError):
-        raise _malformed(element, "must be an ISO 8601 date") from None
+        raise element.malformed("must be an ISO 8601 date") from None
     if moment.time() != time():
         raise invalid_argument("Date", element.text, "'Date' must be at midnight GMT")
     return moment

@@ -68,7 +68,7 @@ def _require_order(rules: Sequence[ReplicationRule], old_forms: Sequence[bool]) 
 def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> ReplicationRule:
     fields = children_by_name(element, _FIELDS)
     if "Destination" not in fields or ("Prefix" in fields and "Filter" in fields):
-        raise S3Error("MalformedXML")
+        raise element.malformed("needs <Destination>, and cannot have both <Prefix> and <Filter>")
     name = fields["ID"].text if "ID" in fields else ""
     if len(name) > MAX_ID_CHARACTERS:
         raise invalid_argument("ID", name, f"ID length should not exceed allowed limit of {MAX_ID_CHARACTERS}")
@@ -86,7 +86,7 @@ def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> Repli
     remote, bucket = _parse_destination(destination)
     return ReplicationRule(
         name or new_id(),
-        _status(fields, "Status") == "Enabled",
+        _status(element) == "Enabled",
         rule_filter,
         bucket,
         since,
@@ -103,14 +103,14 @@ def _filter(fields: dict[str, Element]) -> RuleFilter:
         return RuleFilter(parse_prefix(fields["Prefix"])) if "Prefix" in fields else RuleFilter()
     rule_filter = parse_filter(fields["Filter"])
     if rule_filter.has_size_condition:
-        raise S3Error("MalformedXML")
+        raise fields["Filter"].malformed("cannot select objects by size in a replication rule")
     return rule_filter
 
 
-def _status(fields: dict[str, Element], name: str) -> str:
-    status = fields[name].text.strip() if name in fields else ""
+def _status(parent: Element) -> str:
+    status = parent.text_of("Status") or ""
     if status not in ("Enabled", "Disabled"):
-        raise S3Error("MalformedXML")
+        raise parent.malformed("needs Enabled or Disabled in <Status>")
     return status
 
 
@@ -119,13 +119,14 @@ def _is_enabled(fields: dict[str, Element], name: str) -> bool:
 
 
 def _is_on(element: Element) -> bool:
-    return _status(children_by_name(element, ("Status",)), "Status") == "Enabled"
+    children_by_name(element, ("Status",))  # Rejects any other child.
+    return _status(element) == "Enabled"
 
 
 def _priority(fields: dict[str, Element]) -> int:
     text = fields["Priority"].text.strip() if "Priority" in fields else "0"
     if not text.isascii() or not text.isdecimal() or len(text) > 20 or int(text) > _MAX_PRIORITY:
-        raise S3Error("MalformedXML")
+        raise fields["Priority"].malformed(f"must be a whole number up to {_MAX_PRIORITY}")
     return int(text)
 
 
@@ -145,5 +146,5 @@ def _parse_destination(destination: dict[str, Element]) -> tuple[str, str]:
 def _storage_class(destination: dict[str, Element]) -> str:
     storage_class = destination["StorageClass"].text.strip() if "StorageClass" in destination else ""
     if storage_class and storage_class not in STORAGE_CLASSES:
-        raise S3Error("MalformedXML")
+        raise destination["StorageClass"].malformed(f"must be one of {', '.join(STORAGE_CLASSES)}")
     return storage_class

@@ -46,7 +46,7 @@ def judge(
         ("", "Policies must be valid JSON and the first byte must be '{'"),
         (" {}", "Policies must be valid JSON and the first byte must be '{'"),
         ("[]", "Policies must be valid JSON and the first byte must be '{'"),
-        ("{", "This policy contains invalid Json"),
+        ('{\n"Id" 1}', "This policy contains invalid Json at line 2, column 6: expecting ':' delimiter"),
         ('{"Statement": NaN}', "This policy contains invalid Json"),
         ('{"Id": "\\ud800", "Statement": []}', "This policy contains invalid Json"),
         ('{"a":' * 10_000, "This policy contains invalid Json"),

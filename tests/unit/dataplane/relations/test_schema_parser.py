@@ -83,8 +83,8 @@ def test_a_whole_schema() -> None:
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("definition user {", "line 1: expected 'relation', 'permission' or '}'"),
-        ("definition user {}\n\ndefinition user {}", "line 3: 'user' is defined twice"),
+        ("definition user {", "line 1, column 18: expected 'relation', 'permission' or '}'"),
+        ("definition user {}\n\ndefinition user {}", "line 3, column 18: 'user' is defined twice"),
         ("definition doc { permission view = owner }", "'doc' has no relation or permission 'owner'"),
         ("definition doc { relation owner: person }", "the type 'person' is not defined"),
         ("definition doc { relation owner: doc permission view = owner->edit }", "none of the types of 'owner'"),
@@ -95,8 +95,8 @@ def test_a_whole_schema() -> None:
         ("use time_travel", "the feature 'time_travel' is not served"),
         ('import "other.zed"', "compile the schema to one file first"),
         ("definition Doc {}", "lower-case"),
-        ("definition user {}\n// a\0b", "line 2: this character is no text"),
-        ("// \ud800", "line 1: this character is no text"),
+        ("definition user {}\n// a\0b", "line 2, column 5: this character is no text"),
+        ("// \ud800", "line 1, column 4: this character is no text"),
         ("x" * 300_000, "at most 262144 bytes"),
     ],
 )
