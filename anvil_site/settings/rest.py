@@ -22,7 +22,7 @@ REST_FRAMEWORK = {
 }
 
 _DESCRIPTION = """\
-Everything that the console and the administrator's commands do.
+Administers tenants, apps, buckets and nodes. The manual's Interfaces page lists the tasks that need a command instead.
 
 - **Sign in**: `POST /api/v1/token/` with `username` and `password`, then send `Authorization: Token ...`. In a browser
   that is signed in to the console, "Try it out" works at once.

@@ -10,6 +10,7 @@ from tests.tidy import repository
 
 SECTIONS = ("start", "deploy", "operate")
 NOT_RUN = {
+    ("start/install.md", "docker build"): "It needs a Docker daemon.",
     ("deploy/kubernetes.md", "create secret"): "It needs a Kubernetes cluster.",
     ("deploy/kubernetes.md", "helm install"): "It needs a Kubernetes cluster.",
     ("deploy/kubernetes.md", "tenants create"): "It needs a Kubernetes cluster.",
