@@ -156,6 +156,21 @@ def test_parquet_is_shown_as_a_table(console: WebDriver, s3: Any, bucket: str, t
     await_text(console, "Encountered an error parsing the Parquet file.")
 
 
+def test_previews_show_files_as_they_were_saved(console: WebDriver, s3: Any, bucket: str, tmp_path: Path) -> None:
+    duckdb.sql(f"COPY (SELECT NULL::INT AS unset, 1.10 AS \"2026\") TO '{tmp_path}/a.parquet' (FORMAT parquet)")
+    table = "Sales\rname;price\r" + "Jürgen;1,50 €\r" * 2000
+    for key, body, expected in (
+        ("a.csv", table.encode("cp1252"), "1252. The first 500 rows are shown. Sales name price Jürgen 1,50 €"),
+        ("a.json", '{"2":1.10,"1":"ü"}'.encode("utf-16"), '{ "2": 1.10, "1": "ü" }'),
+        ("a.parquet", (tmp_path / "a.parquet").read_bytes(), "unset 2026 null 1.10"),
+    ):
+        s3.put_object(Bucket=bucket, Key=key, Body=body)
+        console.get(admin_url(console, f"control/bucket/objects/{bucket}/object/?key={key}"))
+        script = "return document.querySelector('#text-preview:not([aria-busy])')?.innerText"
+        shown = WebDriverWait(console, 60).until(lambda page, script=script: page.execute_script(script))
+        assert expected in " ".join(shown.split())
+
+
 def test_versions_are_locked_and_released(console: WebDriver, s3: Any, request: pytest.FixtureRequest) -> None:
     bucket = f"locked-{request.node.callspec.params['browser']}"
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)

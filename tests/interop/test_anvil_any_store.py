@@ -6,9 +6,11 @@
 from __future__ import annotations
 
 import io
+import json
 import os
 import random
 import shutil
+import socket
 import tarfile
 import uuid
 from collections.abc import Iterator, Mapping
@@ -283,3 +285,62 @@ def test_a_broken_link_is_reported_and_can_be_removed(anvil: Anvil, anvil_store:
     assert read_files("here") == {"link": "text", "target": "text"}
     anvil.succeeds("rm", f"{bucket}/link")
     assert bucket.contents() == {}
+
+
+@pytest.mark.parametrize("bucket", ["anvil_store", "minio"], indirect=True)
+def test_stat_and_versions(anvil: Anvil, bucket: Bucket) -> None:
+    bucket.s3.put_bucket_versioning(Bucket=bucket.name, VersioningConfiguration={"Status": "Enabled"})
+    old = bucket.s3.put_object(Bucket=bucket.name, Key="a", Body=b"old", Metadata={"team": "blue"})["VersionId"]
+    marker = bucket.s3.delete_object(Bucket=bucket.name, Key="a")["VersionId"]
+    bucket.fill({"ab": "other", "d/e": ""})
+
+    rows = map(json.loads, anvil.succeeds("ls", "--versions", "--json", f"{bucket}/a").splitlines())
+    found = [(row["version_id"], row["latest"], row["delete_marker"]) for row in rows]
+    assert found == [(marker, True, True), (old, False, False)]
+    for flags, last in (((), "d/"), (("-r",), "d/e")):
+        lines = anvil.succeeds("ls", "--versions", *flags, str(bucket)).splitlines()
+        assert [line.split()[-1] for line in lines] == ["a", "a", "ab", last]
+
+    shown = json.loads(anvil.succeeds("stat", "--json", f"--version-id={old}", f"{bucket}/a"))
+    assert (shown["size"], shown["version_id"], shown["metadata"]) == (3, old, {"team": "blue"})
+    assert "is a delete marker" in anvil("stat", f"--version-id={marker}", f"{bucket}/a").errors
+    partial = anvil("stat", f"{bucket}/a", f"{bucket}/ab")
+    assert partial.status == 1
+    assert "size 5" in " ".join(partial.output.split())
+    assert json.loads(anvil.succeeds("stat", "--json", str(bucket)))["versioning"] == "Enabled"
+    assert "no such bucket" in anvil("stat", f"{bucket}-missing").errors
+
+
+@pytest.mark.parametrize("bucket", ["anvil_store", "garage"], indirect=True)
+def test_finding_objects_in_an_unversioned_bucket(anvil: Anvil, bucket: Bucket) -> None:
+    bucket.fill({"2026/Bobcat.JPG": "", "cats/dog.png": ""})
+    for name in ("cat", "*.jpg", "26/bob"):
+        assert anvil.succeeds("find", str(bucket), "--name", name) == f"{bucket}/2026/Bobcat.JPG\n"
+    assert anvil.succeeds("ls", "--versions", f"{bucket}/cats").split()[-3:] == ["null", "latest", "cats/dog.png"]
+    assert "needs the full name of one object" in anvil("share", f"{bucket}/cats").errors
+
+
+def test_endpoint_url_overrides_the_environment(anvil: Anvil, anvil_store: OtherStore, aws_mock: OtherStore) -> None:
+    made = new_bucket(anvil_store)
+    anvil.set(**{**anvil_store.environment(), "AWS_ENDPOINT_URL": aws_mock.url, "AWS_ENDPOINT_URL_S3": aws_mock.url})
+    assert made.name in anvil.succeeds("ls", "--endpoint-url", anvil_store.url)
+
+
+@pytest.mark.parametrize("name", ["anvil_store", "minio"])
+def test_wrong_keys_do_not_replace_an_alias(anvil: Anvil, name: str, request: pytest.FixtureRequest) -> None:
+    store: OtherStore = request.getfixturevalue(name)
+    command = ("alias", "set", "--region", store.region, "work", store.url, store.access_key)
+    assert anvil(*command, store.secret_key) == (0, "", "")
+    refused = anvil(*command, "wrong-secret")
+    assert refused.status == 1
+    assert "rejects these keys" in refused.errors
+    anvil.succeeds("ls", "work:")
+
+
+def test_an_alias_for_an_offline_store_is_saved_with_a_notice(anvil: Anvil) -> None:
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        result = anvil("alias", "set", "work", f"http://127.0.0.1:{refusing.getsockname()[1]}", "key", "secret")
+    assert result.status == 0
+    assert "could not be verified" in result.errors
+    assert anvil.succeeds("alias", "list").startswith("work")

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
+from control.relations.validation import find_failures, validated_schema
+from control.relations.validation_file import parse_validation_file
 from dataplane.errors import InvalidArgument, Overloaded
 from dataplane.native.services import NativeService, native_services
 from dataplane.relations.caveats import check_caveat, evaluate_caveat
@@ -108,7 +112,23 @@ def _messages() -> list[bytes]:
     return [bytes([place]) + relation_request_of(method).SerializeToString() for place, method in enumerate(methods)]
 
 
+def run_validation_file(data: bytes) -> None:
+    text = data.decode(errors="replace").replace("schemaFile", "schema")  # The target must not open files.
+    with suppress(InvalidArgument):
+        file = parse_validation_file(text, Path())
+        failures = find_failures(file, validated_schema(file.schema), datetime(2030, 1, 1, tzinfo=UTC))
+        assert all(failure.startswith("line ") for failure in failures)
+
+
+VALIDATION_FILE = b"""schema: |-
+  definition user { relation boss: user }
+relationships: user:a#boss@user:b
+assertions: {assertTrue: ["user:a#boss@user:b with {}"]}
+validation:
+  user:a#boss: ["[user:b] is <user:a#boss>"]
+"""
 TARGETS = (
+    Target("validation_file", run_validation_file, lambda: [VALIDATION_FILE], (b"&a ", b"*a", b"null", b"[...]")),
     Target("relation_messages", run_messages, _messages),
     Target("relation_schema", run_schema, lambda: [SCHEMA], (b"definition ", b"relation ", b"->", b"nil", b"{", b"}")),
     Target(

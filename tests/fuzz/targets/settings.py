@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from anvil.s3.text_files import UnreadableText, decode_text
 from anvil_site.configuration import option_kinds
-from anvil_site.configuration.env_file import decode_text, parse_env_file
+from anvil_site.configuration.env_file import env_file_warnings, parse_env_file
 from anvil_site.configuration.option_kinds import ListenAddress, OptionKind
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
@@ -53,12 +54,21 @@ def run(data: bytes) -> None:
 def run_file(data: bytes) -> None:
     """A line without a problem gives its value; one with a problem gives none."""
     try:
-        text = decode_text(data)
-    except UnicodeDecodeError:
+        text = decode_text(data, "ENV_FILE")
+    except UnreadableText:
         return
     values, problems = parse_env_file(text, frozenset(("REGION",)))
     assert len(values) + len(problems) <= len(text.splitlines())
+    assert len(env_file_warnings(text, ("REGION",), ())) <= len(text.splitlines())
     assert all(name.isascii() and name for name in values)
+
+
+def run_storage_paths(data: bytes) -> None:
+    try:
+        paths = option_kinds.STORAGE_PATHS.parse(data.decode("utf-8", "replace"))
+    except ValueError:
+        return
+    assert not any(set(str(path)) & set("{};,") for path in paths)
 
 
 def _seeds() -> list[bytes]:
@@ -72,6 +82,7 @@ def _seeds() -> list[bytes]:
 
 
 TARGETS = (
+    Target("storage_paths", run_storage_paths, lambda: [b"d{01...4}/sd{a..c}, e"], (b"{1...3}", b"$A", b" /", b";")),
     Target(
         "env_file",
         run_file,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,7 +15,8 @@ from django.core.management.base import CommandError
 from control import deployment
 from control.deployment import Deployment
 from control.management.output import ControlCommand
-from control.models import AdminUser, AuditEntry, Bucket, Credential, Region
+from control.models import AdminUser, AuditEntry, Bucket, Credential, Region, Remote
+from control.services.accounts import remotes
 from control.services.accounts.credentials import IssuedCredential, decrypt_secret
 from control.services.buckets.bucket_phases import RegionalServices
 from dataplane.crypto.keys import KeyRing
@@ -48,6 +50,33 @@ def run_from_shell(capsys: pytest.CaptureFixture[str], command: str, *arguments:
         code = int(exit_.code or 0)
     captured = capsys.readouterr()
     return code, captured.out, captured.err
+
+
+def test_the_only_tenant_need_not_be_named() -> None:
+    run("regions_create", "--name", "us-east-1")
+    run("tenants_create", "--name", "acme")
+    run("apps_create", "--app-name", "web")
+    assert run_json("buckets_create", "--bucket", "photos")["tenant"] == "acme"
+    run("tenants_create", "--name", "other")
+    with pytest.raises(CommandError, match="more than one tenant"):
+        run("apps_create", "--app-name", "second")
+
+
+def test_files_saved_on_windows_are_read(tmp_path: Path, key_ring: KeyRing) -> None:
+    run("tenants_create", "--name", "acme")
+    file = tmp_path / "file"
+    arguments = ("--name=far", "--url=https://s3.example.com", "--access-key=key", f"--secret-key-file={file}")
+    for command, encoding in (("remotes_create", "utf-16"), ("remotes_update", "utf-8-sig")):
+        file.write_text(f"secret-{encoding}\r\n", encoding)
+        run(command, *arguments)
+        assert remotes.decrypt_secret(Remote.objects.get(), key_ring=key_ring) == f"secret-{encoding}"
+    file.write_text("schema: |-\r\n  definition user {}\r\n", "utf-16")
+    run("relation_schema", str(file))
+    file.write_text("", "utf-16")
+    with pytest.raises(CommandError, match="--allow-empty"):
+        run("relation_schema", str(file))
+    assert run("relation_schema") == "definition user {}\n"
+    assert run_json("relation_schema", str(file), "--allow-empty")["definitions"] == []
 
 
 def test_a_list_says_where_it_stops(capsys: pytest.CaptureFixture[str]) -> None:

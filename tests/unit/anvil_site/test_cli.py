@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import socket
 import subprocess
@@ -89,6 +90,7 @@ def test_arguments_name_what_the_models_have() -> None:
         ("policy explain --action a", "policies_explain --action a"),
         ("admin grants create --action a", "policies_grant --action a"),
         ("admin policies grant --action a", "policies_grant --action a"),
+        ("admin grants revoke ann", "policies_revoke ann"),
         ("grants_list", "policies_list"),
         ("admin encryption-keys rotate payroll", "keys_rotate payroll"),
         ("admin keys rotate payroll", "keys_rotate payroll"),
@@ -114,6 +116,7 @@ def test_spellings(typed: str, command: str) -> None:
         ("buckets_show photos --format json", "buckets_show --bucket photos --format json"),
         ("credentials_create app", "credentials_create --app-name app"),
         ("buckets_show --bucket photos", "buckets_show --bucket photos"),
+        ("policies_grant ann --action a", "policies_grant --app-name ann --action a"),
         ("buckets_list photos", "buckets_list photos"),
         ("index_show s3://photos", "index_show s3://photos"),
         ("migrate control", "migrate control"),
@@ -141,6 +144,8 @@ def test_help_lists_what_an_operator_types(capsys: pytest.CaptureFixture[str]) -
     main([])
     shown = capsys.readouterr().out
     assert "admin regions      create | delete | list | show" in shown
+    for info in COMMAND_TABLE.values():
+        assert not info.own or f"\n  {info.spelling.split()[0]} " in shown
     assert "startproject" not in shown
 
 
@@ -148,12 +153,18 @@ def test_help_lists_what_an_operator_types(capsys: pytest.CaptureFixture[str]) -
     ("typed", "status", "said"),
     [
         ("admin regions", 0, "create | delete"),
+        ("starta", 2, "Did you mean `anvil serve`?"),
+        ("bucket", 2, "Did you mean `anvil admin buckets`?"),
+        ("--endpoint-url http://node.test index show --help", 0, "usage: anvil index show"),
         ("repair", 0, "run | status"),
         ("admin regions crate", 2, "There is no command 'anvil admin regions crate'"),
         ("admin region", 2, "There is no command 'anvil admin region'"),
     ],
 )
-def test_half_a_command_is_explained(capsys: pytest.CaptureFixture[str], typed: str, status: int, said: str) -> None:
+def test_half_a_command_is_explained(
+    capsys: pytest.CaptureFixture[str], typed: str, status: int, said: str, request: pytest.FixtureRequest
+) -> None:
+    request.addfinalizer(gc.enable)  # `main` disables garbage collection until it runs a command.
     with pytest.raises(SystemExit) as ended:
         main(typed.split())
     assert ended.value.code == status

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.configuration.env_file import decode_text, parse_env_file
+from anvil_site.configuration.env_file import parse_env_file
 from anvil_site.configuration.option_checks import variables_with_comments
 from anvil_site.configuration.option_definition import InvalidOptions
-from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.option_sources import load_options, option_file_warnings
 
 OPTIONS = frozenset(("REGION", "JWT_SECRET", "JWT_SECRET_FILE"))
 TEXT = "REGION=eu-west-1\r\n# Größe\r\nLOG_LEVEL=debug\r\n"
@@ -45,6 +45,7 @@ REGION=eu-west-2
         ("JWT_SECRET = hunter2hunter2", "write JWT_SECRET= at the start of the line"),
         ("export  JWT_SECRET=hunter2hunter2", "write JWT_SECRET= at the start of the line"),
         (" JWT_SECRET=hunter2hunter2", "write JWT_SECRET= at the start of the line"),
+        ("JWT_SECRET hunter2hunter2", "write JWT_SECRET= at the start of the line"),
         ("JWT_SECRET: hunter2hunter2", "write JWT_SECRET= at the start of the line"),
         ("JWT_SECRET_FILE=/run/jwt # hunter2", "a comment needs a line of its own"),
     ],
@@ -61,6 +62,7 @@ def test_a_line_that_could_mean_two_things_is_refused_without_its_value(line: st
     "data",
     [
         TEXT.encode(),
+        TEXT.encode("cp1252"),
         TEXT.encode("utf-8-sig"),
         TEXT.encode("utf-16"),
         TEXT.encode("utf-16-le"),
@@ -68,7 +70,6 @@ def test_a_line_that_could_mean_two_things_is_refused_without_its_value(line: st
     ],
 )
 def test_every_way_of_saving_gives_the_same_options(data: bytes, tmp_path: Path) -> None:
-    assert decode_text(data).removeprefix("\ufeff") == TEXT
     (tmp_path / "env").write_bytes(data)
     options = load_options({"ENV_FILE": str(tmp_path / "env")})
     assert (options.region, options.log_level) == ("eu-west-1", "debug")
@@ -79,10 +80,10 @@ def test_a_secret_of_a_file_has_no_byte_order_mark(tmp_path: Path) -> None:
     assert load_options({"JWT_SECRET_FILE": str(tmp_path / "jwt")}).jwt_secret == "hunter2hunter2hunter2"
 
 
-def test_a_file_in_another_encoding_is_refused(tmp_path: Path) -> None:
+def test_a_secret_file_in_another_encoding_is_refused(tmp_path: Path) -> None:
     (tmp_path / "env").write_bytes(TEXT.encode("cp1252"))
     with pytest.raises(InvalidOptions, match="neither UTF-8 nor UTF-16"):
-        load_options({"ENV_FILE": str(tmp_path / "env")})
+        load_options({"JWT_SECRET_FILE": str(tmp_path / "env")})
 
 
 def test_comments_that_others_pass_on_are_noticed() -> None:
@@ -95,3 +96,31 @@ def test_comments_that_others_pass_on_are_noticed() -> None:
     with pytest.raises(InvalidOptions, match="a comment needs a line of its own") as caught:
         load_options({"GLOBAL_DATABASE_URL": "postgresql://u:hunter2@db/control   # the one that all share"})
     assert "hunter" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("line", "advice", "secret"),
+    [
+        ("STORAGE_PATHS=hunter2", "Did you mean STORAGE_PATH?", None),
+        ("storage_path=hunter2", "Did you mean STORAGE_PATH?", None),
+        ("MINIO_VOLUMES=hunter2", "Did you mean STORAGE_PATH?", None),
+        ("ANVIL_WORKERS=2", "Did you mean WORKERS?", None),
+        ("MINIO_ROOT_PASSWORD=hunter2", "credentials.env", None),
+        ("https_proxy=hunter2", "environment instead", None),
+        ("COLOUR=hunter2", "COLOUR is not an option", None),
+        ("hunter2hunter2==", "sets no option", None),
+        (r'JWT_SECRET="hunter2hunter2\klm$qrs"', "backslash in JWT_SECRET is dropped", "hunter2hunter2klm$qrs"),
+        ('JWT_SECRET="hunter2hunter2abc', "is not closed", '"hunter2hunter2abc'),
+        ("JWT_SECRET=${hunter2hunter2}", "not expanded", "${hunter2hunter2}"),
+    ],
+)
+def test_a_doubtful_line_is_reported_and_no_secret_changes(
+    line: str, advice: str, secret: str | None, tmp_path: Path
+) -> None:
+    (tmp_path / "env").write_text(f"REGION=eu\n# a comment\n{line}\n")
+    environ = {"ENV_FILE": str(tmp_path / "env")}
+    (warning,) = option_file_warnings(environ)
+    assert warning.startswith("Line 3 of ENV_FILE: ")
+    assert advice in warning
+    assert "hunter" not in warning
+    assert load_options(environ).jwt_secret == secret
