@@ -93,6 +93,7 @@ nav:
       - security/access.md
       - security/identity.md
       - security/encryption.md
+      - security/vault.md
       - security/threat-model.md
       - security/hostile-input.md
   - Design:
@@ -111,6 +112,7 @@ nav:
           - decisions/row-identity.md
           - decisions/schema-changes.md
           - decisions/text-passages.md
+          - decisions/vault-keys.md
           - decisions/http-server.md
           - decisions/direct-statements.md
           - decisions/native-modules.md

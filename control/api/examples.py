@@ -58,6 +58,8 @@ _VALUES: Final[dict[str, Any]] = {
     "title": "Invalid request",
     "token": "9944b09199c62bcf9418ad846dd0e4bbdfc6ee4b",
     "type": "urn:anvil:problem:invalid-request",
+    "vault_key": "anvil-payroll",
+    "without_vault": False,
     "url": "https://events.example.com/anvil",
     "username": "ada",
     "version": "0.1.0",

@@ -26,8 +26,8 @@ ADVICE: Final[Mapping[str, str]] = {
     "QuotaExceeded": "the [quota](../operate/quotas.md) of the bucket or tenant",
     "RequestTimeTooSkewed": "clock skew: the client's clock is more than 15 minutes off",
     "RequestTimeout": "the client or its network: it sent nothing, or too slowly",
-    "ServiceUnavailable": "missing stores, shards or database: see the message, and `reason` in the log; else an "
-    "encryption key that `ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS` no longer lists",
+    "ServiceUnavailable": "missing stores, shards, database or Vault: see the message, and `reason` in the log; else "
+    "an encryption key that `ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS` no longer lists",
     "SignatureDoesNotMatch": "the secret key; a [proxy](../deploy/reverse-proxy.md) that changes the path, `Host` "
     "or header names",
     "SlowDown": "overload or a rate limit: [which limit](../operate/limits.md#what-to-watch)",
