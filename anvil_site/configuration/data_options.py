@@ -8,6 +8,7 @@ from typing import Literal
 
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import option as _option
+from anvil_site.configuration.wrapped_keys import PREVIOUS_KEY, SERVER_KEY, ServerKey
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,12 +87,12 @@ class DataOptions:
         "Key that signs access tokens (HS256); the same on every node. Generated if no database URL is set.",
         secret=True,
     )
-    secret_encryption_key: bytes | None = _option(
+    secret_encryption_key: bytes | str | None = _option(
         "ANVIL_SECRET_ENCRYPTION_KEY",
-        kinds.HEX_KEY,
+        SERVER_KEY,
         "",
         "The server key: encrypts secrets in the database and wraps the data keys of objects; the same on every "
-        "node. Generated if no database URL is set.",
+        "node. Generated if no database URL is set. `anvil admin server-key wrap` prints it as a Vault ciphertext.",
         secret=True,
     )
     secret_encryption_key_id: str = _option(
@@ -100,11 +101,11 @@ class DataOptions:
         "primary",
         "Name of the server key, stored with everything that it encrypts; a new key needs a new name.",
     )
-    secret_encryption_previous_keys: tuple[tuple[str, bytes], ...] = _option(
+    secret_encryption_previous_keys: tuple[tuple[str, ServerKey], ...] = _option(
         "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS",
-        kinds.list_of(kinds.NAMED_KEY),
+        kinds.list_of(PREVIOUS_KEY),
         "",
-        "Earlier server keys as ID:HEX, comma separated, for decrypting what they encrypted (key rotation).",
+        "Earlier server keys as ID:KEY, comma separated, for decrypting what they encrypted (key rotation).",
         aliases=("ANVIL_SECRET_ENCRYPTION_KEY_PREVIOUS_KEYS",),
         secret=True,
     )

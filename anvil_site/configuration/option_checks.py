@@ -48,9 +48,14 @@ def find_option_conflicts(options: Options) -> list[str]:
         )
         if value is not None and len(value) < MINIMUM_SECRET_CHARACTERS
     ]
-    if options.secret_encryption_key is not None:
+    problems += options.vault_problems()
+    if isinstance(options.secret_encryption_key, bytes):  # Ciphertexts are compared after they are unwrapped.
         for key_id, key in options.secret_encryption_previous_keys:
-            if key_id == options.secret_encryption_key_id and key != options.secret_encryption_key:
+            if (
+                key_id == options.secret_encryption_key_id
+                and isinstance(key, bytes)
+                and key != options.secret_encryption_key
+            ):
                 problems.append(
                     f"ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS: {key_id!r} is also the current key's id; "
                     "give the new key another ANVIL_SECRET_ENCRYPTION_KEY_ID"

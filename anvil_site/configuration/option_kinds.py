@@ -260,13 +260,6 @@ def _hex_key(text: str) -> bytes:
     return key
 
 
-def _named_key(text: str) -> tuple[str, bytes]:
-    key_id, colon, key = text.partition(":")
-    if not colon:
-        raise ValueError("is not ID:64 hexadecimal digits")
-    return _key_id(key_id.strip()), _hex_key(key)
-
-
 def _profile(text: str) -> ErasureProfile:
     match = re.fullmatch(r"(\d{1,2})\+(\d{1,2})", text)
     if match is None:
@@ -311,7 +304,6 @@ DOMAIN = OptionKind("domain", _domain)
 NETWORK = OptionKind("IP address or network", _network)
 KEY_ID = OptionKind("key id", _key_id)
 HEX_KEY = OptionKind("64 hexadecimal digits", _hex_key)
-NAMED_KEY = OptionKind("ID:64 hexadecimal digits", _named_key)
 PROFILE = OptionKind("K+M", _profile)
 CLASS_PROFILE = OptionKind("CLASS=K+M", _class_profile)
 SERVER_SETTING = OptionKind("NAME=VALUE", _server_setting)

@@ -17,6 +17,7 @@ from anvil_site.configuration.option_checks import find_option_conflicts
 from anvil_site.configuration.option_definition import InvalidOptions, Option, flag
 from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.configuration.options import OPTIONS, Options
+from anvil_site.configuration.vault_options import without_vault_cli_variables
 
 _MAX_DEFAULT_WORKERS = 8
 _ADMIN_PORT = 50052
@@ -61,6 +62,7 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     problems: list[str] = []
     sources = [environment_with_flags(environ, flags)]
     sources.append(_env_file(sources[0], problems))
+    sources[0] = without_vault_cli_variables(sources[0], sources[1])
     values: dict[str, Any] = {}
     for option in OPTIONS:
         text, source = _lookup(option, sources, problems)

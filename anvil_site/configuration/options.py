@@ -558,11 +558,10 @@ class Options(SignInOptions):
 
     @property
     def secret_keys(self) -> tuple[str, dict[str, bytes]]:
-        """The id of the current server key, and all known keys by id."""
+        """The id of the current server key, and all known keys by id. Raises `VaultUnavailable`."""
         if self.secret_encryption_key is None:
             raise InvalidOptions([f"ANVIL_SECRET_ENCRYPTION_KEY is missing: {ADVICE_FOR_SECRETS}"])
-        current = self.secret_encryption_key_id
-        return current, {**dict(self.secret_encryption_previous_keys), current: self.secret_encryption_key}
+        return self.secret_encryption_key_id, self.open_configured_keys()
 
 
 OPTIONS: tuple[Option, ...] = tuple(Option(name=field.name, **field.metadata) for field in dataclasses.fields(Options))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from anvil_site.configuration import option_kinds
 from anvil_site.configuration.env_file import decode_text, parse_env_file
 from anvil_site.configuration.option_kinds import ListenAddress, OptionKind
+from anvil_site.configuration.wrapped_keys import PREVIOUS_KEY, SERVER_KEY
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
 
@@ -21,7 +22,8 @@ KINDS: tuple[OptionKind, ...] = (
     option_kinds.DOMAIN,
     option_kinds.KEY_ID,
     option_kinds.HEX_KEY,
-    option_kinds.NAMED_KEY,
+    SERVER_KEY,
+    PREVIOUS_KEY,
     option_kinds.PROFILE,
     option_kinds.integer(0, 1 << 31),
     option_kinds.seconds(0.0, 86400.0),
@@ -29,7 +31,7 @@ KINDS: tuple[OptionKind, ...] = (
     option_kinds.list_of(option_kinds.CLUSTER_ADDRESS),
     option_kinds.list_of(option_kinds.PROFILE),
 )
-_SECRET_KINDS = (option_kinds.DATABASE_URL, option_kinds.HEX_KEY, option_kinds.NAMED_KEY, option_kinds.REDIS_URL)
+_SECRET_KINDS = (option_kinds.DATABASE_URL, option_kinds.HEX_KEY, SERVER_KEY, PREVIOUS_KEY, option_kinds.REDIS_URL)
 
 
 def run(data: bytes) -> None:
