@@ -155,10 +155,13 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
     def remove(self, row: Any, origin: AuditOrigin) -> None:
         raise PermissionError(f"{self.model.__name__} rows cannot be deleted manually")
 
+    def form_class_for(self, request: HttpRequest, obj: models.Model | None) -> type[ServiceForm] | None:
+        return self.change_form_class if obj is not None else self.add_form_class
+
     def get_form(
         self, request: HttpRequest, obj: models.Model | None = None, change: bool = False, **kwargs: Any
     ) -> Any:
-        form_class = self.change_form_class if obj is not None else self.add_form_class
+        form_class = self.form_class_for(request, obj)
         if form_class is not None and self._may_write(request, obj):
             kwargs["form"] = form_class
             kwargs["fields"] = list(form_class.base_fields)
@@ -191,7 +194,7 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
         self.remove(obj, origin_of(request))
 
     def _editable(self, request: HttpRequest, obj: models.Model | None) -> list[str]:
-        form_class = self.change_form_class if obj is not None else self.add_form_class
+        form_class = self.form_class_for(request, obj)
         return list(form_class.base_fields) if form_class and self._may_write(request, obj) else []
 
     def _may_write(self, request: HttpRequest, obj: models.Model | None) -> bool:
