@@ -14,7 +14,7 @@ from typing import Final
 from anvil.personaldb.format.entries import read_statement
 from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.errors import BadInput, DomainError, InvalidArgument, Unavailable
+from dataplane.errors import BadInput, DomainError, InvalidArgument, Unavailable, VaultUnavailable
 from dataplane.objects.delegation import Delegate, DelegateFactory
 from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
 from dataplane.personaldb.postgres.projection_rows import ProjectionState
@@ -119,9 +119,10 @@ class ProjectionJob:
         readers = await find_readers(self._permissions, bucket, name, previous.definition)
         try:
             fault = await self._write_files(bucket, name, group, previous, readers)
-        except Unavailable:
-            raise
         except DomainError as refusal:
+            # Vault affects only some buckets, whose groups would fill every batch unless they are postponed.
+            if isinstance(refusal, Unavailable) and not isinstance(refusal, VaultUnavailable):
+                raise
             await self._rows.projections.postpone(group.id, previous, str(refusal), RETRY_SECONDS)
             return
         reached = replace(previous, index=group.head_index, fault=fault, readers=readers.fingerprint)

@@ -9,7 +9,15 @@ from typing import Final, Protocol
 
 from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.errors import DomainError, MarkerNotAllowed, NoSuchKey, NoSuchVersion, NotFound, Unavailable
+from dataplane.errors import (
+    DomainError,
+    MarkerNotAllowed,
+    NoSuchKey,
+    NoSuchVersion,
+    NotFound,
+    Unavailable,
+    VaultUnavailable,
+)
 from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.objects.delegation import DelegateFactory
 from dataplane.objects.reader import ObjectReader
@@ -32,6 +40,8 @@ from dataplane.telemetry import metrics
 
 CHANGED_SECONDS: Final = 1.0
 """The delay before replicating a version again if it changed while it was being copied."""
+VAULT_RETRY_SECONDS: Final = 10.0
+"""The delay before trying again while Vault withholds the key of the destination's default encryption."""
 
 
 class ReplicatedBuckets(Protocol):
@@ -116,6 +126,9 @@ class KeyReplication:
                 await self._replicate_to(rule, row, record, create=rule in due)
             except TaskPostponed as postponed:
                 self._postponed = postponed
+                self._unavailable.add(rule.destination)
+            except VaultUnavailable as error:
+                self._postponed = TaskPostponed(str(error), VAULT_RETRY_SECONDS)
                 self._unavailable.add(rule.destination)
             except (DomainError, ReplicationError) as error:
                 errors.append(self._record_failure(rule, error))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.log_lines import LogDestination, LogSource
-from dataplane.errors import BadInput
+from dataplane.errors import BadInput, VaultUnavailable
 from dataplane.ports import Directory
 from dataplane.telemetry import metrics
 from s3gateway.access_logs.permission import SERVICE, may_receive_logs
@@ -59,7 +59,7 @@ class LogDelivery:
                     await self.deliver(destination)
                 except LogTargetError as error:
                     logger.warning("Access logs dropped", extra={"reason": str(error)})
-                except BadInput as error:  # For example, the key of the target's default encryption is disabled.
+                except (BadInput, VaultUnavailable) as error:  # For example, the target's default key is unusable.
                     expired = await self._rows.expire(destination.target_bucket, MAX_WAIT_SECONDS)
                     message = "Access logs dropped" if expired else "Access logs wait for their target bucket"
                     logger.warning(message, extra={"bucket": destination.target_bucket, "reason": str(error)})
