@@ -57,12 +57,13 @@ def check_options(**_: Any) -> list[checks.CheckMessage]:
 
 def weak_secrets(options: Options) -> list[str]:
     """Return the variables whose secret has too few distinct characters or contains a well-known example value."""
+    server_key = options.secret_encryption_key
     secrets = {
         "JWT_SECRET": options.jwt_secret,
         "CLUSTER_SECRET": options.cluster_secret,
         "CLUSTER_SECRET_PREVIOUS": options.cluster_secret_previous,
         "DJANGO_SECRET_KEY": options.django_secret_key,
-        "ANVIL_SECRET_ENCRYPTION_KEY": options.secret_encryption_key,
+        "ANVIL_SECRET_ENCRYPTION_KEY": server_key if isinstance(server_key, bytes) else None,
     }
     return [variable for variable, secret in secrets.items() if secret is not None and _is_weak(secret)]
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from control.explanations import Explainer
     from control.object_access.port import StoreAccess
     from dataplane.crypto.keys import KeyRing
+    from dataplane.crypto.vault import VaultTransit
     from dataplane.ports import RegionalBuckets
     from gossip.view import MembershipView
 
@@ -50,7 +51,8 @@ class RegionalServices:
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    key_ring: KeyRing
+    server_keys: KeyRing | Callable[[], KeyRing]
+    """The key ring, or a function that returns it, so that commands which use no key work while Vault is sealed."""
     regional: RegionalServices
     notify_nodes: Callable[[str], None] | None = None
     """A function that notifies nodes of a committed change, or None if there are no listeners.
@@ -69,6 +71,12 @@ class Deployment:
     """A function that renders the node's Prometheus metrics, or None in a process that does not serve them."""
     database: Callable[[], EmbeddedDatabase | None] = _no_database
     """Returns the state of the embedded database and its mirrors, or None unless a node with one runs here."""
+    vault: VaultTransit | None = None
+
+    @property
+    def key_ring(self) -> KeyRing:
+        """The server keys. In a command, the first use can raise `VaultUnavailable`."""
+        return self.server_keys() if callable(self.server_keys) else self.server_keys
 
 
 def install(deployment: Deployment | None) -> None:

@@ -18,7 +18,7 @@
     |                      TokenReused
     |- OverLimit           QuotaExceeded StorageQuotaExceeded TooManyBuckets TooManyDocuments ObjectLocked
     `- Unavailable         Overloaded QuorumNotReached StorageFull ObjectDamaged MetadataUnavailable
-                           EncryptionKeyMissing IssuerUnreachable IndexNotReady
+                           EncryptionKeyMissing IssuerUnreachable IndexNotReady VaultUnavailable
 """
 
 from __future__ import annotations
@@ -549,6 +549,14 @@ class EncryptionKeyMissing(Unavailable):
             f"The server key {key_id!r} is not configured; add it to ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS."
         )
         self.key_id = key_id
+
+
+class VaultUnavailable(Unavailable):
+    """Vault cannot wrap or unwrap a key. `is_transient` is set if that may pass without a change of configuration."""
+
+    def __init__(self, message: str, *, is_transient: bool = False) -> None:
+        super().__init__(message)
+        self.is_transient = is_transient
 
 
 class IndexNotReady(Unavailable):

@@ -205,7 +205,10 @@ class Directory(Protocol):
         ...
 
     async def encryption_key(self, tenant_id: int, reference: str) -> NamedKey | None:
-        """Return a tenant's encryption key by id or name, even if it is disabled, or None."""
+        """Return a tenant's encryption key by id or name, even if it is disabled, or None.
+
+        Raises `VaultUnavailable` for an enabled key that Vault cannot unwrap.
+        """
         ...
 
     async def ensure_encryption_key(self, tenant_id: int, name: str, *, actor: str) -> NamedKey | None:

@@ -251,6 +251,7 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     ),
     errors.MetadataUnavailable: _unavailable("The metadata database is unavailable. Please try again."),
     errors.EncryptionKeyMissing: _with_default_message("ServiceUnavailable"),
+    errors.VaultUnavailable: _with_message("ServiceUnavailable"),
     errors.IssuerUnreachable: _with_default_message("ServiceUnavailable"),
     errors.IndexNotReady: _with_message("ServiceUnavailable"),
 }

@@ -18,6 +18,7 @@ from anvil_site.backup.blob_copy import copy_missing_blobs
 from anvil_site.backup.deployment import DeploymentIdentity
 from anvil_site.backup.manifest import (
     Manifest,
+    VaultDependency,
     backup_folder,
     complete_backups,
     completion_times,
@@ -34,6 +35,7 @@ from anvil_site.backup.table_files import write_lines, write_tables
 from anvil_site.backup.tables import BLOB_LIST, DATABASES, dump_query, tables_of
 from anvil_site.backup.targets.base import BackupFailed, BackupTarget
 from anvil_site.backup.targets.lock import run_exclusively
+from anvil_site.backup.vault_keys import find_vault_dependencies
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.node.database_access import urls_by_alias
@@ -82,7 +84,7 @@ async def create(
         manifest = await backup.copy(leases, lease)
         # Another deployment may have adopted the target while the content was copied.
         holdings = await asyncio.to_thread(claim, target, deployment)
-        await asyncio.to_thread(write_manifest, target, manifest, deployment.id)
+        await asyncio.to_thread(write_manifest, target, manifest, deployment.id, backup.vault_keys)
         await release_content(leases, lease)
         repair, pruned = await backup.check(manifest, everything=verify), PruneResult([])
         if keep is not None and not repair.problems:
@@ -106,6 +108,7 @@ class _Backup:
         self._latest_reused = -math.inf
         """The latest modification time of the files reused from earlier backups."""
         self.replaced = 0
+        self.vault_keys: list[VaultDependency] = []
 
     async def copy(self, leases: LeaseRows, lease: HeldLease) -> Manifest:
         """Write the backup's metadata and content, and return the manifest without writing it."""
@@ -113,7 +116,9 @@ class _Backup:
             async with asyncio.timeout(HOLD_SECONDS) as limit:
                 # Hold content before taking the snapshot, so that none of its blobs can be removed.
                 await hold_content(leases, lease, None)
-                manifest = await asyncio.to_thread(write_rows, self._options, self._target, self._progress)
+                manifest, self.vault_keys = await asyncio.to_thread(
+                    write_rows, self._options, self._target, self._progress
+                )
                 await hold_content(leases, lease, manifest.instant)
                 copied = await copy_missing_blobs(self._options, self._target, self._survey(manifest), self._progress)
         except TimeoutError:
@@ -151,13 +156,17 @@ class _Backup:
             yield blob
 
 
-def write_rows(options: Options, target: BackupTarget, progress: BackupProgress) -> Manifest:
-    """Write the tables and the blob list from one snapshot. Return the manifest, which the caller must write."""
+def write_rows(
+    options: Options, target: BackupTarget, progress: BackupProgress
+) -> tuple[Manifest, list[VaultDependency]]:
+    """Write the tables and the blob list from one snapshot. The caller must pass the result to `write_manifest`."""
     with consistent_snapshot(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
         backup_id = new_id(instant.moment)
         if backup_id in complete_backups(target):
             raise BackupFailed(f"{target} has a backup of this second already: {backup_id}")
         tables = {alias: tables_of(alias) for alias in DATABASES.values()}
         manifest = write_tables(options, instant, target, backup_id, tables=tables, progress=progress)
+        vault_keys = find_vault_dependencies(options, instant.connections[GLOBAL_ALIAS])
         listed = dump_query(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
-        return replace(manifest, blobs=write_lines(target, f"{backup_folder(backup_id)}/blobs.gz", listed, None))
+        blobs = write_lines(target, f"{backup_folder(backup_id)}/blobs.gz", listed, None)
+        return replace(manifest, blobs=blobs), vault_keys

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import Any, Final
@@ -18,6 +19,7 @@ BLOBS: Final = "blobs"
 _MANIFEST: Final = "manifest.json"
 _DIGEST: Final = "manifest.sha256"
 _DEPLOYMENT: Final = "deployment"
+_VAULT: Final = "vault.json"
 _ID: Final = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 
 ManifestFile = dict[str, Any]
@@ -51,6 +53,21 @@ class Manifest:
     format: int = FORMAT
 
 
+@dataclass(frozen=True, slots=True)
+class VaultDependency:
+    """A transit key in Vault without which a backup, or a part of it, cannot be decrypted."""
+
+    name: str
+    oldest_version: int
+    wraps: str
+
+    def __str__(self) -> str:
+        return (
+            f"This backup depends on Vault: the transit key {self.name!r} wraps {self.wraps} that it needs. Keep that "
+            f"key from version {self.oldest_version} on, and back up Vault too."
+        )
+
+
 def new_id(instant: datetime) -> str:
     return f"{instant:%Y%m%dT%H%M%SZ}"
 
@@ -72,15 +89,19 @@ def is_backup_id(text: str) -> bool:
     return _ID.fullmatch(text) is not None
 
 
-def write_manifest(target: BackupTarget, manifest: Manifest, deployment: str) -> None:
-    """Complete the backup. The deployment's id has a file of its own, because older versions reject unknown fields."""
+def write_manifest(
+    target: BackupTarget, manifest: Manifest, deployment: str, vault_keys: Sequence[VaultDependency] = ()
+) -> None:
+    """Complete the backup. Later additions have files of their own, because older versions reject unknown fields."""
     files = {
         _MANIFEST: json.dumps(asdict(manifest), indent=1).encode() + b"\n",
         _DEPLOYMENT: f"{deployment}\n".encode(),
     }
+    if vault_keys:
+        files[_VAULT] = json.dumps([asdict(key) for key in vault_keys], indent=1).encode() + b"\n"
     # Older versions read only the first line.
     files[_DIGEST] = "".join(f"{hashlib.sha256(data).hexdigest()}  {name}\n" for name, data in files.items()).encode()
-    for name in (_DEPLOYMENT, _DIGEST, _MANIFEST):
+    for name in sorted(files, key=lambda name: name == _MANIFEST):
         write_file(target, f"{backup_folder(manifest.id)}/{name}", files[name])
 
 
@@ -105,6 +126,12 @@ def read_deployment(target: BackupTarget, backup_id: str) -> str | None:
     if len(digests) < 2:
         return None
     return _read_checked(target, f"{backup_folder(backup_id)}/{_DEPLOYMENT}", digests[1:2]).decode().strip()
+
+
+def read_vault_dependencies(target: BackupTarget, backup_id: str) -> list[VaultDependency]:
+    digest = _digests(target, backup_id)[2:3]
+    text = _read_checked(target, f"{backup_folder(backup_id)}/{_VAULT}", digest) if digest else b"[]"
+    return [VaultDependency(**entry) for entry in json.loads(text)]
 
 
 def read_manifest(target: BackupTarget, backup_id: str) -> Manifest:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from anvil_site.backup.blob_files import verified_content
-from anvil_site.backup.manifest import Manifest, ManifestFile, read_deployment
+from anvil_site.backup.manifest import Manifest, ManifestFile, read_deployment, read_vault_dependencies
 from anvil_site.backup.progress import BackupProgress
 from anvil_site.backup.stored_blobs import StoredBlob, mark_damaged, stored_blobs
 from anvil_site.backup.targets.base import BackupFailed, BackupTarget
@@ -31,10 +31,11 @@ def find_damage(target: BackupTarget, file: ManifestFile) -> str | None:
 
 def verify_metadata(target: BackupTarget, manifest: Manifest, progress: BackupProgress) -> Iterator[str]:
     """Check everything but the content. These files describe a past state, so they cannot be repaired."""
-    try:
-        read_deployment(target, manifest.id)
-    except BackupFailed as error:
-        yield str(error)
+    for read in (read_deployment, read_vault_dependencies):
+        try:
+            read(target, manifest.id)
+        except BackupFailed as error:
+            yield str(error)
     for file in (*manifest.tables, manifest.blobs):
         if damage := find_damage(target, file):
             yield damage

@@ -29,6 +29,19 @@ class BackupCommand(ControlCommand):
             "target", metavar="PLACE", help="a folder, s3://BUCKET/FOLDER or ALIAS:BUCKET/FOLDER (`anvil alias`)"
         )
 
+    def report_vault_keys(self, target: BackupTarget, backup_id: str) -> dict[str, Any]:
+        """Explain a backup's dependency on Vault, if it has one, and return the field that adds it to the output."""
+        from anvil_site.backup.manifest import read_vault_dependencies
+
+        try:
+            keys = read_vault_dependencies(target, backup_id)
+        except BackupFailed as error:
+            self.stderr.write(f"It is unknown which keys in Vault this backup needs: {error}")
+            return {}
+        for key in keys:
+            self.stderr.write(str(key))
+        return {"vault_keys": sorted({key.name for key in keys})} if keys else {}
+
     def handle(self, *arguments: Any, **options: Any) -> None:
         try:
             super().handle(*arguments, **options)

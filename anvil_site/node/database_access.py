@@ -6,6 +6,7 @@ databases this way before running a command; a node's own processes do not.
 
 from __future__ import annotations
 
+import functools
 import os
 import sys
 from collections.abc import Callable, Mapping
@@ -77,7 +78,7 @@ def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> O
     from anvil_site.node.start.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
 
     given = load_options(os.environ)
-    files = ensure_secrets(layout)
+    files = ensure_secrets(layout, given.secret_encryption_key)
     if given.jwt_secret is None:
         os.environ["JWT_SECRET_FILE"] = files["JWT_SECRET_FILE"]
     if given.secret_encryption_key is None:
@@ -125,7 +126,6 @@ def _deployment(options: Options) -> Deployment:
         from anvil_site.node.cluster.invalidation_broadcast import invalidation_sender  # noqa: PLC0415 - where there are others
 
         notify_nodes = invalidation_sender(layout)
-    current, keys = options.secret_keys
     regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options))
     accountless = options.accountless_tenant
 
@@ -135,10 +135,11 @@ def _deployment(options: Options) -> Deployment:
         return explanation.explain(question, accountless=accountless, region=options.region)
 
     return Deployment(
-        KeyRing(current, keys),
+        functools.cache(lambda: KeyRing(*options.secret_keys)),
         regional,
         notify_nodes,
         lambda: _members(layout),
+        vault=options.vault,
         explain=explain,
         accountless_tenant=accountless,
         database=lambda: read_database_status(layout),

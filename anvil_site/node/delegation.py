@@ -41,7 +41,10 @@ async def open_delegation(options: Options, engine: Engine, node_id: str) -> Asy
     """Yield the steward's write path. Its directory gets no change notifications, so it caches for one second."""
     deployment = get_deployment()
     directory = DjangoDirectory(
-        key_ring=deployment.key_ring, regional=deployment.regional, accountless_tenant=options.accountless_tenant
+        key_ring=deployment.key_ring,
+        vault=deployment.vault,
+        regional=deployment.regional,
+        accountless_tenant=options.accountless_tenant,
     )
     permissions = DjangoPermissions()
     # A mandate holds the client's own address, so no proxy is involved here.

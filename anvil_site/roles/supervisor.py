@@ -29,6 +29,7 @@ from anvil_site.configuration.option_checks import variables_with_comments
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options, option_text
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
 from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_site.databases.mirrors.primary import reports_damage
 from anvil_site.databases.postgres import (
@@ -47,6 +48,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.banner import format_banner
+from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
 from anvil_site.node.state.mirrored_server import MirroredServer
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from anvil_site.node.state.primary_store import PRIMARY_STORE_VARIABLE
@@ -201,6 +203,7 @@ class Supervisor:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
             raise NodeStartFailed("\n  ".join(["The node refuses to start:", *lines]))
         self._lock = StorageLock(self._options.storage_paths)
+        wait_for_server_keys(self._options)  # The ports stay closed meanwhile, so that clients try other nodes.
         api = bind(self._options.api_listen, "API_LISTEN_ADDR")
         self._listening.append(api)
         admin = bind_console(self._options.admin_listen, is_default=not option_text("ADMIN_LISTEN_ADDR", os.environ))
@@ -211,6 +214,7 @@ class Supervisor:
 
     def _prepare(self, failure: StorageFailure | None, record: NodeRecord | None) -> RunningNode:
         """Open the storage and databases and register the node. The arguments are passed to `NodeStorage.open`."""
+        wait_for_server_keys(self._options)  # After a storage failure, the options have been loaded again.
         storage = self._open_storage(failure, record)
         layout, identity, stores = storage.layout, storage.identity, storage.stores
         api, admin = self._listening[:2]
@@ -298,6 +302,8 @@ class Supervisor:
         if storage.database is not None:
             server = storage.database.server
             self._options = use_embedded(storage.layout, server.url(GLOBAL_DATABASE), server.url(REGIONAL_DATABASE))
+            wait_for_server_keys(self._options)  # The key file may hold a ciphertext.
+        warn_of_unprotected_keys(self._options)
         urls = urls_by_alias(self._options)
         if storage.database is None:
             check_external_databases(urls)
@@ -349,7 +355,7 @@ class Supervisor:
         self._start_child(steward)
 
     def _start_child(self, child: ChildProcess) -> None:
-        child.start(_child_environment())
+        child.start(_child_environment(), export_unwrapped_keys())
         assert child.ready_fd is not None
         self._selector.register(child.ready_fd, selectors.EVENT_READ, child)
         logger.info("Process started", extra={"child": child.name, "child_pid": child.pid})

@@ -306,6 +306,7 @@ async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirecto
     deployment = get_deployment()
     directory = DjangoDirectory(
         key_ring=deployment.key_ring,
+        vault=deployment.vault,
         regional=deployment.regional,
         ttl_seconds=options.metadata_cache_ttl_seconds,
         accountless_tenant=options.accountless_tenant,

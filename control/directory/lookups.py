@@ -19,6 +19,7 @@ from control.directory.identities import app_principal, load_app, load_console_u
 from control.directory.lookup_cache import LookupCache
 from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
 from control.directory.sessions import SessionResolver
+from control.directory.vault_keys import VaultKeyCache
 from control.models import Bucket, BucketDocument, BucketPhase
 from control.models import Credential as CredentialRow
 from control.services import audit
@@ -31,6 +32,7 @@ from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentK
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KeyRing
+from dataplane.crypto.vault import VaultTransit
 from dataplane.erasure.profile import parse_profile
 from dataplane.errors import NoSuchBucket
 
@@ -62,6 +64,7 @@ class DjangoDirectory:
         *,
         key_ring: KeyRing,
         regional: RegionalServices,
+        vault: VaultTransit | None = None,
         ttl_seconds: float = TTL_SECONDS,
         negative_ttl_seconds: float = NEGATIVE_TTL_SECONDS,
         capacity: int = CAPACITY,
@@ -110,12 +113,14 @@ class DjangoDirectory:
             lambda key: self._readers.submit(_load_encryption_key, key, self._key_ring),
             capacity=ENCRYPTION_KEY_CAPACITY,
         )
+        self._vault_keys = VaultKeyCache(vault, capacity=ENCRYPTION_KEY_CAPACITY)
         # Keep cache lifetimes short until the invalidation listener has connected.
         self.on_listener_disconnected()
 
     def close(self) -> None:
         self._readers.close()
         self._writers.close()
+        self._vault_keys.close()
 
     # Reads
 
@@ -251,7 +256,8 @@ class DjangoDirectory:
     # Encryption keys
 
     async def encryption_key(self, tenant_id: int, reference: str) -> NamedKey | None:
-        return None if "\0" in reference else await self._encryption_keys.get(f"{tenant_id}/{reference}")
+        key = None if "\0" in reference else await self._encryption_keys.get(f"{tenant_id}/{reference}")
+        return await self._vault_keys.unwrap(key) if key is not None and key.vault_key and key.enabled else key
 
     async def ensure_encryption_key(self, tenant_id: int, name: str, *, actor: str) -> NamedKey | None:
         try:

@@ -39,7 +39,7 @@ STORE_COLUMNS = (
 )
 TENANT_COLUMNS = ("name", "enabled", "apps", "buckets", "bucket_limit", "created_at")
 APP_COLUMNS = ("tenant", "name", "enabled", "client_ids", "created_at")
-CREDENTIAL_COLUMNS = ("client_id", "tenant", "app", "enabled", "created_at", "rotated_at")
+CREDENTIAL_COLUMNS = ("client_id", "tenant", "app", "enabled", "created_at", "rotated_at", "vault_key")
 KEY_COLUMNS = ("name", "tenant", "key_id", "enabled", "version", "created_at", "rotated_at")
 GRANT_COLUMNS = ("tenant", "app", "action", "resource", "created_at")
 BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public_read", "object_lock", "created_at")
@@ -120,6 +120,7 @@ def key_row(key: EncryptionKey) -> dict[str, Any]:
         "version": versions[-1].number,
         "created_at": key.created_at,
         "rotated_at": versions[-1].created_at,
+        "vault_key": key.vault_key or None,
     }
 
 

@@ -16,6 +16,8 @@ class EncryptionKey(models.Model):
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, related_name="encryption_keys")
     name = models.CharField(max_length=128, db_collation="C")
     enabled = models.BooleanField(default=True)
+    vault_key = models.CharField(max_length=128, blank=True, default="", db_default="")
+    """The transit key in Vault that wraps all versions, or "" if the server key does."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:
@@ -27,7 +29,7 @@ class EncryptionKey(models.Model):
 
 
 class EncryptionKeyVersion(models.Model):
-    """A key version: 32 random bytes, encrypted with the server key `server_key_id`.
+    """A key version: 32 random bytes, encrypted with the server key `server_key_id` or with the key's `vault_key`.
 
     The newest version wraps new data keys, and every version can unwrap.
     """

@@ -40,6 +40,9 @@ class NamedKey:
     current: str
     """The key version that wraps new object keys. All other versions can still unwrap."""
     versions: Mapping[str, bytes] = field(repr=False)
+    """The plaintext of each version. For a key in Vault, it is empty until Vault has unwrapped `wrapped_versions`."""
+    vault_key: str = ""
+    wrapped_versions: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

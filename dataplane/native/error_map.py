@@ -91,6 +91,7 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.ObjectDamaged: StatusCode.DATA_LOSS,
     errors.MetadataUnavailable: StatusCode.UNAVAILABLE,
     errors.EncryptionKeyMissing: StatusCode.FAILED_PRECONDITION,
+    errors.VaultUnavailable: StatusCode.UNAVAILABLE,
     errors.IssuerUnreachable: StatusCode.UNAVAILABLE,
     errors.IndexNotReady: StatusCode.UNAVAILABLE,
 }

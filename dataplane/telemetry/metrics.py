@@ -201,6 +201,9 @@ SERVER_KEY_USES = _gauge(
     "Writes encrypted under the current server key in this region; rotate the key before 4294967296.",
     mode="livemax",
 )
+VAULT_UNWRAPS = _counter(
+    "anvil_vault_unwraps_total", "Attempts to unwrap a named key in Vault by outcome: done, failed.", ("outcome",)
+)
 DATABASE_CONNECTIONS_LIMIT = _gauge(
     "anvil_database_connections_limit", "Maximum number of connections to the metadata database."
 )

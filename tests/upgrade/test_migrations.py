@@ -25,6 +25,8 @@ FOLDERS = {"control": "control/migrations", "metadata": "dataplane/metadata/migr
 HARMLESS = {
     ("control.0019_tenant_admins", "control_adminuser"): "a row for each administrator; old rows meet the new rules",
     ("control.0022_logging_targets", "any"): "inserts a row for each bucket that logs to another tenant",
+    ("control.0027_vault_keys", "control_encryptionkey"): "only the body of a function reads it",
+    ("control.0027_vault_keys", "control_encryptionkeyversion"): "adds a trigger, which reads no existing row",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
 }
 """Why a migration may do to a table what `dangers` objects to."""

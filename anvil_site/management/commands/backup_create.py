@@ -55,6 +55,7 @@ class Command(BackupCommand):
                 "removed": result.removed,
                 "foreign": result.foreign,
                 "server_keys": sorted(manifest.keys),
+                **self.report_vault_keys(target, manifest.id),
             }
         )
         for problem in result.problems:

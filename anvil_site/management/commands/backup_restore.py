@@ -66,6 +66,7 @@ class Command(BackupCommand):
 
     def run(self, **given: Any) -> None:
         from anvil_site.configuration.option_sources import load_options
+        from control.services.accounts.encryption_keys import find_vault_problems
 
         if given["bucket"] is None and (
             stray := [name for name in _BUCKET_OPTIONS if given[name] not in (None, False)]
@@ -75,7 +76,11 @@ class Command(BackupCommand):
             raise CommandError("--bucket and --into need the name of a bucket", returncode=EXIT_USAGE)
         target = target_from_argument(given["target"])
         restore = self._restore_all if given["bucket"] is None else self._restore_bucket
-        if not restore(load_options(os.environ), target, select_manifest(target, given["backup"]), given):
+        options = load_options(os.environ)
+        is_complete = restore(options, target, select_manifest(target, given["backup"]), given)
+        for problem in find_vault_problems(options.vault):
+            self.stderr.write(problem)
+        if not is_complete:
             sys.exit(EXIT_FAILURE)
 
     def _restore_bucket(

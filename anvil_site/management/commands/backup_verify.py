@@ -56,6 +56,7 @@ class Command(BackupCommand):
                 "bytes": progress.bytes,
                 "damaged": damaged,
                 "repaired": repaired,
+                **self.report_vault_keys(target, manifest.id),
             }
         )
         if damaged:

@@ -99,6 +99,7 @@ class Command(ControlCommand):
     def _recover(self, options: Options, stores: Sequence[StorePath], given: dict[str, Any]) -> None:
         from anvil_site.snapshots.recovery.procedure import PendingNodes, RecoveryRequest
         from anvil_site.snapshots.recovery.session import open_recovery
+        from control.services.accounts.encryption_keys import find_vault_problems
 
         request = RecoveryRequest(
             given["snapshot"], given["region_only"], given["without_missing_nodes"], self.origin(given)
@@ -120,7 +121,7 @@ class Command(ControlCommand):
                 returncode=WAITING,
             )
         self.show(_summary(outcome) | ({"objects": unreadable} if given["format"] == "json" else {}))
-        for sentence in _conclusion(outcome):
+        for sentence in (*find_vault_problems(options.vault), *_conclusion(outcome)):
             self.stderr.write(sentence)
         if not outcome.is_complete:
             sys.exit(INCOMPLETE)

@@ -50,13 +50,16 @@ class ChildProcess:
     def pid(self) -> int | None:
         return None if self._process is None else self._process.pid
 
-    def start(self, environ: Mapping[str, str]) -> None:
-        """Start the child. Call this from the main thread, because the child dies with the thread that starts it."""
+    def start(self, environ: Mapping[str, str], secrets: bytes = b"") -> None:
+        """Start the child, and write `secrets` to its standard input.
+
+        Call this from the main thread, because the child dies with the thread that starts it.
+        """
         read_end, write_end = os.pipe()
         try:
             self._process = subprocess.Popen(  # noqa: S603 - our own module
                 [*self._command, "--name", self.name, "--ready-fd", str(write_end)],
-                stdin=subprocess.DEVNULL,
+                stdin=subprocess.PIPE,
                 env=dict(environ),
                 pass_fds=(*self._inherited, write_end),
                 start_new_session=True,  # Ctrl-C must reach only the supervisor, which drains the child.
@@ -72,6 +75,9 @@ class ChildProcess:
         self.ready = False
         self.restart_at = None
         self._started_at = time.monotonic()
+        assert self._process.stdin is not None
+        with contextlib.suppress(BrokenPipeError), self._process.stdin as pipe:  # `exited()` reports an early exit.
+            pipe.write(secrets)
 
     def read_ready(self) -> None:
         """Read the child's readiness message, or end of file, and close the pipe."""

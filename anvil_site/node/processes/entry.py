@@ -31,11 +31,13 @@ def main() -> None:
     import uvloop  # noqa: PLC0415
 
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
+    from anvil_site.configuration.wrapped_keys import import_unwrapped_keys  # noqa: PLC0415
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
     from anvil_site.observability import logs  # noqa: PLC0415
     from anvil_site.observability.tracing import export_traces  # noqa: PLC0415
     from dataplane.runtime import failpoints  # noqa: PLC0415
 
+    import_unwrapped_keys(sys.stdin.buffer.read())
     options = load_options(os.environ)
     layout = find_layout(options.storage_paths)
     logs.configure(

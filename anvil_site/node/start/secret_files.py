@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import secrets
 
+from anvil_site.configuration.wrapped_keys import ServerKey
 from anvil_site.durable_files import create_private, make_private_directory
 from anvil_site.storage_layout import StorageLayout
 
 
-def ensure_secrets(layout: StorageLayout) -> dict[str, str]:
-    """Create any missing secrets, and return the environment variables that name their files."""
+def ensure_secrets(layout: StorageLayout, configured_key: ServerKey | None) -> dict[str, str]:
+    """Create any missing secrets, and return the environment variables that name their files.
+
+    If the configured server key is a Vault ciphertext, a new key file gets that instead of a plaintext key.
+    """
+    server_key = configured_key if isinstance(configured_key, str) else secrets.token_hex(32)
     make_private_directory(layout.secrets)
     create_private(layout.jwt_secret, secrets.token_urlsafe(48).encode() + b"\n")
-    create_private(layout.secret_encryption_key, secrets.token_hex(32).encode() + b"\n")
+    create_private(layout.secret_encryption_key, server_key.encode() + b"\n")
     return {
         "JWT_SECRET_FILE": str(layout.jwt_secret),
         "ANVIL_SECRET_ENCRYPTION_KEY_FILE": str(layout.secret_encryption_key),

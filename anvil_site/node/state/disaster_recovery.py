@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.wrapped_keys import parse_server_key
 from anvil_site.databases.mirrors.directory import MirrorDamaged
 from anvil_site.databases.mirrors.placement import MirrorPlacement
 from anvil_site.databases.mirrors.restore import restore_points
@@ -39,7 +40,7 @@ def abandon_lost_database(options: Options, require_snapshot: Callable[[Options]
         startup_checks.refuse_split_brain(survey)
     if is_lost:
         _refuse_if_mirrored(survey)
-        require_snapshot(_with_server_key(options, survey))
+        require_snapshot(with_server_key(options, survey))
     if survey.record is None:
         return StorageLayout(
             primary or next((path for path in survey.found if path not in survey.faults), survey.paths[0])
@@ -65,14 +66,14 @@ def abandon_lost_database(options: Options, require_snapshot: Callable[[Options]
     return layout
 
 
-def _with_server_key(options: Options, survey: StorageSurvey) -> Options:
+def with_server_key(options: Options, survey: StorageSurvey) -> Options:
     """Return the options with the generated server key, unless they give one."""
     if options.secret_encryption_key is not None:
         return options
     layout = StorageLayout(survey.primary or survey.paths[0])
     files = read_copies(survey) or (read_all_files(layout) if layout.root in survey.found else {})
     try:
-        key = bytes.fromhex(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
+        key = parse_server_key(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
     except (KeyError, ValueError):
         raise StorageError(
             "The stores that are present cannot restore the server key. Mount more of them, or set "

@@ -51,7 +51,6 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> 
     file may be damaged, and the copy would be overwritten.
     """
     uses_key_file = options.secret_encryption_key is None
-    previous_keys = [key.hex().encode() for _, key in options.secret_encryption_previous_keys]
     present = read_all_files(layout)
     key_name, identity_name = _name(layout, layout.secret_encryption_key), _name(layout, layout.identity)
     lost = copies.keys() - present.keys()
@@ -61,7 +60,7 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> 
         lost.add(identity_name)
     if uses_key_file and key_name in present and key_name in copies:
         copy = copies[key_name].strip().lower()
-        if present[key_name].strip().lower() != copy and copy not in previous_keys:
+        if present[key_name].strip().lower() != copy and copy not in _previous_key_texts(options):
             raise StorageError(
                 f"The server key in {layout.secret_encryption_key} differs from its copy on the other stores, with "
                 "which the data is encrypted. Move the file away: the node then restores it. To change the key, "
@@ -70,6 +69,13 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> 
     if lost:
         install_files(layout, {name: copies[name] for name in lost})
         logger.warning("Restored files from the other stores", extra={"path": str(layout.root), "files": sorted(lost)})
+
+
+def _previous_key_texts(options: Options) -> list[bytes]:
+    """Return the previous keys in every form that a key file can have, in lower case."""
+    keys = [key for _, key in options.secret_encryption_previous_keys]
+    texts = [*(options.open_key(key).hex() for key in keys), *(key for key in keys if isinstance(key, str))]
+    return [text.lower().encode() for text in texts]
 
 
 def set_aside(store: Path, paths: Iterable[Path]) -> None:

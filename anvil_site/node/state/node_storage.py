@@ -21,6 +21,7 @@ from anvil_site.node.state import startup_checks
 from anvil_site.node.state.mirrored_server import MirroredServer
 from anvil_site.node.state.monitor import NodeStateMonitor
 from anvil_site.node.state.node_files import repair_files
+from anvil_site.node.state.plaintext_keys import PlaintextKeyRemoval
 from anvil_site.node.state.record import NodeRecord
 from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, read_copies
 from anvil_site.node.state.replicas import NodeStateReplicas
@@ -218,7 +219,7 @@ class NodeStorage:
     def _start_replicas(self, survey: StorageSurvey, record: NodeRecord | None) -> None:
         layout, database = self.layout, self.database
         if database is not None:
-            ensure_secrets(layout)
+            ensure_secrets(layout, self._options.secret_encryption_key)
         self.identity = load_identity(layout)
         self.stores = prepare_stores(self._options.storage_paths, layout)
         self._lock.lock_stores([store.path for store in self.stores if not store.fault])
@@ -232,11 +233,14 @@ class NodeStorage:
             record.changed(stores=paths, database=identifier, mirrors=mirrors), survey.paths
         )
         self._replicas.synchronize(START_TIMEOUT_SECONDS)
+        plaintext_keys = PlaintextKeyRemoval(self._options, self.stores)
+        plaintext_keys.replace_files(layout)
         self._watch = NodeStateMonitor(
             self._replicas,
             has_database=database is not None,
             on_failure=lambda why: self._on_failure(StorageFailure(why)),
         )
+        plaintext_keys.delete_old_shares(self.identity.node_id)
         self._watch.start()
         if database is not None:
             database.mirror(self._replicas, self._maintenance_settings())

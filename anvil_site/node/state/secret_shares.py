@@ -22,6 +22,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from anvil_site.durable_files import write_private
 from anvil_site.node.state.record import RECOVERY_DIRECTORY
+from dataplane.shards.durable_directory import sync_directory
 
 NodeFiles = Mapping[str, bytes]
 """File contents, keyed by path relative to the primary store."""
@@ -73,6 +74,14 @@ def write_share(store: Path, split: ShareSet, present: Mapping[str, bytes], *, i
         write_private(directory / split.name, split.contents[store])
     for name in sorted(present.keys() - {split.name})[0 if is_everywhere else 1 :]:
         (directory / name).unlink()
+
+
+def delete_shares(store: Path, names: Iterable[str]) -> None:
+    """Delete the named shares, and those that a killed writer left under a temporary name. Raises OSError."""
+    directory = store / RECOVERY_DIRECTORY
+    for file in (*(directory / name for name in names), *directory.glob(".secrets-*")):
+        file.unlink(missing_ok=True)
+    sync_directory(directory)
 
 
 def combine_shares(stores: Iterable[Mapping[str, bytes]], node_id: str) -> NodeFiles | None:

@@ -36,6 +36,7 @@ def open_recovery(
     is_standalone = options.embedded_database or options.cluster_secret is None
     if not stores or (is_standalone and not finished_prefixes(LocalShardFiles(stores))):
         raise no_snapshot_error(options.storage_paths)
+    options.open_configured_keys()  # If Vault is unavailable, fail before anything is changed.
     lock = StorageLock(options.storage_paths)
     try:
         layout = abandon_lost_database(

@@ -15,6 +15,11 @@ class Command(ControlCommand):
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", help="its tenant; may be left out while there is only one")
         parser.add_argument("--name", required=True)
+        parser.add_argument(
+            "--vault-key",
+            metavar="NAME",
+            help="the transit key of Vault that wraps it; default: the server key wraps it",
+        )
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
@@ -23,6 +28,13 @@ class Command(ControlCommand):
         from control.services.lookup import get_tenant_or_only
 
         tenant = get_tenant_or_only(options["tenant_name"])
-        key_ring = get_deployment().key_ring
-        key = encryption_keys.create(tenant, options["name"], key_ring=key_ring, origin=self.origin(options))
+        deployment = get_deployment()
+        key = encryption_keys.create(
+            tenant,
+            options["name"],
+            key_ring=deployment.key_ring,
+            vault=deployment.vault,
+            vault_key=options["vault_key"],
+            origin=self.origin(options),
+        )
         self.show(key_row(key))

@@ -21,5 +21,8 @@ class Command(ControlCommand):
         from control.management.rows import key_row
         from control.services.accounts import encryption_keys
 
-        key_ring = get_deployment().key_ring
-        self.show(key_row(encryption_keys.rotate(key_of(options), key_ring=key_ring, origin=self.origin(options))))
+        deployment = get_deployment()
+        key = encryption_keys.rotate(
+            key_of(options), key_ring=deployment.key_ring, vault=deployment.vault, origin=self.origin(options)
+        )
+        self.show(key_row(key))

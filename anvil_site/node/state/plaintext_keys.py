@@ -1,0 +1,101 @@
+"""Removes the plaintext copies of a generated server key from a node's stores after Vault has wrapped that key.
+
+A copy is touched only if it equals a key that Vault has unwrapped in this process. Every start repeats the work, which
+covers crashes and stores that were absent.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from anvil_site.configuration.options import Options
+from anvil_site.configuration.wrapped_keys import ServerKey, parse_server_key
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives
+from anvil_site.durable_files import write_private
+from anvil_site.node.drives.stores import LocalStore
+from anvil_site.node.state.secret_shares import combine_shares, delete_shares, read_shares
+from anvil_site.storage_layout import StorageLayout
+from dataplane.errors import VaultUnavailable
+
+logger = logging.getLogger(__name__)
+
+_KEY_FILE = StorageLayout(Path()).secret_encryption_key
+
+
+class PlaintextKeyRemoval:
+    """Call `replace_files`, distribute new secret shares, and then call `delete_old_shares`."""
+
+    def __init__(self, options: Options, stores: Sequence[LocalStore]) -> None:
+        self._options = options
+        self._ciphertexts = {options.open_key(key): key for _, key in options.configured_keys if isinstance(key, str)}
+        self._paths = [store.path for store in stores if not store.fault]
+        self._unchecked = {store.path for store in stores if store.fault}
+
+    def replace_files(self, primary: StorageLayout) -> None:
+        """Replace the key with its ciphertext in every key file, including those that were set aside."""
+        if self._ciphertexts:
+            self._update_ciphertext(primary.secret_encryption_key)
+            self._note_faults(call_on_drives(self._paths, self._replace_in_store, START_TIMEOUT_SECONDS))
+
+    def delete_old_shares(self, node_id: str) -> None:
+        """Delete the secret shares that contain the key. They would otherwise be kept while any store is absent."""
+        if not self._ciphertexts:
+            return
+        outcomes = call_on_drives(self._paths, read_shares, START_TIMEOUT_SECONDS)
+        self._note_faults(outcomes)
+        stores = [shares for shares in outcomes.values() if not isinstance(shares, OSError)]
+        revealing, has_replacement = [], len(self._options.storage_paths) == 1
+        for name in {name for shares in stores for name in shares}:
+            files = combine_shares([{name: shares[name]} for shares in stores if name in shares], node_id)
+            if files is not None and _parse(files.get(str(_KEY_FILE), b"")) in self._ciphertexts:
+                revealing.append(name)
+            elif files is not None:
+                has_replacement = True
+        if has_replacement:
+            self._note_faults(
+                call_on_drives(self._paths, lambda store: delete_shares(store, revealing), START_TIMEOUT_SECONDS)
+            )
+        elif revealing:
+            self._unchecked.update(self._paths)
+        if self._unchecked:
+            logger.warning(
+                "Some stores may still hold the server key in plaintext; restart the node when all stores work",
+                extra={"paths": sorted(map(str, self._unchecked))},
+            )
+
+    def _replace_in_store(self, store: Path) -> None:
+        pattern = f"{_KEY_FILE.parent}/*{_KEY_FILE.name}*"  # This includes the temporary files of killed writers.
+        for file in (*store.glob(pattern), *StorageLayout(store).set_aside.glob(f"*/{pattern}")):
+            key = _parse(file.read_bytes()) if file.is_file() else None
+            if not isinstance(key, bytes):
+                continue
+            if key in self._ciphertexts:
+                write_private(file, f"{self._ciphertexts[key]}\n".encode())
+                logger.info("Replaced the plaintext server key with its ciphertext", extra={"path": str(file)})
+            else:
+                logger.warning("A key file is kept because it matches no key in Vault", extra={"path": str(file)})
+
+    def _update_ciphertext(self, file: Path) -> None:
+        """Replace an older ciphertext of a configured key, so that the file follows a rotation of the transit key."""
+        stored = _parse(file.read_bytes()) if file.exists() else None
+        if not isinstance(stored, str) or stored in self._ciphertexts.values():
+            return
+        try:
+            current = self._ciphertexts.get(self._options.open_key(stored))
+        except VaultUnavailable as error:
+            logger.warning("An unused key file cannot be unwrapped", extra={"path": str(file), "reason": str(error)})
+            return
+        if current is not None:
+            write_private(file, f"{current}\n".encode())
+
+    def _note_faults(self, outcomes: Mapping[Path, object]) -> None:
+        self._unchecked.update(path for path, outcome in outcomes.items() if isinstance(outcome, OSError))
+
+
+def _parse(content: bytes) -> ServerKey | None:
+    try:
+        return parse_server_key(content.decode())
+    except ValueError:
+        return None
