@@ -42,6 +42,9 @@ class Program:
         ended = self._process.poll()
         assert ended is None, f"{self._command[0]} ended with {ended}:\n{self._log.read_text()[-2000:]}"
 
+    def send_signal(self, number: int) -> None:
+        self._process.send_signal(number)
+
     def kill_and_start_again(self) -> None:
         """As when it crashes under a supervisor."""
         self.kill()
