@@ -96,6 +96,7 @@ nav:
       - security/identity.md
       - security/sign-in.md
       - security/encryption.md
+      - security/vault.md
       - security/threat-model.md
       - security/hostile-input.md
   - Design:
@@ -115,6 +116,7 @@ nav:
           - decisions/second-factor.md
           - decisions/schema-changes.md
           - decisions/text-passages.md
+          - decisions/vault-keys.md
           - decisions/http-server.md
           - decisions/tls.md
           - decisions/direct-statements.md

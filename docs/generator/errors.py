@@ -26,7 +26,7 @@ ADVICE: Final[Mapping[str, str]] = {
     "QuotaExceeded": "Check the [quota](../operate/quotas.md) of the bucket and of its tenant.",
     "RequestTimeTooSkewed": "The client's clock differs from the node's by more than 15 minutes.",
     "RequestTimeout": "The client stopped sending, or sent too slowly. Check the client and its network.",
-    "ServiceUnavailable": "A store, shard or database is unavailable, or an encryption key is no longer listed in "
+    "ServiceUnavailable": "A store, shard, database or Vault is unavailable, or an encryption key is missing from "
     "`ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS`. The message and the `reason` field in the log say which.",
     "SignatureDoesNotMatch": "The secret key is wrong, or a [proxy](../deploy/reverse-proxy.md) changes the path, "
     "`Host` or header names.",

@@ -31,12 +31,14 @@ def main() -> None:
     import uvloop  # noqa: PLC0415
 
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
+    from anvil_site.configuration.wrapped_keys import import_unwrapped_keys  # noqa: PLC0415
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
     from anvil_site.observability import logs  # noqa: PLC0415
     from anvil_site.observability.tracing import export_traces  # noqa: PLC0415
     from anvil_site.tls.directory import trust_authorities  # noqa: PLC0415
     from dataplane.runtime import failpoints  # noqa: PLC0415
 
+    import_unwrapped_keys(sys.stdin.buffer.read())
     options = load_options(os.environ)
     trust_authorities(options.tls_directory)
     layout = find_layout(options.storage_paths)
