@@ -10,7 +10,7 @@ def describe_json_error(error: JSONDecodeError) -> str:
     before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
     if before.endswith(",") and rest.startswith(("}", "]")):
         error = JSONDecodeError(f"remove the comma before '{rest[0]}'", error.doc, len(before) - 1)
-    reason = error.msg.removesuffix(" at").removesuffix(" starting")
+    reason = (error.msg[0].lower() + error.msg[1:]).removesuffix(" at").removesuffix(" starting")
     if not rest.strip():
         reason = "the document ends too early; check for a missing bracket or quote"
     elif rest.startswith(("//", "/*", "#")):
@@ -19,4 +19,4 @@ def describe_json_error(error: JSONDecodeError) -> str:
         reason = 'use straight double quotes (")'
     elif not rest[0].isascii() and not rest[0].isprintable():
         reason = f"remove the invisible character U+{ord(rest[0]):04X}"
-    return f"line {error.lineno}, column {error.colno}: {reason[0].lower()}{reason[1:]}"
+    return f"line {error.lineno}, column {error.colno}: {reason}"

@@ -87,6 +87,7 @@ def test_the_command_says_what_it_leaves_out(
         s3.put_object(Bucket=bucket, Key=f"cat-{number}")
     assert search("--limit=2") == (2, "These are the first 2 hits, and there are more. Raise --limit, or use --all.\n")
     assert search("--limit=3") == search("--limit=1", "--all") == search("cat", "--names-only") == (3, "")
+    assert f"anvil find s3://{bucket} --name=dog" in search("dog")[1]
     count, said = search("cat")
     assert count == 3 and said.startswith("Only names were searched")
     assert search("--where=modified>=2026") == (3, "")

@@ -337,6 +337,14 @@ def test_wrong_keys_do_not_replace_an_alias(anvil: Anvil, name: str, request: py
     anvil.succeeds("ls", "work:")
 
 
+def test_the_console_is_not_mistaken_for_a_store(anvil: Anvil, s3_node: S3Node) -> None:
+    url = f"http://127.0.0.1:{s3_node.process.admin_port}"
+    for command in (("alias", "set", "work", url, "key", "secret"), ("ls", "--endpoint-url", url)):
+        result = anvil(*command)
+        assert result.status == 1
+        assert "not the console's" in result.errors
+
+
 def test_an_alias_for_an_offline_store_is_saved_with_a_notice(anvil: Anvil) -> None:
     with socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))

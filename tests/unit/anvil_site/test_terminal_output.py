@@ -30,7 +30,7 @@ def hostile_store(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "follow_events", lambda *_: events)
     monkeypatch.setattr(search, "send_json_request", lambda *_: {"hits": [hit], "next_token": None})
     for module in (watch, search):
-        monkeypatch.setattr(module, "require_endpoint", lambda: None)
+        monkeypatch.setattr(module, "require_endpoint", lambda url: None)
 
 
 @pytest.mark.parametrize("command", ["watch", "search"])

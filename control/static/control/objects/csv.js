@@ -45,12 +45,13 @@ function commonWidth(records) {
 
 /** Returns the separator that splits the most records evenly, or null if the file has a single column. */
 function detectSeparator(text, truncated) {
-  let best = { separator: null, count: 0 };
+  let best = { separator: null, score: 0 };
   for (const separator of SEPARATORS) {
     const { records } = readRecords(text, separator, SAMPLE_ROWS, truncated);
-    const { count } = commonWidth(records);
+    const { width, count } = commonWidth(records);
     const plausible = records[0]?.length > 1 || (count > 1 && 2 * count >= records.length);
-    if (plausible && count > best.count) best = { separator, count };
+    const score = count + (records[0]?.length === width ? 0.5 : 0); // In a tie, prefer a reading without title lines.
+    if (plausible && score > best.score) best = { separator, score };
   }
   return best.separator;
 }
