@@ -7,19 +7,21 @@ from typing import Any
 from django import forms
 from django.contrib import admin
 from django.contrib.auth.models import Group
+from django.db import transaction
+from django.http import HttpRequest
 from rest_framework.authtoken.models import TokenProxy
-from unfold.widgets import UnfoldAdminPasswordWidget
+from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm
 from control.models import AdminUser, Role
-from control.services.accounts import admin_users
+from control.services.accounts import admin_users, second_factors
 from control.services.origin import AuditOrigin
 
 admin.site.unregister(Group)  # Permissions come from roles, so groups have no effect.
 admin.site.unregister(TokenProxy)  # This page would show all tokens to every viewer, including those of super admins.
 
 
-_HELP = {"tenant": "Of a tenant admin, who sees and changes nothing else."}
+_HELP = {"tenant": "Required for a tenant admin or member. A member sees only the buckets that they are given."}
 
 
 class UserAddForm(ServiceForm):
@@ -48,13 +50,22 @@ class UserChangeForm(ServiceForm):
         required=False,
         help_text="Leave empty to keep the password. A new one ends the user's sessions and REST token.",
     )
+    reset_otp = forms.BooleanField(
+        label="Remove the second factor",
+        widget=UnfoldBooleanWidget,
+        required=False,
+        help_text="For a user who has lost the device and the recovery codes. The password alone then signs them in.",
+    )
 
     class Meta:
         model = AdminUser
         fields = ["email", "role", "tenant", "is_active"]
         help_texts = _HELP
 
+    @transaction.atomic
     def change(self, row: AdminUser, given: dict[str, Any], origin: AuditOrigin) -> AdminUser:
+        if given["reset_otp"]:
+            second_factors.reset(row, origin=origin)
         if given["new_password"]:
             admin_users.set_password(row, password=given["new_password"], origin=origin)
         return admin_users.update(
@@ -69,14 +80,40 @@ class UserChangeForm(ServiceForm):
 
 @admin.register(AdminUser)
 class AdminUserAdmin(ConsoleAdmin):
-    list_display = ("username", "email", "role", "tenant", "is_active", "last_login")
+    list_display = ("username", "email", "role", "tenant", "signs_in_with", "is_active", "last_login")
     list_select_related = ("tenant",)
     list_filter = ("role", "is_active")
     search_fields = ("username", "email")
-    readonly_fields = ("username", "email", "role", "tenant", "is_active", "last_login", "date_joined")
+    readonly_fields = (
+        "username",
+        "email",
+        "role",
+        "tenant",
+        "is_active",
+        "signs_in_with",
+        "subject",
+        "groups_at_provider",
+        "app",
+        "last_login",
+        "date_joined",
+    )
     add_form_class = UserAddForm
     change_form_class = UserChangeForm
     removable = True
+
+    @admin.display(description="Signs in with")
+    def signs_in_with(self, user: AdminUser) -> str:
+        return user.issuer or ("password and second factor" if user.has_second_factor else "password")
+
+    @admin.display(description="Provider groups")
+    def groups_at_provider(self, user: AdminUser) -> str:
+        return ", ".join(user.provider_groups or ()) or "none"
+
+    def get_deleted_objects(self, objs: Any, request: HttpRequest) -> Any:
+        """Add a person's app to the confirmation page, because the service deletes it too."""
+        listed, *rest = super().get_deleted_objects(objs, request)
+        apps = [user.app for user in objs if user.app and not user.credential_id]
+        return ([*listed, *(f"App: {app}, with its permissions and access keys" for app in apps)], *rest)
 
     def remove(self, row: AdminUser, origin: AuditOrigin) -> None:
         admin_users.delete(row, origin=origin)

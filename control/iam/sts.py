@@ -9,12 +9,14 @@ from __future__ import annotations
 import re
 import secrets
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
+from control.directory.identities import console_user_stamp
 from control.iam.call import IamCall, IamResult, utc_datetime
 from control.iam.keys import TEMPORARY_KEY_PREFIX, new_key_id
 from control.iam.session_tags import SessionAttributes, Tags, requested_attributes
-from control.models import IamRole
+from control.models import AdminUser, IamRole, Tenant
 from control.services.iam import managed_policies
 from control.services.iam.entities import check_tags
 from dataplane.access.decide import decide_assume_role
@@ -33,7 +35,7 @@ _MAX_SECONDS = 129_600
 _DEFAULT_SECONDS = 43_200
 _MAX_POLICY = 2_048
 _MAX_POLICY_ARNS = 10
-_SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
+SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
 _ROLE_ARN = re.compile(r"arn:aws:iam::([^:]*):role(/(?:[^/]+/)*)([^/]+)")
 
 
@@ -57,7 +59,7 @@ def get_federation_token(call: IamCall) -> IamResult:
     """
     principal = _long_term_principal(call)
     name = call.text("Name")
-    if _SESSION_NAME.fullmatch(name) is None or len(name) > 32:
+    if SESSION_NAME.fullmatch(name) is None or len(name) > 32:
         raise InvalidArgument("name", name[:64], "2 to 32 letters, digits and characters of _+=,.@- are allowed.")
     seconds = _duration(call, _DEFAULT_SECONDS, _MAX_SECONDS)
     policies = session_policies(call) or ()
@@ -127,13 +129,15 @@ def trust_values(
     return lambda key: found[key] if key in found else fallback(key)
 
 
-def role_session(call: IamCall, role: IamRole, attributes: SessionAttributes, *, max_seconds: int) -> IamResult:
+def role_session(
+    call: IamCall, role: IamRole, attributes: SessionAttributes, *, max_seconds: int, name: str = ""
+) -> IamResult:
     """Issue credentials for a role session. The caller must already have been authorized to assume the role."""
-    name = call.text("RoleSessionName")
-    if _SESSION_NAME.fullmatch(name) is None:
+    name = name or call.text("RoleSessionName")
+    if SESSION_NAME.fullmatch(name) is None:
         raise InvalidArgument("roleSessionName", name[:64], "2 to 64 letters, digits and _+=,.@- are allowed.")
     seconds = _duration(call, _HOUR_SECONDS, max_seconds)
-    policies = session_policies(call, role)
+    policies = session_policies(call, role.tenant)
     result = issue(call, PrincipalKind.ROLE, str(role.pk), name, seconds, policies=policies, handover=attributes)
     if attributes.source_identity:
         result["SourceIdentity"] = attributes.source_identity
@@ -142,7 +146,15 @@ def role_session(call: IamCall, role: IamRole, attributes: SessionAttributes, *,
     return {**result, "AssumedRoleUser": {"AssumedRoleId": f"{unique_id('AROA', role.pk)}:{name}", "Arn": arn}}
 
 
-def session_policies(call: IamCall, role: IamRole | None = None) -> tuple[str, ...] | None:
+def member_session(call: IamCall, member: AdminUser, *, max_seconds: int) -> IamResult:
+    """Issue credentials with the permissions of an authenticated member. They end with the member's sessions."""
+    assert member.app is not None
+    seconds, name = _duration(call, _HOUR_SECONDS, max_seconds), member.app.name
+    policies, attributes = session_policies(call, member.tenant), SessionAttributes(source_identity=name)
+    return issue(call, PrincipalKind.USER, "", name, seconds, policies=policies, handover=attributes, member=member)
+
+
+def session_policies(call: IamCall, tenant: Tenant | None = None) -> tuple[str, ...] | None:
     """Return the texts of the call's inline and managed session policies, or None if it has none."""
     texts = []
     if text := call.find("Policy"):
@@ -155,7 +167,7 @@ def session_policies(call: IamCall, role: IamRole | None = None) -> tuple[str, .
         arns.append(arn)
     if len(arns) > _MAX_POLICY_ARNS:
         raise InvalidArgument("policyArns", len(arns), f"{_MAX_POLICY_ARNS} at most are allowed.")
-    texts += [managed_policies.text_of(call.policy_of(arn, role.tenant if role else None)) for arn in arns]
+    texts += [managed_policies.text_of(call.policy_of(arn, tenant)) for arn in arns]
     return tuple(texts) or None
 
 
@@ -168,6 +180,7 @@ def issue(
     *,
     policies: Sequence[str] | None = None,
     handover: SessionAttributes = SessionAttributes(),
+    member: AdminUser | None = None,
 ) -> IamResult:
     expires = call.now_seconds + seconds
     claims = SessionClaims(
@@ -179,6 +192,8 @@ def issue(
         policies=None if policies is None else tuple(policies),
         tags=handover.tags,
     )
+    if member is not None:
+        claims = replace(claims, console_user=console_user_stamp(member), app_id=member.app_id or 0)
     token = seal_claims(call.deployment.key_ring, claims)
     result: IamResult = {
         "Credentials": {
