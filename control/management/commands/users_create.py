@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import secrets
-import sys
 from argparse import ArgumentParser
 from typing import Any
 
+from anvil.s3.text_files import read_secret_line
 from control.management.output import ControlCommand
 from dataplane.errors import InvalidArgument
 
@@ -60,7 +60,7 @@ def password_of(options: dict[str, Any]) -> tuple[str, dict[str, str]]:
 
 
 def _password_from_stdin() -> str:
-    password = sys.stdin.readline(PASSWORD_LIMIT_CHARACTERS + 1).rstrip("\r\n").removeprefix("\ufeff")
+    password = read_secret_line()
     if len(password) > PASSWORD_LIMIT_CHARACTERS:
         raise InvalidArgument("password", "(hidden)", f"at most {PASSWORD_LIMIT_CHARACTERS} characters are allowed.")
     return password

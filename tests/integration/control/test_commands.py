@@ -265,7 +265,7 @@ def test_credentials_rotate_without_an_interruption(issued: IssuedCredential, ke
 def test_users_get_a_given_or_a_generated_password(monkeypatch: pytest.MonkeyPatch) -> None:
     generated = run_json("users_create", "--username", "root", "--role", "SuperAdmin")["password"]
     assert AdminUser.objects.get(username="root").check_password(generated)
-    monkeypatch.setattr("sys.stdin", io.StringIO("from standard input 7\n"))
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO("from standard input 7\r\n".encode("utf-16"))))
     made = run_json("users_create", "--username", "eve", "--role", "ReadOnlyViewer", "--password-stdin")
     assert "password" not in made
     assert AdminUser.objects.get(username="eve").check_password("from standard input 7")
