@@ -103,7 +103,7 @@ def test_completion() -> None:
     others = {"": ["admin", "serve"], "admin": ["buckets"]}
     for shell in ("zsh", "fish"):
         assert all(name in completion_script(shell, others) for name in (*COMMANDS, "buckets"))
-    for typed, completed in (("cp --dry", "--dry-run"), ("s", "sync share serve"), ("admin ''", "buckets")):
+    for typed, completed in (("cp --dry", "--dry-run"), ("s", "sync stat share serve"), ("admin ''", "buckets")):
         line = (
             f"{completion_script('bash', others)}\nCOMP_WORDS=(anvil {typed}); COMP_CWORD=$((${{#COMP_WORDS[@]}}-1))\n"
             'COMP_LINE="${COMP_WORDS[*]}"; COMP_POINT=${#COMP_LINE}; _anvil; echo "${COMPREPLY[@]}"'

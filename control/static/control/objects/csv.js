@@ -1,6 +1,6 @@
 /* Parses CSV as spreadsheets save it, detecting the separator and any title lines above the header. */
 
-const SEPARATORS = ['\t', ';', ',', '|']; // The first one wins a tie, because commas are also decimal marks.
+const SEPARATORS = ['\t', ';', ',', '|']; // In order of preference. Commas are also decimal marks.
 const SAMPLE_ROWS = 50;
 const MAX_TITLE_LINES = 10;
 
@@ -50,7 +50,9 @@ function detectSeparator(text, truncated) {
     const { records } = readRecords(text, separator, SAMPLE_ROWS, truncated);
     const { width, count } = commonWidth(records);
     const plausible = records[0]?.length > 1 || (count > 1 && 2 * count >= records.length);
-    const score = count + (records[0]?.length === width ? 0.5 : 0); // In a tie, prefer a reading without title lines.
+    // In a tie, prefer a reading that needs no title lines, and then one that leaves fewer quotes in the fields.
+    const quotes = records.flat().filter((field) => field.includes('"')).length;
+    const score = count + (records[0]?.length === width ? 0.5 : 0) + 0.25 / (1 + quotes);
     if (plausible && score > best.score) best = { separator, score };
   }
   return best.separator;
