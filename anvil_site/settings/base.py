@@ -44,7 +44,7 @@ MIDDLEWARE = [
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
-    "control.admin.members.gate.MemberGate",
+    "control.sign_in.member_gate.MemberGate",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
 

@@ -1,1 +1,1 @@
-"""The pages and access rules for members, and the page that gives them access to a bucket."""
+"""The pages for members, and the page that gives them access to a bucket."""
