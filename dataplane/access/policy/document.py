@@ -70,6 +70,14 @@ class PolicyStatement:
         arn = resource if resource.startswith("arn:") else ARN_PREFIX + resource
         return any(pattern.matches(arn, values) for pattern in self.resources) != self.not_resources
 
+    def reaches_bucket(self, bucket: str, values: ConditionLookup) -> bool:
+        """Return whether the statement's resources could include the bucket or any of its objects."""
+        if self.not_resources or self.matches_resource(bucket, values):
+            return True
+        below = f"{ARN_PREFIX}{bucket}/"
+        beginnings = (pattern.beginning(values) for pattern in self.resources if pattern.overlaps_prefix(below))
+        return any(found is None or found[0].startswith(below) or below.startswith(found[0]) for found in beginnings)
+
     def applies(self, question: PolicyRequest, action: str) -> bool:
         return (
             self.matches_action(action)
@@ -99,14 +107,17 @@ class Policy:
         return Effect.ALLOW if question.actions and allowed == len(question.actions) else None
 
     def evaluate_any(self, question: PolicyRequest) -> Effect | None:
-        """Return ALLOW if the caller could be allowed the actions on some resource under some conditions, or else
-        None.
+        """Return ALLOW if the caller could be allowed the actions in the request's bucket, or else None.
+
+        Conditions and Deny statements are ignored.
         """
+        bucket = question.resource.partition("/")[0]
         reachable = all(
             any(
                 statement.effect is Effect.ALLOW
                 and statement.matches_action(action)
                 and statement.matches_principal(question)
+                and statement.reaches_bucket(bucket, question.values)
                 for statement in self.statements
             )
             for action in question.actions
