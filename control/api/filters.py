@@ -17,6 +17,8 @@ from rest_framework.request import Request
 PUBLIC_NAMES = {
     "app__name": "app_name",  # The `app` filter takes the app's ID.
     "app__tenant__name": "tenant",
+    "bucket__name": "bucket",
+    "bucket__tenant__name": "tenant",
     "cell__name": "cell",
     "iam_groups__name": "group",
     "node__node_id": "node",
