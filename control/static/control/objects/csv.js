@@ -1,6 +1,6 @@
 /* Parses CSV as spreadsheets save it, detecting the separator and any title lines above the header. */
 
-const SEPARATORS = ['\t', ';', ',', '|']; // The first one wins a tie, because commas are also decimal marks.
+const SEPARATORS = ['\t', ';', ',', '|']; // In order of preference. Commas are also decimal marks.
 const SAMPLE_ROWS = 50;
 const MAX_TITLE_LINES = 10;
 
@@ -45,12 +45,15 @@ function commonWidth(records) {
 
 /** Returns the separator that splits the most records evenly, or null if the file has a single column. */
 function detectSeparator(text, truncated) {
-  let best = { separator: null, count: 0 };
+  let best = { separator: null, score: 0 };
   for (const separator of SEPARATORS) {
     const { records } = readRecords(text, separator, SAMPLE_ROWS, truncated);
-    const { count } = commonWidth(records);
+    const { width, count } = commonWidth(records);
     const plausible = records[0]?.length > 1 || (count > 1 && 2 * count >= records.length);
-    if (plausible && count > best.count) best = { separator, count };
+    // In a tie, prefer a reading that needs no title lines, and then one that leaves fewer quotes in the fields.
+    const quotes = records.flat().filter((field) => field.includes('"')).length;
+    const score = count + (records[0]?.length === width ? 0.5 : 0) + 0.25 / (1 + quotes);
+    if (plausible && score > best.score) best = { separator, score };
   }
   return best.separator;
 }
