@@ -95,6 +95,8 @@ nav:
       - security/access.md
       - security/identity.md
       - security/sign-in.md
+      - security/single-sign-on.md
+      - security/ldap.md
       - security/encryption.md
       - security/threat-model.md
       - security/hostile-input.md
@@ -113,6 +115,7 @@ nav:
           - decisions/one-write-path.md
           - decisions/row-identity.md
           - decisions/second-factor.md
+          - decisions/identity-providers.md
           - decisions/schema-changes.md
           - decisions/text-passages.md
           - decisions/http-server.md
