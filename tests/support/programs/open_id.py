@@ -70,7 +70,7 @@ class OpenIdIssuer:
                     },
                     f"{issuer._path}/certs": {
                         "keys": [
-                            {**public, "kid": "to-encrypt-with", "use": "enc"},
+                            {**public, "kid": "to-encrypt-with", "use": "enc", "key_ops": ["encrypt"]},
                             {**public, "kid": KEY_ID, "use": "sig", "alg": "RS256"},
                         ]
                     },
