@@ -11,7 +11,7 @@ export function element(name, attributes = {}, ...children) {
 }
 
 export function sizeText(bytes) {
-  const units = ['bytes', 'KB', 'MB', 'GB', 'TB'];
+  const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'];
   let power = 0;
   while (bytes >= 1024 && power < units.length - 1) {
     bytes /= 1024;
