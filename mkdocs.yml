@@ -93,6 +93,7 @@ nav:
       - security/give-access.md
       - security/access.md
       - security/identity.md
+      - security/sign-in.md
       - security/encryption.md
       - security/threat-model.md
       - security/hostile-input.md
@@ -110,6 +111,7 @@ nav:
           - decisions/metadata-snapshots.md
           - decisions/one-write-path.md
           - decisions/row-identity.md
+          - decisions/second-factor.md
           - decisions/schema-changes.md
           - decisions/text-passages.md
           - decisions/http-server.md
