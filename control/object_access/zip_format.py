@@ -113,18 +113,19 @@ class EntryNames:
         segments, end = [], -1
         for segment in (path.removesuffix("/") if is_directory else path).split("/"):
             end += len(segment) + 1
-            is_taken = path[:end] in self._files or (end > 0 and path[:end] == self._reserved)
-            segments.append(_safe_segment(segment, is_taken=is_taken))
+            clashes = (path[:end] in self._files) + (end > 0 and path[:end] == self._reserved)
+            segments.append(_safe_segment(segment, clashes))
         if is_directory:
             return "/".join(segments) + "/"
         self._files.append(path)
         return "/".join(segments)
 
 
-def _safe_segment(segment: str, *, is_taken: bool) -> str:
+def _safe_segment(segment: str, clashes: int) -> str:
+    """Return a safe spelling of the segment. `clashes` is the number of other entries that claim its name."""
     safe = _UNSAFE.sub("_", segment)
-    if safe == segment and not is_taken and len(safe.encode()) <= _MAX_SEGMENT_BYTES:
+    if safe == segment and not clashes and len(safe.encode()) <= _MAX_SEGMENT_BYTES:
         return segment
-    digest = hashlib.sha256((segment + "/" * is_taken).encode()).hexdigest()[:8]
+    digest = hashlib.sha256((segment + "/" * clashes).encode()).hexdigest()[:8]
     stem, extension = posixpath.splitext(safe)
     return f"{stem.encode()[:200].decode(errors='ignore')}~{digest}{extension[:10]}"
