@@ -15,7 +15,6 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
-from dataplane.objects.store import ObjectStore
 from s3gateway.app import S3Gateway
 from s3gateway.authorization.stages import Authorization
 from s3gateway.http.errors import S3Error
@@ -28,6 +27,8 @@ from s3gateway.select.channel import FrameKind
 from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
+from tests.support.doubles.memory_metadata import MemoryMetadata
+from tests.support.engine import memory_engine
 from tests.support.requests.gateway_client import GatewayClient, Reply
 from tests.support.requests.s3_requests import Aim, wire_request
 
@@ -71,11 +72,12 @@ TWO: Final = {
 }
 
 
-class OfSomebodyElse(ObjectStore):
+class OfSomebodyElse(MemoryMetadata):
     """Whoever has written them: all objects belong to another tenant, and no ACL gives them to others."""
 
-    def _named(self, bucket: BucketRecord, key: str, version_id: str | None) -> ObjectVersion:
-        return replace(super()._named(bucket, key, version_id), owner="other", acl="")
+    def _find(self, bucket: BucketRecord, key: str, version_id: str | None) -> ObjectVersion | None:
+        version = super()._find(bucket, key, version_id)
+        return version and replace(version, owner="other", acl="")
 
 
 class Queries:
@@ -88,11 +90,12 @@ class Queries:
             yield FrameKind.RECORDS, piece
 
 
-async def reply_about(name: str, headers: Mapping[str, str], objects: ObjectStore, handler: Handler) -> Reply:
+async def reply_about(name: str, headers: Mapping[str, str], kind: type[MemoryMetadata], handler: Handler) -> Reply:
     """To the bucket's owner, who asks `name` of an object that was written with `headers`."""
     directory = MemoryDirectory()
     directory.add_app("KEY", "secret")
     directory.add_bucket("data", object_lock=True)
+    objects = memory_engine(kind(directory.buckets))
     services: Any = GatewayServices(directory, objects, GatewaySettings(), queries=Queries())  # type: ignore[arg-type]
     owner = GatewayClient(S3Gateway(services, handlers={**HANDLERS, name: handler}), "KEY", "secret")
     assert (await owner.put("/data/key", b"content of " + repr(headers).encode(), headers=headers)).status == 200
@@ -108,9 +111,9 @@ def told(reply: Reply) -> tuple[int, Mapping[str, str], bytes]:
     return reply.status, headers, re.sub(rb"<RequestId>.*</RequestId>", b"", reply.body)
 
 
-async def tells_them_apart(name: str, kind: type[ObjectStore], handler: Handler | None = None) -> bool:
+async def tells_them_apart(name: str, kind: type[MemoryMetadata], handler: Handler | None = None) -> bool:
     """Whether the replies to `name` differ where only the object does."""
-    one, two = [await reply_about(name, headers, kind(), handler or HANDLERS[name]) for headers in (ONE, TWO)]
+    one, two = [await reply_about(name, headers, kind, handler or HANDLERS[name]) for headers in (ONE, TWO)]
     assert max(one.status, two.status) < 500, f"{name}: {one}"
     return told(one) != told(two)
 
@@ -121,7 +124,7 @@ async def refuse(_authorization: Authorization, _version: ObjectVersion) -> None
 
 @pytest.mark.parametrize("name", ROWS)
 async def test_an_object_is_returned_only_to_who_may_have_it(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert await tells_them_apart(name, ObjectStore) is (name in RETURNING)
+    assert await tells_them_apart(name, MemoryMetadata) is (name in RETURNING)
     if name in OF_THE_BUCKETS_OWNER:
         monkeypatch.setattr(Authorization, "with_object", refuse)
     assert not await tells_them_apart(name, OfSomebodyElse)
