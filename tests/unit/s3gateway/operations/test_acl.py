@@ -218,7 +218,8 @@ async def test_the_public_access_block(client: GatewayClient, anonymous: Gateway
             await client.put("/data", query="acl", headers={"x-amz-acl": "public-read"}),
         ]
         assert {reply.status for reply in opened} == {403 if switch == "BlockPublicAcls" else 200}
-    assert (await client.get("/data", "policyStatus")).xml.findtext("IsPublic") == "true"
+        is_public = (await client.get("/data", "policyStatus")).xml.findtext("IsPublic") == "true"
+        assert is_public == (status == 200)
 
 
 async def test_a_bucket_that_is_made_again_has_the_acl_of_a_new_one(
