@@ -25,7 +25,12 @@ class Stage(StrEnum):
     PREFIX = "prefix"
     """Names in the open folder that start with the text. This is fast in a folder of any size."""
     FOLDER = "folder"
+    """The other names in the open folder, up to its first subfolder. If it has none, the search ends here."""
+    REST_OF_FOLDER = "rest"
     SUBFOLDERS = "subfolders"
+
+
+_NEXT_STAGE: Final = {Stage.PREFIX: Stage.FOLDER, Stage.REST_OF_FOLDER: Stage.SUBFOLDERS}
 
 
 class NameFilter:
@@ -38,15 +43,12 @@ class NameFilter:
         self._prefix = prefix
         self._typed_prefix = prefix + text
         self._words = set(fold(text).replace(DELIMITER, " ").split())
-        self._may_have_subfolders = stage is not Stage.PREFIX
         self._use_prefix = "\0" not in text and len(self._typed_prefix.encode()) <= _MAX_PREFIX_BYTES
 
     def page(self, after: Cursor, limit: int) -> EntryPage:
         """Return about `limit` matches. The matches on the path of one key are never split between pages."""
         found: list[Entry] = []
-        stages = list(Stage)
-        for stage in stages[stages.index(self.stage) :]:
-            self.stage = stage
+        while True:
             try:
                 for key, matches in self._scan_stage(after):
                     if matches and len(found) >= limit:
@@ -57,23 +59,25 @@ class NameFilter:
                 return EntryPage(found, stop.cursor, is_limited=True)
             except GatewayError as error:
                 # A policy can allow a listing only for an exact prefix, or only with a delimiter.
-                if error.status != HTTPStatus.FORBIDDEN or stage is Stage.FOLDER:
+                if error.status != HTTPStatus.FORBIDDEN or self.stage in (Stage.FOLDER, Stage.REST_OF_FOLDER):
                     raise
                 self._use_prefix = False
-                self.subfolders_denied = stage is Stage.SUBFOLDERS
-            after = START
-        return EntryPage(found)
+                self.subfolders_denied = self.stage is Stage.SUBFOLDERS
+            if self.stage not in _NEXT_STAGE:
+                return EntryPage(found)
+            self.stage, after = _NEXT_STAGE[self.stage], START
 
     def _scan_stage(self, after: Cursor) -> Iterator[tuple[str, list[Entry]]]:
         """Yield each key that the current stage examines, with its matches."""
         if self.stage is Stage.PREFIX and self._use_prefix:
             for entry in self._scanner.scan(self._typed_prefix, after):
                 yield entry.key, [] if _is_folder_marker(entry) else [entry]
-        elif self.stage is Stage.FOLDER:
+        elif self.stage in (Stage.FOLDER, Stage.REST_OF_FOLDER):
             for entry in self._scanner.scan(self._prefix, after):
-                self._may_have_subfolders |= entry.is_folder
+                if entry.is_folder:
+                    self.stage = Stage.REST_OF_FOLDER
                 yield entry.key, [entry] if self._is_new_match(entry.key) else []
-        elif self.stage is Stage.SUBFOLDERS and self._may_have_subfolders:
+        elif self.stage is Stage.SUBFOLDERS:
             # At a past time, the cursor can be a key that did not exist, whose folders were not reported.
             previous = "" if self._scanner.at else after.key
             for entry in self._scanner.scan(self._prefix, after, recursive=True):

@@ -92,6 +92,11 @@ def test_names_are_found_by_any_part(node: RunningNode, budget: int, text: str, 
     assert bool(stops) == (budget == 1)
 
 
+def test_folder_without_subfolders_is_searched_once(node: RunningNode) -> None:
+    names = NameFilter(Scanner(client_of(node, []), budget=1), "a/cats/", "x", Stage.FOLDER)
+    assert names.page(Cursor("a/cats/1"), 2).next is None
+
+
 def test_check_before_an_upload_causes_no_error_response(node: RunningNode) -> None:
     statuses: list[int] = []
     uploads = BrowserUploads(client_of(node, statuses), "", "")

@@ -156,7 +156,7 @@ def test_side_panel_previews_shares_and_deletes(console: WebDriver, s3: Any, buc
         s3.put_object(Bucket=bucket, Key=key, Body=b"month,orders\nMay,412\n")
     folder(console, bucket)
     assert console.find_element(By.CSS_SELECTOR, ".anvil-tabs [aria-current]").text == "Objects"
-    assert console.find_element(By.CSS_SELECTOR, ".anvil-listing").location["y"] < 250
+    assert console.find_element(By.CSS_SELECTOR, ".anvil-listing").location["y"] < 280
     assert console.execute_script("return document.documentElement.scrollWidth <= innerWidth")
     console.find_element(By.LINK_TEXT, "sales.csv").click()
     await_text(console, "May 412")

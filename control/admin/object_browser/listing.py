@@ -93,6 +93,7 @@ class ListingPage(BrowserPage):
             "batch_size": f"{len(entries):,}",
             "is_partial": is_continued or batch.next is not None,
             "start": self.start,
+            "in_subfolders": names.stage is Stage.SUBFOLDERS,
             "subfolders_denied": names.subfolders_denied,
             "next_batch_url": next_batch_url,
             "first_page_url": self._url() if is_continued or offset else "",

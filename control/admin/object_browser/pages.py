@@ -50,7 +50,7 @@ class BrowserPage(BucketView):
         _, mark, query = own_url.partition("?")
         tabs = [link._replace(current=link.url == own_url) for link in tab_links(self.bucket, "", mark + query)]
         shared = {
-            "title": self.bucket.name,
+            "title": f"Objects in {self.bucket.name}",
             "subtitle": None,
             "tabs": [] if cast(AdminUser, request.user).is_member else tabs,
             "may_read": may_write(request),  # Only viewers, who cannot write either, are barred from contents.
