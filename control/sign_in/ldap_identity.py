@@ -46,8 +46,9 @@ def _authenticate(config: LdapConfig, call: IamCall) -> ExternalPerson:
     username, password = call.find("LDAPUsername"), call.find("LDAPPassword")
     if not username or not password:
         raise InvalidArgument("LDAPPassword" if username else "LDAPUsername", "", "it must not be empty.")
+    source = call.values("aws:sourceip")  # Clients behind an untrusted proxy have no address, and share one limit.
     try:
-        with attempt_from(str(call.values("aws:sourceip")), username):
+        with attempt_from(source[0] if isinstance(source, tuple) else "", username):
             person = ldap_directory.authenticate(config, username, password)
             if person is None:
                 raise AccessDenied("The LDAP user name or password is wrong.")

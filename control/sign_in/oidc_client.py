@@ -139,6 +139,8 @@ class _IssuerTransport(BaseAdapter):
         reply = issuers.fetch(
             request.url, plain=self._plain_http, method=request.method, headers=request.headers, body=request.body
         )
+        if reply.status not in (200, 400, 401, 403):  # These statuses can have an OAuth error in the body.
+            raise ValueError(f"{request.url[:200]} returned the status {reply.status}")
         response = requests.Response()
         response.request, response.url, response.status_code = request, request.url, reply.status
         response.headers["Content-Type"] = reply.content_type
