@@ -431,6 +431,11 @@ class Authorization:
         apply, the request is denied without looking up the object.
         """
         context = self._context
+        if operation.name == "GetBucketLocation" and context.bucket is not None:
+            # MinIO's clients ask for the region before anything else, also if they may list only one folder.
+            private = replace(context.bucket, public_read=False)
+            if decide_any_key(context.principal, actions.OBJECT_LIST, private, ruling).allowed:
+                return
         if await self._relationships_allow(operation, ruling):
             return
         if (

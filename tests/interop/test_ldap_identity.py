@@ -133,6 +133,15 @@ def test_policy_and_duration_only_restrict(site: Site, user: str, path: str) -> 
     assert "seconds are allowed" in site.assume(user, DurationSeconds="30000").text
 
 
+def test_a_folder_reveals_the_region_of_only_its_bucket(site: Site) -> None:
+    site.root.raw("PUT", "/files-2")
+    deny = {**allow("s3:GetBucketLocation"), "Effect": "Deny"}
+    member = site.session("bea")
+    assert [member.raw("GET", bucket, "location").status for bucket in ("/files", "/files-2")] == [200, 403]
+    for policy in (document(allow("s3:*"), deny), document(allow("s3:GetObject"))):
+        assert site.session("bea", Policy=policy).raw("GET", "/files", "location").status == 403
+
+
 def test_a_name_that_is_no_session_name_is_replaced_by_the_id(site: Site) -> None:
     assert len(fields(site.assume("jürgen"))["Arn"].rpartition("/")[2]) == 36
 
