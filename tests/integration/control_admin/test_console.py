@@ -218,7 +218,7 @@ def test_buckets_show_what_they_hold_asked_for_once(
 
     with django_assert_num_queries(1, using="regional"):
         shown = cells(client.get(page("bucket_changelist")).content.decode())
-    assert shown[shown.index("full") :].index("4,321") < shown[shown.index("full") :].index("3.0 MiB")
+    assert shown[shown.index("full") :][:4] == ["full", "private", "3.0 MiB", "4,321"]
     assert {"0", "0 bytes", "1 byte"} <= set(shown)
     assert not {"8,765", "5.0 MiB"} & set(shown)
 

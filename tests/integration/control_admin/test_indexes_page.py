@@ -67,4 +67,4 @@ def test_changes_that_wait_are_told(client: Client, bucket: Bucket) -> None:
     )
     event = {"size": 1, "bytes_delta": 1, "versions_delta": 1, "kind": 1, "key": "a", "version_id": "", "etag": ""}
     JournalRow.objects.create(id=1, created=then, bucket_id=bucket.pk, **event)
-    assert re.search(r"Changes wait for 9\d s", shown(client))
+    assert re.search(r"Indexing is 9\d s", shown(client))
