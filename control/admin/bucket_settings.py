@@ -25,7 +25,7 @@ from control.admin.confirmation import (
     confirmation_page,
     is_confirmed,
 )
-from control.admin.object_browser.views import FOLDER, BucketView, may_write
+from control.admin.object_browser.views import FOLDER, IDENTITY_PARAM, BucketView, may_write
 from control.admin.setting_confirmations import confirmation_for
 from control.bucket_settings.cli_json import is_json, json_to_xml, unwrap
 from control.bucket_settings.elements import UnreadableDocument
@@ -45,6 +45,7 @@ from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
 
 FORM: Final = "form"
@@ -57,6 +58,14 @@ MAX_SUGGESTED: Final = 200
 MIN_ROWS: Final = 12
 MAX_ROWS: Final = 40
 """The maximum height of the document editor, in lines."""
+_OPTIONAL_DOCUMENTS: Final = {
+    "cors": DocumentKind.CORS,
+    "lifecycle": DocumentKind.LIFECYCLE,
+    "policy": DocumentKind.POLICY,
+    "replication": DocumentKind.REPLICATION,
+    "website": DocumentKind.WEBSITE,
+}
+"""The documents for which S3 responds with 404 until they are set, by tab."""
 
 
 class TabLink(NamedTuple):
@@ -136,6 +145,10 @@ class SettingsView(BucketView):
 
     def stored(self) -> str:
         """Return the bucket's configuration document for this tab, or an empty string if it has none."""
+        # Avoid a 404, which the charts would count as an error, unless the user is trying out an identity.
+        kind = _OPTIONAL_DOCUMENTS.get(self.tab.name)
+        if kind and IDENTITY_PARAM not in self.request.GET and not self.bucket.documents.filter(kind=kind).exists():
+            return ""
         try:
             return self.objects.request("GET", query=[(self.tab.parameter, "")]).body.decode()
         except GatewayError as refusal:

@@ -188,7 +188,7 @@ def _request_charts(points: Sequence[HistoryPoint], total: HistoryPoint, span: H
                 ),
             ],
             COUNT,
-            note=f"{100 * errors / total.requests:.2g} % of requests" if errors else "",
+            note=f"{100 * errors / total.requests:.3g}% of requests" if errors else "",
             empty=f"No errors in the last {span.name}.",
         ),
         draw(

@@ -91,7 +91,7 @@ def _free_space_card() -> dict[str, Any]:
         return _card("Free space", "unknown", "stores are measured within a minute of their start", "store")
     note = f"of {in_units(capacity.capacity_bytes)} on {count_label(capacity.drives, 'drive')}"
     if capacity.drives < len(stores):
-        note = f"{note}, shared by {len(stores):,} stores"
+        note = f"{note} with {len(stores):,} stores"
     card = _card("Free space", in_units(capacity.free_bytes), note, "store")
     return card | {"capacity": capacity}
 

@@ -100,7 +100,8 @@ def repair_card() -> dict[str, Any]:
         summary = repair_status.summarize(get_deployment().regional.region)
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
-    text = f"{_SINGLE_STORE} {_MORE_STORES}" if summary.single_store else "No objects need repair."
+    idle = "Objects may have less redundancy." if summary.lost else "No objects need repair."
+    text = f"{_SINGLE_STORE} {_MORE_STORES}" if summary.single_store else idle
     if summary.waiting == repair_status.SUMMARY_LIMIT:
         text = f"{summary.waiting:,} or more objects or parts need repair."
     elif summary.waiting:

@@ -50,8 +50,8 @@ def summary_table(status: RepairStatus) -> dict[str, Any]:
     """Return the summary with labels for people. `status_document` has the stable field names for scripts."""
     return {
         "Objects awaiting repair": status.repairs_waiting,
-        "Objects with no redundancy left": status.without_spare,
-        "Unreadable objects": status.unreadable,
+        "Of these, with no redundancy left": status.without_spare,
+        "Of these, unreadable": status.unreadable,
         "Unreachable shards": status.unreachable,
         "Repairs per second": _rounded(status.repairs_per_second),
         "Repair time left": format_duration(status.left_seconds) if status.repairs_waiting else None,

@@ -70,6 +70,7 @@ def test_a_lost_store_is_named_everywhere_and_its_path_stays_text(client: Client
         assert "Store 3 at /data/&lt;b&gt;d3" in page(client, name)
         assert "on the node anvil1 is lost: the directory does not exist." in page(client, name)
     assert "/data/&lt;b&gt;d3" in page(client, "control_store_changelist")
+    assert "No objects need repair" not in page(client, "index")
     status = rest.get("/api/v1/cluster/").json()
     assert (status["well"], status["stores"]["away"]) == (False, [3])
     assert [(lost["number"], lost["node"], lost["reason"]) for lost in status["lost_stores"]] == [

@@ -235,6 +235,12 @@ def test_events_tab_offers_a_new_webhook_only_to_who_may_add_it(
     assert f'href="{add}?tenant={Tenant.objects.get(name="ours").pk}"' in of_operator
 
 
+def test_an_unset_tab_sends_no_request_that_would_count_as_an_error(tenant_client: Client) -> None:
+    url = reverse("admin:control_bucket_cors", args=["ours-bucket"])
+    assert tenant_client.get(url).status_code == 200
+    assert tenant_client.get(url, {"as": "app:ours-app"}).status_code == 503  # Every request to the store times out.
+
+
 def test_access_check_explains_the_tenants_own_buckets(tenant_client: Client, theirs: IssuedCredential) -> None:
     def answer(who: str, bucket: str) -> str:
         asked = {"who": who, "action": "s3:GetObject", "resource": f"{bucket}/a"}
