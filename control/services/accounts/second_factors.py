@@ -63,7 +63,7 @@ def enable(
         row.set_password(password)
         row.save(update_fields=["password", *FIELDS])
         audit.record(origin, "user.enable_otp", row.username)
-        user.refresh_from_db()
+        user.refresh_from_db(fields=["password", *FIELDS])
     return codes
 
 

@@ -304,7 +304,9 @@ def test_backups_hold_it_encrypted_and_older_backups_restore_without_it(person: 
 def test_members_can_enrol_but_access_keys_cannot(person: Person) -> None:
     tenant = tenants.create("acme", origin=ORIGIN)
     person.name = admin_users.create("bea", password=PASSWORD, role=Role.MEMBER, tenant=tenant, origin=ORIGIN).username
-    person.enrol()
+    person.scan()
+    page = person.confirm("enable", person.code()).text
+    assert ("<h1" in page, "Temporary credentials" in page, "Webhooks" in page) == (True, True, False)
     assert not is_signed_in(person.after_password())
     assert person.can_sign_in(person.next_code())
     issued = apps.create(tenant, "web", key_ring=KEY_RING, origin=ORIGIN)
