@@ -55,12 +55,7 @@ def find_option_conflicts(options: Options) -> list[str]:
                     f"ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS: {key_id!r} is also the current key's id; "
                     "give the new key another ANVIL_SECRET_ENCRYPTION_KEY_ID"
                 )
-    problems += _cluster_problems(options) + _model_problems(options)
-    if options.refuses_plain_http and (public := options.public_api or "").startswith("http://"):
-        problems.append(
-            f"PUBLIC_API_ADDR: {public} is plain HTTP, which a node with TLS_DIRECTORY refuses; "
-            f"write https://{public.removeprefix('http://')}, or set TLS_REQUIRED=false"
-        )
+    problems += _cluster_problems(options) + _model_problems(options) + _tls_problems(options)
     if options.cache_backend == "redis" and options.redis_url is None:
         problems.append("REDIS_URL is missing: CACHE_BACKEND is redis")
     if options.api_listen.port != 0 and options.api_listen.port == options.admin_listen.port:
@@ -110,6 +105,16 @@ def _cluster_problems(options: Options) -> list[str]:
     if options.cross_region == "proxy" and options.cluster_secret is None:
         problems.append("CLUSTER_SECRET is missing: CROSS_REGION is proxy, and regions authenticate with the secret")
     return problems
+
+
+def _tls_problems(options: Options) -> list[str]:
+    public = options.public_api or ""
+    if not options.refuses_plain_http or not public.startswith("http://"):
+        return []
+    return [
+        f"PUBLIC_API_ADDR: {public} is plain HTTP, which a node with TLS_DIRECTORY refuses; "
+        f"write https://{public.removeprefix('http://')}, or set TLS_REQUIRED=false"
+    ]
 
 
 def _model_problems(options: Options) -> list[str]:
