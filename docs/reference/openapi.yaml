@@ -3,7 +3,7 @@ info:
   title: Anvil control API
   version: 1.0.0
   description: |
-    Everything that the console and the administrator's commands do.
+    Administers tenants, apps, buckets and nodes. The manual's Interfaces page lists the tasks that need a command instead.
 
     - **Sign in**: `POST /api/v1/token/` with `username` and `password`, then send `Authorization: Token ...`. In a browser
       that is signed in to the console, "Try it out" works at once.
@@ -12,6 +12,155 @@ info:
     - **Lists** come in pages: follow `next`. Filters of one parameter are combined.
     - The header `X-Anvil-Reason` goes into the audit trail.
 paths:
+  /api/v1/access/:
+    get:
+      operationId: access_list
+      description: Access entries let a person, app or provider group read or write
+        a bucket or folder.
+      summary: List access entries
+      parameters:
+      - in: query
+        name: bucket
+        schema:
+          type: string
+      - name: cursor
+        required: false
+        in: query
+        description: The pagination cursor value.
+        schema:
+          type: string
+      - in: query
+        name: folder
+        schema:
+          type: string
+      - name: page_size
+        required: false
+        in: query
+        description: Number of results to return per page.
+        schema:
+          type: integer
+      - in: query
+        name: tenant
+        schema:
+          type: string
+      tags:
+      - access
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PaginatedAccessList'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        default:
+          $ref: '#/components/responses/Problem'
+    post:
+      operationId: access_create
+      description: Give access. If the recipient already has an entry for the folder,
+        its level is changed.
+      summary: Create an access entry
+      tags:
+      - access
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/AccessRequest'
+        required: true
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '201':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/GivenAccess'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/access/{id}/:
+    get:
+      operationId: access_retrieve
+      description: Access entries let a person, app or provider group read or write
+        a bucket or folder.
+      summary: Show an access entry
+      parameters:
+      - in: path
+        name: id
+        schema:
+          type: integer
+        description: A unique integer value identifying this bucket access entry.
+        required: true
+      tags:
+      - access
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Access'
+          description: ''
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        default:
+          $ref: '#/components/responses/Problem'
+    delete:
+      operationId: access_destroy
+      description: Access entries let a person, app or provider group read or write
+        a bucket or folder.
+      summary: Delete an access entry
+      parameters:
+      - in: path
+        name: id
+        schema:
+          type: integer
+        description: A unique integer value identifying this bucket access entry.
+        required: true
+      tags:
+      - access
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '204':
+          description: No response body
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
   /api/v1/apps/:
     get:
       operationId: apps_list
@@ -1210,6 +1359,49 @@ paths:
       responses:
         '204':
           description: No response body
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/encryption-keys/{id}/rewrap/:
+    post:
+      operationId: encryption_keys_rewrap_create
+      description: Wrap all versions again, after a rotation in Vault or to move the
+        key into or out of Vault.
+      summary: Wrap all versions again, after a rotation in Vault or to move the key
+        into or out of Vault
+      parameters:
+      - in: path
+        name: id
+        schema:
+          type: string
+        description: Its number, or `TENANT/NAME`.
+        required: true
+      tags:
+      - encryption-keys
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/EncryptionKeyRewrapRequest'
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/EncryptionKey'
+          description: ''
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -4046,6 +4238,7 @@ paths:
         name: span
         schema:
           enum:
+          - hour
           - day
           - month
           - year
@@ -4053,8 +4246,9 @@ paths:
           default: day
           minLength: 1
         description: |-
-          In steps of ten minutes, four hours or a day, the current one last.
+          In steps of a minute, ten minutes, four hours or a day, the current one last.
 
+          * `hour` - hour
           * `day` - day
           * `month` - month
           * `year` - year
@@ -4754,6 +4948,7 @@ paths:
         schema:
           type: string
           enum:
+          - Member
           - ReadOnlyViewer
           - SuperAdmin
           - TenantAdmin
@@ -4761,6 +4956,7 @@ paths:
           * `SuperAdmin` - Super admin
           * `ReadOnlyViewer` - Read-only viewer
           * `TenantAdmin` - Tenant admin
+          * `Member` - Member
       tags:
       - users
       security:
@@ -4893,6 +5089,39 @@ paths:
       description: Console users sign in to the console and this API. The last active
         super admin cannot be deleted or demoted.
       summary: Delete a console user
+      parameters:
+      - in: path
+        name: username
+        schema:
+          type: string
+          pattern: ^[^/]+$
+        required: true
+      tags:
+      - users
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '204':
+          description: No response body
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/users/{username}/reset-otp/:
+    post:
+      operationId: users_reset_otp_create
+      description: Remove the second factor. This ends the user's sessions and revokes
+        the user's token.
+      summary: Remove the second factor
       parameters:
       - in: path
         name: username
@@ -5192,6 +5421,95 @@ paths:
           $ref: '#/components/responses/Problem'
 components:
   schemas:
+    Access:
+      type: object
+      description: Access to a bucket or one of its folders.
+      properties:
+        id:
+          type: integer
+          readOnly: true
+        bucket:
+          type: string
+          maxLength: 63
+        folder:
+          type: string
+          default: ''
+          description: Empty for the whole bucket.
+        recipient_type:
+          $ref: '#/components/schemas/RecipientTypeEnum'
+        recipient:
+          type: string
+          description: The name of a user, app or provider group, or an invitation's
+            label.
+        access:
+          $ref: '#/components/schemas/AccessEnum'
+        expires_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+          description: When an invitation expires.
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+      required:
+      - access
+      - bucket
+      - created_at
+      - expires_at
+      - id
+      - recipient
+      - recipient_type
+      example:
+        id: 7
+        bucket: photos
+        folder: 2026/
+        recipient_type: group
+        recipient: photographers
+        access: read
+        expires_at: null
+        created_at: '2026-01-31T09:30:00Z'
+    AccessEnum:
+      enum:
+      - read
+      - read-write
+      type: string
+      description: |-
+        * `read` - Read
+        * `read-write` - Read and write
+    AccessRequest:
+      type: object
+      description: Access to a bucket or one of its folders.
+      properties:
+        bucket:
+          type: string
+          minLength: 1
+          maxLength: 63
+        folder:
+          type: string
+          default: ''
+          description: Empty for the whole bucket.
+        recipient_type:
+          $ref: '#/components/schemas/RecipientTypeEnum'
+        recipient:
+          type: string
+          minLength: 1
+          description: The name of a user, app or provider group, or an invitation's
+            label.
+        access:
+          $ref: '#/components/schemas/AccessEnum'
+      required:
+      - access
+      - bucket
+      - recipient
+      - recipient_type
+      example:
+        bucket: photos
+        folder: 2026/
+        recipient_type: group
+        recipient: photographers
+        access: read
     App:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -5353,12 +5671,19 @@ components:
           type: string
           writeOnly: true
           minLength: 1
+        otp:
+          type: string
+          writeOnly: true
+          description: A code from the authenticator app, or a recovery code. Required
+            if the user has a second factor.
+          maxLength: 64
       required:
       - password
       - username
       example:
         username: ada
         password: correct-horse-battery
+        otp: '492039'
     Bucket:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -5416,13 +5741,26 @@ components:
           type: string
           format: date-time
           readOnly: true
+        public:
+          type: boolean
+          readOnly: true
+          description: Whether the bucket is public, as in GetBucketPolicyStatus.
+        public_through:
+          type: array
+          items:
+            type: string
+          readOnly: true
+          description: 'The settings that make the bucket public: `public_read`, `policy`
+            or `acl`.'
       required:
       - created_at
       - generation
       - id
       - name
       - profile
+      - public
       - public_read
+      - public_through
       - quota_bytes
       - quota_objects
       - region
@@ -5447,6 +5785,9 @@ components:
         state: ready
         generation: 0
         created_at: '2026-01-31T09:30:00Z'
+        public: false
+        public_through:
+        - ''
     BucketChange:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -5507,12 +5848,25 @@ components:
           type: string
           format: date-time
           readOnly: true
+        public:
+          type: boolean
+          readOnly: true
+          description: Whether the bucket is public, as in GetBucketPolicyStatus.
+        public_through:
+          type: array
+          items:
+            type: string
+          readOnly: true
+          description: 'The settings that make the bucket public: `public_read`, `policy`
+            or `acl`.'
       required:
       - created_at
       - generation
       - id
       - name
       - object_lock
+      - public
+      - public_through
       - region
       - state
       - stored_bytes
@@ -5534,6 +5888,9 @@ components:
         state: ready
         generation: 0
         created_at: '2026-01-31T09:30:00Z'
+        public: false
+        public_through:
+        - ''
     BucketRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -5932,6 +6289,11 @@ components:
         enabled:
           type: boolean
           readOnly: true
+        vault_key:
+          type: string
+          description: The transit key of Vault that wraps this key. If it is empty,
+            the server key does.
+          maxLength: 128
         created_at:
           type: string
           format: date-time
@@ -5947,6 +6309,7 @@ components:
         tenant: acme
         name: payroll
         enabled: true
+        vault_key: anvil-payroll
         created_at: '2026-01-31T09:30:00Z'
     EncryptionKeyChange:
       type: object
@@ -5965,6 +6328,9 @@ components:
           readOnly: true
         enabled:
           type: boolean
+        vault_key:
+          type: string
+          readOnly: true
         created_at:
           type: string
           format: date-time
@@ -5974,11 +6340,13 @@ components:
       - id
       - name
       - tenant
+      - vault_key
       example:
         id: 0c5e8a52-1d1f-4c0e-9a53-1f1f4f7f7e0b
         tenant: acme
         name: payroll
         enabled: true
+        vault_key: anvil-payroll
         created_at: '2026-01-31T09:30:00Z'
     EncryptionKeyRequest:
       type: object
@@ -5992,12 +6360,35 @@ components:
           type: string
           minLength: 1
           maxLength: 128
+        vault_key:
+          type: string
+          description: The transit key of Vault that wraps this key. If it is empty,
+            the server key does.
+          maxLength: 128
       required:
       - name
       - tenant
       example:
         tenant: acme
         name: payroll
+        vault_key: anvil-payroll
+    EncryptionKeyRewrapRequest:
+      type: object
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
+      properties:
+        vault_key:
+          type: string
+          minLength: 1
+          description: Use this transit key from now on.
+          maxLength: 128
+        without_vault:
+          type: boolean
+          default: false
+          description: Use the server key from now on.
+      example:
+        vault_key: anvil-payroll
+        without_vault: false
     Facets:
       type: object
       properties:
@@ -6087,6 +6478,70 @@ components:
           etag: 5d41402abc4b2a76b9719d911017c592
           storage_class: STANDARD
         next_token: null
+    GivenAccess:
+      type: object
+      description: A new or changed access entry. The password and the link are returned
+        only once.
+      properties:
+        id:
+          type: integer
+          readOnly: true
+        bucket:
+          type: string
+          maxLength: 63
+        folder:
+          type: string
+          default: ''
+          description: Empty for the whole bucket.
+        recipient_type:
+          $ref: '#/components/schemas/RecipientTypeEnum'
+        recipient:
+          type: string
+          description: The name of a user, app or provider group, or an invitation's
+            label.
+        access:
+          $ref: '#/components/schemas/AccessEnum'
+        expires_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+          description: When an invitation expires.
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+        password:
+          type: string
+          readOnly: true
+          nullable: true
+          description: The password of a `new-user`.
+        invitation_url:
+          type: string
+          readOnly: true
+          nullable: true
+          description: The link of an `invitation`.
+      required:
+      - access
+      - bucket
+      - created_at
+      - expires_at
+      - id
+      - invitation_url
+      - password
+      - recipient
+      - recipient_type
+      example:
+        id: 7
+        bucket: photos
+        folder: ''
+        recipient_type: user
+        recipient: photographers
+        access: read
+        expires_at: null
+        created_at: '2026-01-31T09:30:00Z'
+        password: correct-horse-battery
+        invitation_url: null
     Grant:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -7381,6 +7836,25 @@ components:
       example:
         code: ''
         message: ''
+    PaginatedAccessList:
+      type: object
+      required:
+      - results
+      properties:
+        next:
+          type: string
+          nullable: true
+          format: uri
+          example: http://api.example.org/accounts/?cursor=cD00ODY%3D"
+        previous:
+          type: string
+          nullable: true
+          format: uri
+          example: http://api.example.org/accounts/?cursor=cj0xJnA9NDg3
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/Access'
     PaginatedAppList:
       type: object
       required:
@@ -8123,7 +8597,7 @@ components:
           type: string
           minLength: 1
           nullable: true
-          description: Of a `TenantAdmin`.
+          description: Of a `TenantAdmin` or `Member`.
         is_active:
           type: boolean
           title: Active
@@ -8334,6 +8808,20 @@ components:
         failing: 0
         dead: 0
         oldest_seconds: null
+    RecipientTypeEnum:
+      enum:
+      - user
+      - new-user
+      - app
+      - group
+      - invitation
+      type: string
+      description: |-
+        * `user` - user
+        * `new-user` - new-user
+        * `app` - app
+        * `group` - group
+        * `invitation` - invitation
     Redundancy:
       type: object
       description: The number of objects with reduced redundancy. Each part of a large
@@ -8681,11 +9169,13 @@ components:
       - SuperAdmin
       - ReadOnlyViewer
       - TenantAdmin
+      - Member
       type: string
       description: |-
         * `SuperAdmin` - Super admin
         * `ReadOnlyViewer` - Read-only viewer
         * `TenantAdmin` - Tenant admin
+        * `Member` - Member
     Room:
       type: object
       properties:
@@ -9507,7 +9997,7 @@ components:
         tenant:
           type: string
           nullable: true
-          description: Of a `TenantAdmin`.
+          description: Of a `TenantAdmin` or `Member`.
         is_active:
           type: boolean
           readOnly: true
@@ -9523,12 +10013,25 @@ components:
           type: string
           format: date-time
           readOnly: true
+        second_factor:
+          type: boolean
+          readOnly: true
+        issuer:
+          type: string
+          readOnly: true
+        app:
+          type: integer
+          readOnly: true
+          nullable: true
       required:
+      - app
       - date_joined
       - id
       - is_active
+      - issuer
       - last_login
       - role
+      - second_factor
       - username
       example:
         id: 7
@@ -9539,6 +10042,9 @@ components:
         is_active: true
         last_login: null
         date_joined: '2026-01-31T09:30:00Z'
+        second_factor: false
+        issuer: ''
+        app: 7
     UserChange:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -9565,7 +10071,7 @@ components:
         tenant:
           type: string
           nullable: true
-          description: Of a `TenantAdmin`.
+          description: Of a `TenantAdmin` or `Member`.
         is_active:
           type: boolean
           title: Active
@@ -9580,10 +10086,23 @@ components:
           type: string
           format: date-time
           readOnly: true
+        second_factor:
+          type: boolean
+          readOnly: true
+        issuer:
+          type: string
+          readOnly: true
+        app:
+          type: integer
+          readOnly: true
+          nullable: true
       required:
+      - app
       - date_joined
       - id
+      - issuer
       - last_login
+      - second_factor
       - username
       example:
         id: 7
@@ -9594,6 +10113,9 @@ components:
         is_active: true
         last_login: null
         date_joined: '2026-01-31T09:30:00Z'
+        second_factor: false
+        issuer: ''
+        app: 7
     UserRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -9616,7 +10138,7 @@ components:
           type: string
           minLength: 1
           nullable: true
-          description: Of a `TenantAdmin`.
+          description: Of a `TenantAdmin` or `Member`.
         password:
           type: string
           writeOnly: true
