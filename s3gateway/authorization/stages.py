@@ -404,6 +404,14 @@ class Authorization:
             prefix = context.request.query.get("prefix")
             if prefix and self._allows(decide(principal, actions.OBJECT_LIST, f"{resource}/{prefix}", bucket, ruling)):
                 return None
+        # MinIO's clients ask for the region before anything else, even if they may list only one folder.
+        if (
+            operation.name == "GetBucketLocation"
+            and bucket is not None
+            and not decision.reason.is_denial
+            and decide_any_key(principal, actions.OBJECT_LIST, bucket, ruling).allowed
+        ):
+            return None
         if operation.per_bucket and principal is not None and decision.reason is not DecisionReason.IDENTITY_DENIES:
             self.lists_usable = True
             return None
@@ -431,11 +439,6 @@ class Authorization:
         apply, the request is denied without looking up the object.
         """
         context = self._context
-        if operation.name == "GetBucketLocation" and context.bucket is not None:
-            # MinIO's clients ask for the region before anything else, also if they may list only one folder.
-            private = replace(context.bucket, public_read=False)
-            if decide_any_key(context.principal, actions.OBJECT_LIST, private, ruling).allowed:
-                return
         if await self._relationships_allow(operation, ruling):
             return
         if (
