@@ -150,6 +150,7 @@ def assert_unreachable(browser: WebDriver, bucket: str, key: str) -> None:
     browser.back()
 
 
+@pytest.mark.long
 def test_three_people_get_three_roles(browser: WebDriver, company: Company) -> None:
     def statuses() -> list[int]:
         return [fetch(browser, f"/admin/control/{page}/")[0] for page in ("adminuser", "app")]

@@ -196,7 +196,8 @@ def stopped(slapd: Slapd) -> Iterator[None]:
         slapd.program.start_again()
 
 
-@pytest.mark.parametrize("fault", ["frozen", pytest.param("stopped", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("fault", ["frozen", "stopped"])
 def test_an_outage_under_load_affects_only_ldap_sign_ins(site: Site, fault: str) -> None:
     session, credentials = site.session("ann"), site.node.process.credentials
     done, statuses, durations = threading.Event(), {}, []

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,8 @@ from rest_framework.authtoken.models import Token
 from tests.support.tls import Authority
 
 from control.sign_in.attempts import PER_ADDRESS
+from control.sign_in.provider_accounts import current_config
+from control.sign_in.provider_calls import MAX_CONCURRENT_CALLS
 from tests.support import console
 from tests.support.programs.slapd import GROUPS, PASSWORD, PEOPLE, Slapd, running_slapd
 
@@ -69,7 +72,6 @@ def test_a_name_is_not_a_filter(name: str) -> None:
 
 def test_a_wrong_or_empty_password_fails(slapd: Slapd) -> None:
     from control.sign_in import ldap_directory
-    from control.sign_in.provider_accounts import current_config
 
     with slapd.connection() as connection:
         connection.simple_bind_s(f"uid=olga,{PEOPLE}", "")  # The server accepts it.
@@ -174,3 +176,15 @@ def test_a_frozen_server_times_out_without_spinning(slapd: Slapd, set_options: S
         cpu_seconds = time.thread_time()
         assert "directory is unavailable" in submit("olga").text
         assert time.thread_time() - cpu_seconds < 0.5
+
+
+def test_few_threads_wait_for_a_frozen_server(slapd: Slapd, set_options: SetOptions) -> None:
+    from control.sign_in.ldap_directory import authenticate
+
+    set_options(LDAP_TIMEOUT_SECONDS="60")
+    count = MAX_CONCURRENT_CALLS + 1
+    with ThreadPoolExecutor(count) as pool, slapd.program.frozen():
+        calls = [pool.submit(authenticate, current_config().ldap, "olga", PASSWORD) for _ in range(count)]
+        refused = next(as_completed(calls))
+    assert "Too many sign-ins are waiting" in str(refused.exception())
+    assert {call.result().username for call in calls if call is not refused} == {"olga"}
