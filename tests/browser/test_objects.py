@@ -108,7 +108,8 @@ def test_chosen_files_arrive(console: WebDriver, s3: Any, bucket: str, tmp_path:
 DROP = """
 const files = new DataTransfer();
 files.items.add(new File(['dropped'], 'dropped.txt'));
-document.getElementById('drop-zone').dispatchEvent(new DragEvent('drop', {dataTransfer: files, cancelable: true}));
+const event = new DragEvent('drop', {dataTransfer: files, cancelable: true, bubbles: true});
+document.getElementById('drop-zone').dispatchEvent(event);
 """
 
 
