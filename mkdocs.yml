@@ -76,6 +76,7 @@ nav:
       - deploy/cluster.md
       - deploy/kubernetes.md
       - deploy/postgresql.md
+      - deploy/tls.md
       - deploy/reverse-proxy.md
       - deploy/regions.md
   - Operate:
@@ -90,8 +91,12 @@ nav:
       - operate/upgrade.md
       - operate/troubleshoot.md
   - Security:
+      - security/give-access.md
       - security/access.md
       - security/identity.md
+      - security/sign-in.md
+      - security/single-sign-on.md
+      - security/ldap.md
       - security/encryption.md
       - security/vault.md
       - security/threat-model.md
@@ -110,14 +115,18 @@ nav:
           - decisions/metadata-snapshots.md
           - decisions/one-write-path.md
           - decisions/row-identity.md
+          - decisions/second-factor.md
+          - decisions/identity-providers.md
           - decisions/schema-changes.md
           - decisions/text-passages.md
           - decisions/vault-keys.md
           - decisions/http-server.md
+          - decisions/tls.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/cli-transport.md
           - decisions/launcher.md
+          - decisions/package-boundaries.md
   - Reference:
       - reference/options.md
       - reference/commands.md

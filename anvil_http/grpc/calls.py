@@ -183,7 +183,7 @@ def cached_method(head: RequestHead) -> GrpcMethod | None:
 
 def resolve_method(stream: Http2Stream, handler: Any) -> GrpcMethod:
     head = stream.head
-    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme))
+    metadata = tuple(grpc_wire.call_metadata(head.headers, stream.client_address, stream.scheme, stream.tls_version))
     method = head.kept[_METHOD] = GrpcMethod(
         behavior=handler.unary_unary or handler.unary_stream or handler.stream_unary or handler.stream_stream,
         decode=handler.request_deserializer,
@@ -290,7 +290,7 @@ class DirectCall:
         if self._last is not None and code in (None, grpc.StatusCode.OK):
             if not self._method.proxied:
                 stream.served()
-            if not context.details() and stream.answer(
+            if not context.details() and stream.try_send_response(
                 _ENCODED_HEADERS, *self._last, _OK_TRAILERS + encode_literals(trailing)
             ):
                 return

@@ -67,6 +67,11 @@ class Http2Stream:
         """The scheme of the connection, whatever the request's `:scheme` claims."""
         return self._owner.scheme
 
+    @property
+    def tls_version(self) -> str:
+        """The TLS version of the connection, or "" if it is not encrypted."""
+        return self._owner.tls_version
+
     # Request
 
     def data(self, piece: memoryview) -> None:
@@ -258,7 +263,7 @@ class Http2Stream:
             return False
         return self._owner.write_scheduler.takes(self, len(head), len(data))
 
-    def answer(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
+    def try_send_response(self, headers: bytes, head: bytes, data: bytes | memoryview, trailers: bytes) -> bool:
         """Complete the response in one write: `headers` unless already sent, then `head`, `data` and `trailers`.
 
         `data` is not copied, and the header blocks must be encoded with `encode_literals`. Return False if other

@@ -21,7 +21,13 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
-from control.admin.object_browser.views import FOLDER, BucketView, may_write
+from control.admin.confirmation import (
+    confirmation_page,
+    is_confirmed,
+)
+from control.admin.object_browser.views import FOLDER, IDENTITY_PARAM, BucketView, may_write
+from control.admin.setting_confirmations import confirmation_for
+from control.bucket_settings.cli_json import is_json, json_to_xml, unwrap
 from control.bucket_settings.elements import UnreadableDocument
 from control.bucket_settings.fields import (
     SettingsTab,
@@ -39,6 +45,7 @@ from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
 
 FORM: Final = "form"
@@ -51,6 +58,14 @@ MAX_SUGGESTED: Final = 200
 MIN_ROWS: Final = 12
 MAX_ROWS: Final = 40
 """The maximum height of the document editor, in lines."""
+_OPTIONAL_DOCUMENTS: Final = {
+    "cors": DocumentKind.CORS,
+    "lifecycle": DocumentKind.LIFECYCLE,
+    "policy": DocumentKind.POLICY,
+    "replication": DocumentKind.REPLICATION,
+    "website": DocumentKind.WEBSITE,
+}
+"""The documents for which S3 responds with 404 until they are set, by tab."""
 
 
 class TabLink(NamedTuple):
@@ -82,6 +97,7 @@ def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
     return [
         overview,
         objects,
+        TabLink("Access", reverse("admin:control_give_access", args=[bucket.name]), current == "access"),
         *(
             TabLink(tab.title, reverse(f"admin:{url_name(tab.name)}", args=[bucket.name]) + query, tab.name == current)
             for tab in TABS.values()
@@ -102,7 +118,7 @@ class SettingsView(BucketView):
             raise PermissionDenied
         stored, submitted, root = self.stored(), request.POST.get("document", ""), None
         if request.POST.get("seen") != _digest(stored):
-            refusal = "Somebody else has changed these settings meanwhile. This is how they are now."
+            refusal = "Your change was not saved, because someone else changed these settings. Review them and retry."
             return self._render_tab(request, stored, refusal=refusal, status=HTTPStatus.CONFLICT)
         try:
             if request.POST.get("what") == FORM:
@@ -110,17 +126,29 @@ class SettingsView(BucketView):
                 submitted = "" if self.tab.removable and is_empty_document(self.tab, root) else self.tab.write(root)
             elif request.POST.get("what") == DELETION:
                 submitted = ""
-            self.save(request, submitted)
+            document = unwrap(submitted)
+            if self.tab.operation and is_json(document):
+                document = json_to_xml(self.tab.operation, document)
+            question = confirmation_for(self.bucket, self.tab, stored, document, removes_rule="remove" in request.POST)
+            if question is not None and not is_confirmed(request):
+                return confirmation_page(request, question)
+            self.save(request, document)
         except GatewayError as refusal:
             message = f"{refusal.code}: {refusal}" if refusal.code else str(refusal)
             return self._render_tab(request, stored, submitted, root, refusal=message, status=refusal.status)
         except (UnreadableDocument, DomainError) as error:
             return self._render_tab(request, stored, submitted, root, refusal=str(error), status=HTTPStatus.BAD_REQUEST)
-        messages.success(request, f"{self.tab.title} of {self.bucket.name} was saved.")
+        messages.success(
+            request, f"{self.tab.title} settings {'saved' if document else 'deleted'} for {self.bucket.name}."
+        )
         return HttpResponseRedirect(self.address(url_name(self.tab.name)))
 
     def stored(self) -> str:
         """Return the bucket's configuration document for this tab, or an empty string if it has none."""
+        # Avoid a 404, which the charts would count as an error, unless the user is trying out an identity.
+        kind = _OPTIONAL_DOCUMENTS.get(self.tab.name)
+        if kind and IDENTITY_PARAM not in self.request.GET and not self.bucket.documents.filter(kind=kind).exists():
+            return ""
         try:
             return self.objects.request("GET", query=[(self.tab.parameter, "")]).body.decode()
         except GatewayError as refusal:
@@ -170,7 +198,7 @@ class SettingsView(BucketView):
             except UnreadableDocument:
                 root, is_readable = tab.read(tab.empty), False
         context = {
-            "title": f"{tab.title} of {self.bucket.name}",
+            "title": f"{tab.title} settings for {self.bucket.name}",
             "tab": tab,
             "refusal": refusal,
             "seen": _digest(stored),

@@ -28,6 +28,9 @@ class CommandInfo(NamedTuple):
 
 
 COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
+    "access_give": CommandInfo("admin access give", target="--bucket"),
+    "access_list": CommandInfo("admin access list", target="--bucket", read_only=True),
+    "access_remove": CommandInfo("admin access remove", target="--bucket"),
     "anvil_serve": CommandInfo("serve", alias="serve", database=False),
     "apps_create": CommandInfo("admin apps create", target="--app-name"),
     "apps_delete": CommandInfo("admin apps delete", target="--app-name"),
@@ -79,9 +82,9 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "nodes_show": CommandInfo("admin nodes show", target="--node", read_only=True),
     "policies_check": CommandInfo("policy check", alias="policy_check"),
     "policies_explain": CommandInfo("policy explain", alias="policy_explain"),
-    "policies_grant": CommandInfo("admin grants create", alias="grants_create"),
-    "policies_list": CommandInfo("admin grants list", alias="grants_list", read_only=True),
-    "policies_revoke": CommandInfo("admin grants delete", alias="grants_delete"),
+    "policies_grant": CommandInfo("admin grants create", alias="grants_create", target="--app-name"),
+    "policies_list": CommandInfo("admin grants list", alias="grants_list", target="--app-name", read_only=True),
+    "policies_revoke": CommandInfo("admin grants delete", alias="grants_delete", target="--app-name"),
     "recover": CommandInfo("recover", database=False),  # It opens the databases itself, after locking the stores.
     "regions_create": CommandInfo("admin regions create", target="--name"),
     "regions_delete": CommandInfo("admin regions delete", target="--name"),
@@ -94,6 +97,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "relation_remove": CommandInfo("relation remove"),
     "relation_schema": CommandInfo("relation schema"),
     "relation_subjects": CommandInfo("relation subjects"),
+    "relation_validate": CommandInfo("relation validate", database=False),
     "remotes_create": CommandInfo("admin remotes create", target="--name"),
     "remotes_delete": CommandInfo("admin remotes delete", target="--name"),
     "remotes_list": CommandInfo("admin remotes list", read_only=True),
@@ -131,6 +135,8 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "users_create": CommandInfo("admin users create", target="--username"),
     "users_delete": CommandInfo("admin users delete", target="--username"),
     "users_list": CommandInfo("admin users list", read_only=True),
+    "users_reset_otp": CommandInfo("admin users reset-otp", target="--username"),
+    "users_reset_password": CommandInfo("admin users reset-password", target="--username"),
     "users_show": CommandInfo("admin users show", target="--username", read_only=True),
     "verify": CommandInfo("verify", parse_early=False),
     "watch": CommandInfo("watch", database=False),

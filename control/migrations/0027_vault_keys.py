@@ -24,7 +24,7 @@ FOR EACH ROW EXECUTE FUNCTION control_require_vault_wrapping()
 
 class Migration(migrations.Migration):
     dependencies = [
-        ("control", "0024_backup_schedule_verification"),
+        ("control", "0026_second_factor"),
     ]
 
     operations = [

@@ -2,18 +2,13 @@
 
 from __future__ import annotations
 
-from dataplane.runtime.sizes import format_size, scale_size
+from datetime import timedelta
 
-_UNITS = ("bytes", "KB", "MB", "GB", "TB", "PB")
+from dataplane.runtime.sizes import BINARY_UNITS, scale_size
 
 
 def count_text(number: float) -> str:
     return f"{number:,.0f}"
-
-
-def size_text(size: float) -> str:
-    """Format a size like Django's `filesizeformat`."""
-    return "1 byte" if size == 1 else format_size(size, _UNITS, grouped=True)
 
 
 def seconds_text(seconds: float) -> str:
@@ -31,5 +26,19 @@ def short_count(number: float) -> str:
 
 
 def short_size(size: float) -> str:
-    value, unit = scale_size(size, ("B", *_UNITS[1:]))
+    value, unit = scale_size(size, BINARY_UNITS)
     return f"{round(value, 1):g} {unit}"
+
+
+def format_duration(seconds: float | None) -> str:
+    """Format a duration in its two largest units, such as `3 h 20 min`."""
+    if seconds is None:
+        return "unknown"
+    whole = timedelta(seconds=max(0, round(seconds)))
+    days, rest = whole.days, whole.seconds
+    hours, minutes = divmod(rest // 60, 60)
+    if days:
+        return f"{days} d {hours} h"
+    if hours:
+        return f"{hours} h {minutes} min"
+    return f"{minutes} min {rest % 60} s" if minutes else f"{rest} s"

@@ -247,6 +247,8 @@ class S3Connection:
         if isinstance(error, ssl.SSLCertVerificationError):
             advice = "if a private authority issued it, name that authority's certificate in AWS_CA_BUNDLE"
             return FatalError(f"the certificate of {url} is not trusted ({error.verify_message}): {advice}")
+        if isinstance(error, ssl.SSLError) and error.reason == "WRONG_VERSION_NUMBER" and not route.proxy:
+            return FatalError(f"{url} does not answer with TLS: turn TLS on there, or use http://{route.host}")
         through = f" through the proxy {route.proxy.address.hostname}" if route.proxy else ""
         return FatalError(f"{url} does not answer{through}: {str(error) or type(error).__name__}")
 
@@ -330,8 +332,8 @@ class S3Connection:
         try:
             for block in blocks:
                 connection.send(block)
-        except (BrokenPipeError, ConnectionResetError):  # A store may reject a request without reading its body.
-            return False
+        except (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
+            return False  # A store may reject a request without reading its body.
         return True
 
 
@@ -350,5 +352,7 @@ def _parse_error(reply: http.client.HTTPResponse, body: bytes) -> S3ResponseErro
         return FatalResponseError(status, code, f"{message.rstrip('.')}.{advice}" if advice else message)
     if region and status < 400:
         message += f" The bucket is in the region {region!r}."
+    elif not code and reply.headers.get_content_type() == "text/html" and status in (302, 404):
+        message = "This is a web page, not an S3 response. Check that the URL has the S3 port and not the console's."
     kind = NotFoundError if status == 404 else S3ResponseError
     return kind(status, code or f"{status} {reply.reason}", message.strip(), region)

@@ -76,11 +76,11 @@ def claim(
     return bucket
 
 
-def make_ready(bucket: Bucket, *, regional: RegionalServices) -> Bucket:
+def make_ready(bucket: Bucket, *, regional: RegionalServices, versioned: bool = False) -> Bucket:
     """Create the bucket's regional state, then make the bucket visible. The call is idempotent."""
     regional.buckets.ensure(
         bucket.pk,
-        versioning=Versioning.ENABLED if bucket.object_lock else Versioning.UNVERSIONED,
+        versioning=Versioning.ENABLED if versioned or bucket.object_lock else Versioning.UNVERSIONED,
         object_lock=bucket.object_lock,
     )
     hit("control.bucket_state_made")
@@ -127,6 +127,8 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalServices) -> bool:
             origin = AuditOrigin(entry.actor, entry.reason, entry.request_id)
             _record(origin, "bucket.delete", row, before=audit.snapshot(row, *AUDITED))
             publish_invalidation(InvalidationKind.BUCKET, row.name)
+            if row.access_entries.exists():  # Cached principals hold these entries as grants on the bucket's name.
+                publish_invalidation(InvalidationKind.TENANT, row.tenant_id)
             row.delete()
             return True
         OutboxEntry.objects.filter(pk=entry.pk).delete()

@@ -54,7 +54,7 @@ def test_indexes_of_all_kinds(client: Client, viewer_client: Client, bucket: Buc
         bucket=vectors, dimension=384, name="scenes", metric="cosine", mode="CLASSIC", hidden_keys=[]
     )
     for text in (shown(client), shown(viewer_client)):
-        assert f"docs {bucket.tenant.name} in/* Being built again 2 documents 1 failed" in text
+        assert f"docs {bucket.tenant.name} in/* Rebuilding 2 documents 1 failed" in text
         assert f"scenes {bucket.tenant.name} media cosine 384 dimensions 0 vectors" in text
         assert "All changes are indexed" in text
 
@@ -67,4 +67,4 @@ def test_changes_that_wait_are_told(client: Client, bucket: Bucket) -> None:
     )
     event = {"size": 1, "bytes_delta": 1, "versions_delta": 1, "kind": 1, "key": "a", "version_id": "", "etag": ""}
     JournalRow.objects.create(id=1, created=then, bucket_id=bucket.pk, **event)
-    assert re.search(r"Changes wait for 9\d s", shown(client))
+    assert re.search(r"Indexing is 9\d s", shown(client))
