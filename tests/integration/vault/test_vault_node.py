@@ -335,7 +335,7 @@ def test_a_released_version_refuses_keys_in_vault(vault: VaultServer, databases:
     if (released.root / "dataplane/crypto/vault.py").exists():
         pytest.skip("the released version supports Vault")
     environ = vault.options() | snapshots.snapshot_options() | snapshots.database_options(databases)
-    environ["METADATA_SNAPSHOT_INTERVAL_SECONDS"] = "0"
+    environ |= {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "0", "ACCESS_LOG": "true"}
     with started(stores, environ) as node:
         issued = first_app(node)
         fill(node, app_of(node, issued), vault.new_key())
