@@ -7,6 +7,7 @@ from django.urls import include, path
 from django.views.generic import RedirectView
 
 from control.sign_in.page import code_page, sign_in_page
+from control.sign_in.password_change_page import password_change_page
 from control.sign_in.second_factor_page import second_factor_page
 
 # Autodiscover here, so that only processes that serve the console load it.
@@ -18,6 +19,7 @@ urlpatterns = [
     path("", RedirectView.as_view(pattern_name="admin:index")),
     path("admin/login/", sign_in_page),
     path("admin/login/code/", code_page, name="sign_in_code"),
+    path("admin/password_change/", admin.site.admin_view(password_change_page)),
     path("admin/second-factor/", second_factor_page, name="second_factor"),
     path("", include("control.sign_in.oidc")),
     path("admin/", admin.site.urls),

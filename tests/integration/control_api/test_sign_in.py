@@ -85,3 +85,14 @@ def test_an_access_key_signs_in_within_the_limit_and_gets_no_token() -> None:
 def test_the_sign_in_leads_only_to_pages_of_the_console() -> None:
     for wanted, reached in (("/admin/control/app/", "/admin/control/app/"), ("//other.invalid/", "/admin/")):
         assert Client().post(f"{FORM}?next={wanted}", {"username": "ada", "password": PASSWORD})["Location"] == reached
+
+
+def test_a_session_cannot_guess_the_password_by_changing_it(user: AdminUser) -> None:
+    browser, fields = Client(), {"new_password1": f"new {PASSWORD}", "new_password2": f"new {PASSWORD}"}
+    browser.force_login(user)
+    for _ in range(10):
+        assert browser.post("/admin/password_change/", {**fields, "old_password": "guess"}).status_code == 200
+    refused = browser.post("/admin/password_change/", {**fields, "old_password": PASSWORD}, follow=True)
+    assert "too many failed attempts" in refused.text
+    user.refresh_from_db()
+    assert user.check_password(PASSWORD)
