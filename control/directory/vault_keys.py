@@ -89,7 +89,7 @@ class VaultKeyCache:
 
     def _entry(self, key: NamedKey) -> _Entry:
         identity = (key.id, key.vault_key, *key.wrapped_versions.values())
-        entry = self._entries[identity] = self._entries.pop(identity, None) or _Entry()
+        entry = self._entries[identity] = self._entries.pop(identity, _Entry())
         if len(self._entries) > self._capacity:
             self._entries.pop(next(iter(self._entries))).expire()
         return entry

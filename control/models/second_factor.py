@@ -59,7 +59,7 @@ class SecondFactorUser(AbstractUser):
         if self.has_second_factor:
             self.password = PASSWORD_MARKER + self.password
 
-    def check_password(self, raw_password: str) -> bool:
+    def check_password(self, raw_password: str | None) -> bool:
         """Check only the password. To sign someone in, use `control.sign_in.credentials`."""
         if not self.password.startswith(PASSWORD_MARKER):
             return super().check_password(raw_password)

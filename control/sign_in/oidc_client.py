@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from http.client import HTTPException
-from typing import Any
+from typing import Any, cast
 
 import requests
 from authlib.common.errors import AuthlibBaseError
@@ -116,7 +116,7 @@ def _client(config: OidcConfig, metadata: dict[str, Any]) -> DjangoOAuth2App:
     )
     client.client_cls = partial(_http_session, config.plain_http)
     client.server_metadata.update(metadata)
-    return client
+    return cast("DjangoOAuth2App", client)
 
 
 def _http_session(plain_http: bool, **settings: Any) -> OAuth2Session:

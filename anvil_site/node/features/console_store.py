@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import TimeoutError as FutureTimeoutError
-from typing import Any
 
-from starlette.types import ASGIApp
+from starlette.types import ASGIApp, Message
 
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
@@ -63,13 +62,13 @@ async def _exchange(gateway: ASGIApp, request: StoreRequest, tls_version: str) -
     bodies = [request.body]
     status, headers, body, complete = 0, {}, bytearray(), False
 
-    async def receive() -> dict[str, Any]:
+    async def receive() -> Message:
         if bodies:
             return {"type": "http.request", "body": bodies.pop(), "more_body": False}
         await asyncio.Event().wait()  # The caller never disconnects before the response is complete.
         raise AssertionError("nothing sets it")
 
-    async def send(message: dict[str, Any]) -> None:
+    async def send(message: Message) -> None:
         nonlocal status, headers, complete
         if message["type"] == "http.response.start":
             status = message["status"]

@@ -57,7 +57,7 @@ def decode_text(data: bytes, name: str, *, secret: bool = False) -> str:
     A `secret` must be Unicode and keeps its line endings, because nobody would see that it had been misread.
     `name` identifies the file in the message of `UnreadableText`.
     """
-    encoding = json.detect_encoding(data)
+    encoding: str = json.detect_encoding(data)
     # Valid multibyte sequences among invalid bytes indicate damaged UTF-8, not Windows-1252.
     if encoding == "utf-8" and not secret and data.decode("utf-8", "ignore").isascii():
         encoding = "cp1252"
