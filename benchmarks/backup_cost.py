@@ -1,11 +1,11 @@
-"""Whether a backup of ten times the data takes ten times as long and no more memory; it fails where it takes more.
+"""Checks that the CPU time of backups grows linearly with the data, and that their memory use stays constant.
 
     python -m benchmarks.backup_cost [--kinds bytes,files+rows] [--scale 1]
 
-Data grows in three ways: objects get larger (`bytes`), there are more objects with content on the drives (`files`), or
-more that are only rows (`rows`); with `+` in several at once. Each step is the command of an operator, with a folder as
-the place. CPU seconds are those of the command, the node and its database; memory is the command's peak. What a step
-takes for a node without objects, mostly the start of Python, is taken off the CPU seconds before they are compared.
+The data grows tenfold through larger objects (`bytes`), more objects in shard files (`files`), or more inline objects
+(`rows`). Combine kinds with `+`. Each step runs a backup command against a local folder. CPU time covers the command,
+the node and its database, and memory is the command's peak. The CPU time of the same step on an empty node, which is
+mostly Python's startup, is subtracted before the comparison.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ from tests.support.node_process import NodeFailed, RunningNode, running_node
 FACTOR = 10
 MAX_CPU_FACTOR = 15.0
 MIN_CPU_SECONDS = 1.0
-"""Less than this is not told apart from the start of a command."""
+"""Shorter times cannot be distinguished from the command's startup time."""
 MAX_MORE_MIB = 12.0
-"""Buffers of a fixed size, which little data does not fill: those that unpack a table take up to 9 MiB."""
+"""The allowance for fixed-size buffers that a small backup does not fill. Unpacking a table uses up to 9 MiB."""
 OPTIONS = {"ANVIL_SECRET_ENCRYPTION_KEY": "5be86d92a1f4c730" * 4, "INLINE_OBJECT_BYTES": "1024", "LOG_LEVEL": "warning"}
 CLIENTS = 4
 
-# A process inherits the peak of the one that starts it: this one is small.
+# A child inherits its parent's peak RSS, so the command is started from this small process.
 _PEAK = """
 import os, sys
 quiet = [(os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0)]
@@ -119,7 +119,7 @@ def steps_with(kinds: Sequence[Kind], scale: int) -> dict[str, Step]:
             steps["create again"] = backup(node, "create", place)
             steps["verify"] = backup(node, "verify", place)
         with new_node() as node:
-            # This node has no objects: once only its backup is kept, all content is removed.
+            # This node is empty, so keeping only its backup removes all object data.
             subprocess.run(["cp", "--archive", "--link", place, copy], check=True)
             steps["remove old ones"] = backup(node, "create", copy, "--keep", "1")
             assert not any(copy.glob("blobs/*/*"))
@@ -130,7 +130,7 @@ def steps_with(kinds: Sequence[Kind], scale: int) -> dict[str, Step]:
 
 
 def compare(empty: Mapping[str, Step], small: Mapping[str, Step], large: Mapping[str, Step]) -> bool:
-    """Prints a table; whether all is as it should be."""
+    """Print the comparison table, and return whether every step is within the limits."""
     print(f"{'':18}{'seconds':>16}{'CPU seconds':>16}{'times':>7}{'peak MiB':>14}")
     is_well = True
     for name, start in empty.items():

@@ -1,12 +1,11 @@
-"""`anvil cp` and `sync` beside aws-cli and rclone, in turns: one large file and many small ones, up and down.
+"""Compares `anvil cp` and `sync` with aws-cli and rclone in transfers of one large file and many small files.
 
     python -m benchmarks.client_speed --peers minio=/path/to/minio
 
-on a node that it starts, and on each peer. Compares CPU and wall time of the client processes; the least of the rounds
-counts, since other work on the machine only adds. The clients are those of the interop tests (`make test-slow` installs
-them). Asks no other host: every endpoint is on this machine.
+The clients run against a new node and each peer, all on this machine. The table shows each client's minimum elapsed and
+CPU time over the rounds, because other load can only increase them. `make test-slow` installs the clients.
 
-aws-cli needs two minutes for each store and round; `--rounds 1 --clients rclone` does without it.
+aws-cli needs two minutes per server and round. Use `--rounds 1 --clients rclone` to skip it.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ MIB = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """Shell commands; `{bucket}` and paths are filled in."""
+    """A client's shell command templates, with placeholders for the bucket, key and paths."""
 
     name: str
     upload: str
@@ -70,7 +69,7 @@ CLIENTS = (
 
 @dataclass(slots=True)
 class Least:
-    """Of all rounds."""
+    """The minimum elapsed and CPU time over all rounds."""
 
     wall: float = float("inf")
     cpu: float = float("inf")
@@ -84,7 +83,7 @@ class Run:
     scratch: Path
     rounds: int
     clients: tuple[Client, ...]
-    """Ours is the first."""
+    """The clients to compare, with `anvil` first."""
     large: Path
     small: Path
     results: dict[tuple[str, str, str], Least] = field(default_factory=dict)
@@ -117,11 +116,11 @@ class Run:
         yield "small files, down", client.download_tree, {**names, "target": back}
         if _contents(back) != _contents(self.small):
             raise SystemExit(f"{client.name} brought back other files")
-        # Removed at the end: ext4 takes longer for new files where many were deleted just before.
+        # Defer the deletion, because ext4 creates files more slowly just after many were deleted.
         back.rename(tempfile.mkdtemp(dir=self.scratch))
 
     def table(self) -> Iterator[str]:
-        """Seconds, in brackets those of the client's CPU time."""
+        """Yield the table's lines. Each cell shows elapsed seconds, with the client's CPU seconds in parentheses."""
         yield "| | " + " | ".join(client.name for client in self.clients) + " |"
         yield "|---|" + "--:|" * len(self.clients)
         for store, task in dict.fromkeys((store, task) for store, task, _ in self.results):
@@ -134,7 +133,7 @@ def _contents(folder: Path) -> dict[Path, int]:
 
 
 def _clients(text: str) -> tuple[Client, ...]:
-    """An argparse type."""
+    """Parse `--clients`. The result always includes `anvil`."""
     known = [client.name for client in CLIENTS]
     asked = {known[0], *text.split(",")}
     if unknown := asked.difference(known):
@@ -143,7 +142,7 @@ def _clients(text: str) -> tuple[Client, ...]:
 
 
 def _shell(command: str, environment: Mapping[str, str]) -> tuple[float, float]:
-    """Seconds on the clock, and of the processors for this command and its children."""
+    """Run a command, and return its elapsed seconds and its CPU seconds, including those of its children."""
     before, begun = resource.getrusage(resource.RUSAGE_CHILDREN), time.monotonic()
     done = subprocess.run(command, shell=True, env=dict(environment), capture_output=True, text=True, check=False)
     wall, after = time.monotonic() - begun, resource.getrusage(resource.RUSAGE_CHILDREN)

@@ -1,8 +1,9 @@
-"""The listener of a node with handlers that do nothing: what HTTP/1.1 and gRPC cost by themselves.
+"""Runs a node's HTTP server with no-op handlers, to measure the overhead of HTTP/1.1 and gRPC.
 
-    python -m benchmarks.empty_server SIZE        # prints its port, ends with its standard input
+    python -m benchmarks.empty_server SIZE
 
-Answers a GET or GetObject with SIZE bytes, and takes what a PUT or PutObject sends.
+The server prints its port and exits when its standard input closes. GET and GetObject return SIZE bytes. PUT and
+PutObject discard the body.
 """
 
 from __future__ import annotations
@@ -21,11 +22,11 @@ from tests.support.listener import listening
 
 _DATA = messages.GetObjectResponse.DATA_FIELD_NUMBER
 _MAX_BYTES = 1 << 20
-"""Of a message."""
+"""The maximum payload of one gRPC message."""
 
 
 class EmptyNode(NamedTuple):
-    """As much of `RunningNode` as clients need."""
+    """The subset of `RunningNode` that the clients use."""
 
     port: int
     access_key: str = "A" * 20

@@ -1,9 +1,9 @@
-"""How fast the engine is by itself, without HTTP: shards on six directories, metadata in memory, MD5 as for S3.
+"""Measures the storage engine without HTTP, using six store directories, in-memory metadata and MD5 ETags.
 
     python -m benchmarks.engine_speed [directory [processes]]
 
-Numbers are MB/s of user data (10^6) and CPU milliseconds of the process per MB; with several processes their sum.
-The directory is filled and left behind: on ext4 without a journal, deleting first would slow the next run.
+The output is the total throughput in MB/s (10^6 bytes) of object data, and the mean CPU milliseconds per MB. The data
+is not deleted, because on ext4 without a journal that would slow down the next run.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""What a gigabyte costs a cluster to store, to move to a new node and to rebuild after a loss: CPU seconds and time.
+"""Measures the time and CPU that a cluster needs to store data, rebalance it, and rebuild it after a node failure.
 
     python -m benchmarks.healing_speed [objects of 16 MiB]
 
-Six nodes, 4+2, on one machine; the seventh joins, then one of the first six dies. CPU seconds are those of all nodes
-and their database, less what they take while nothing happens. A gigabyte stored is one of objects; one moved or rebuilt
-is one of shards.
+Six nodes with 4+2 erasure coding run on one machine. A seventh joins, and then one of the first six is killed. CPU time
+covers all nodes and their database, minus their idle usage. Stored gigabytes count object data, while moved and rebuilt
+gigabytes count shard data.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ OPTIONS = {
 }
 IDLE_SECONDS = 15.0
 STILL_SECONDS = 20.0
-"""Nothing has been written for so long: it is done."""
+"""The work is considered finished after this long without a write."""
 MAX_SECONDS = 180.0
-"""Until it begins: stores must have been the same, or away, for a while."""
+"""The timeout for the work to start. Rebalancing and repair both begin after a grace period."""
 LOOK_SECONDS = 0.5
 
 
@@ -58,7 +58,7 @@ def main() -> None:
 
 
 def idle_share() -> float:
-    """CPU seconds a second while nothing happens."""
+    """Measure the idle cluster's CPU usage, in cores."""
     before, began = cpu_now(), time.monotonic()
     while time.monotonic() - began < IDLE_SECONDS:
         time.sleep(LOOK_SECONDS)
@@ -74,7 +74,7 @@ def store(cluster: Cluster, count: int) -> None:
 
 
 def heal(what: str, members: Sequence[Member], idle: float) -> None:
-    """Waits until more lies on these nodes, and then until no more comes."""
+    """Wait for shards to start and then stop arriving on `members`, and print the cost."""
     before, cpu, began = held(members), cpu_now(), time.monotonic()
     last, first_seen, last_seen, spent = before, 0.0, 0.0, cpu
     while last == before or time.monotonic() - last_seen < STILL_SECONDS:
@@ -88,11 +88,11 @@ def heal(what: str, members: Sequence[Member], idle: float) -> None:
 
 
 def held(members: Sequence[Member]) -> int:
-    """Bytes of shards, by the files: to ask the nodes would cost them more than the work that is measured."""
+    """Return the total size of the shard files. Querying the nodes would cost more CPU than the measured work."""
     total = 0
     for member in members:
         for path in member.shards:
-            with contextlib.suppress(FileNotFoundError):  # moved since the listing
+            with contextlib.suppress(FileNotFoundError):  # The shard has been moved.
                 total += path.stat().st_size
     return total
 

@@ -1,8 +1,8 @@
-"""What a node costs that nobody uses: CPU time and wake-ups of its processes, and statements sent to PostgreSQL.
+"""Measures an idle node's CPU time, wake-ups and SQL statements.
 
     python -m benchmarks.idle_cost [--seconds 60] [--settle 60] [--statements 10]
 
-CPU time is read first, then statements are logged for as long and counted: the log costs time of its own.
+Statements are counted in a second period of the same length, because logging them uses CPU time.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ ROLES = {"worker": "workers", "steward": "steward", "postgres": "PostgreSQL"}
 
 
 def let_pass(seconds: float) -> None:
-    """The time itself is what is measured here: there is no condition to wait for."""
+    """Sleep for a fixed measurement period."""
     end = time.monotonic() + seconds
     while (left := end - time.monotonic()) > 0:
         time.sleep(left)
@@ -43,7 +43,7 @@ class Use:
 
 
 def role_of(pid: int) -> str:
-    """What a process is for, by its command line."""
+    """Determine a process's role from its command line."""
     words = Path(f"/proc/{pid}/cmdline").read_text().replace("\0", " ").split()
     if any("postgres" in word for word in words[:1]):
         return "PostgreSQL"
@@ -51,13 +51,13 @@ def role_of(pid: int) -> str:
 
 
 def use_by_role(root: int) -> dict[str, Use]:
-    """Since the processes began. Those that ended count where they were awaited."""
+    """Return the cumulative usage of each role. The CPU time of a reaped child counts towards its parent."""
     found: dict[str, Use] = {}
     for pid in _family(root):
         try:
             role, wakeups = role_of(pid), _wakeups(pid)
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        except OSError:  # gone since the listing
+        except OSError:  # The process has exited.
             continue
         cpu_seconds = sum(int(field) for field in fields[11:15]) / TICKS_PER_SECOND
         found[role] = found.get(role, Use()) + Use(cpu_seconds, wakeups)
@@ -69,7 +69,7 @@ def _family(pid: int) -> list[int]:
 
 
 def _wakeups(pid: int) -> int:
-    """How often its threads gave up a processor because they had nothing to do."""
+    """Return the number of voluntary context switches of all threads in a process."""
     return sum(
         int(line.split()[1])
         for status in Path(f"/proc/{pid}/task").glob("*/status")
@@ -79,14 +79,14 @@ def _wakeups(pid: int) -> int:
 
 
 def logged_statements(storage: Path, seconds: float) -> Counter[str]:
-    """What the node's own PostgreSQL is asked within `seconds`; nothing of ours."""
+    """Count the statements that the embedded PostgreSQL receives during `seconds`, excluding the benchmark's own."""
     sockets = running_socket_dir(storage / "postgres")
     assert sockets is not None
     log = storage / "postgres" / "server.log"
     with psycopg.connect(socket_url(sockets, "postgres"), autocommit=True) as connection:
         _log_all(connection, "all")
         connection.execute("SET log_statement = 'none'")
-        let_pass(1)  # each process of the server reads its settings anew when it is next asked
+        let_pass(1)  # Each backend reloads its settings at its next statement.
         start = log.stat().st_size
         let_pass(seconds)
         end = log.stat().st_size

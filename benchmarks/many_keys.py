@@ -1,9 +1,9 @@
-"""Whether a bucket with very many keys costs what one with few does: two nodes that differ in nothing else, in turns.
+"""Compares the performance of two nodes that differ only in the number of keys in a bucket.
 
     python -m benchmarks.many_keys [--keys 10000000] [--few 10000] [--rounds 3] [--scattered]
 
-The keys are copies of one object that a client stored, made in the database: as many PUTs would take hours. They were
-written in their order, as by a sync; with `--scattered` neighbours in a listing are far apart in the table.
+The objects are created by copying one database row, because uploading them would take hours. Rows are inserted in key
+order, as a sync would write them. With `--scattered`, adjacent keys are far apart in the table.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ FOLDERS = 1_000
 SEED = "seed"
 BYTES = 100
 REQUESTS = 4_000
-"""Signed before each run: the driver repeats them, except for PUT."""
+"""The number of GETs that are signed before a run and then repeated. PUT runs sign more and do not repeat them."""
 ROWS_AT_ONCE = 1_000_000
 
 
@@ -52,7 +52,7 @@ class Node:
 
 
 def fill(primary_store: Path, target: Target, keys: Node) -> None:
-    """Copies the row of one object under `count` keys; then what PostgreSQL does by itself after so many changes."""
+    """Upload one object and copy its row to every key. Then vacuum and checkpoint, as PostgreSQL eventually would."""
     target.make_bucket()
     assert target.call("PUT", SEED, body=b"x" * BYTES)[0] == 200
     sockets = running_socket_dir(primary_store / "postgres")
@@ -79,7 +79,7 @@ def fill(primary_store: Path, target: Target, keys: Node) -> None:
 
 
 def measured(target: Target, driver: Driver, keys: Node) -> dict[str, Callable[[int, float], Outcome]]:
-    """By operation: a run with so many clients for so many seconds."""
+    """Return a function for each operation that measures it with a given client count and duration."""
     chance = random.Random(keys.keys)
     numbers = [chance.randrange(keys.keys) for _ in range(REQUESTS)]
     fresh = (f"{number % FOLDERS:03d}/new-{number}" for number in iter(lambda: chance.getrandbits(60), None))
@@ -97,7 +97,7 @@ def measured(target: Target, driver: Driver, keys: Node) -> dict[str, Callable[[
         return run([Request(target.head("GET", keys.key(number))) for number in numbers], clients, seconds)
 
     def page(clients: int, seconds: float) -> Outcome:
-        early = [keys.key(number) for number in numbers if keys.folder(number) < FOLDERS * 0.9][:200]  # a page follows
+        early = [keys.key(number) for number in numbers if keys.folder(number) < FOLDERS * 0.9][:200]  # Full pages.
         queries = ({"list-type": "2", "start-after": after} for after in early)
         return run([Request(target.head("GET", "", query=query)) for query in queries], clients, seconds)
 
@@ -108,7 +108,7 @@ def measured(target: Target, driver: Driver, keys: Node) -> dict[str, Callable[[
 
 
 def starts(nodes: list[Node], rounds: int) -> Iterator[tuple[str, float]]:
-    """Seconds from the command to the first request that is answered."""
+    """Start each node once per round, and yield its name and the seconds until it is ready."""
     for _ in range(rounds):
         for node in nodes:
             began = time.monotonic()
@@ -164,7 +164,7 @@ def compare(nodes: list[Node], driver: Driver, rounds: int, seconds: float) -> N
                 ratio = median(pair[1] / pair[0] for pair in pairs)
                 print(f"| {operation} | {clients} | {rates[0]:,.0f}/s | {rates[1]:,.0f}/s | {ratio:.2f} |", flush=True)
         at_end = [target.cost(memory=True) for target in targets]
-    for when, costs in (("memory at the start", at_start), ("memory at the end", at_end)):  # without PostgreSQL's cache
+    for when, costs in (("memory at the start", at_start), ("memory at the end", at_end)):  # Excludes shared buffers.
         ratio = costs[1].own_mib / costs[0].own_mib
         print(f"| {when} | | {memory(costs[0])} | {memory(costs[1])} | {ratio:.2f} |")
 

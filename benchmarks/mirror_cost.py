@@ -1,10 +1,10 @@
-"""What the mirrors of the embedded database cost, and how long a recovery from one takes.
+"""Measures the write overhead of the embedded database's mirrors, and the time to recover from a mirror.
 
     python -m benchmarks.mirror_cost [--parts put,recovery] [--keys 1000000,10000000]
 
-`put` takes turns between nodes of six stores: without mirrors, with them, and with them and a lower inline limit.
-`recovery` fills a node's database with copies of one row, kills the node, deletes the stores of the database and of
-one mirror, and measures the time from the next start to the first object that is read.
+`put` compares three nodes with six stores: without mirrors, with mirrors, and with mirrors and a lower inline limit.
+`recovery` fills a node's database with copies of one row, kills the node, deletes the stores of the database and of one
+mirror, and measures the time from the restart to the first successful read.
 """
 
 from __future__ import annotations

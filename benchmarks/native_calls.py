@@ -1,11 +1,10 @@
-"""Calls of the native API and requests of S3 made ahead, sent by the same means: what a node pays is then comparable.
+"""Minimal gRPC and S3 clients with similar overhead, for a fair comparison of the two APIs.
 
-A client that reads slowly or asks less often makes a node wake up more for the same work, and what it costs is missing
-to a node on the same cores. grpcio's in Python costs more than the node itself; this one far less, and about the same
-for both: heads are made ahead, HTTP/2's as HTTP/1.1's, which are signed. The headers of calls are those of
-`anvil.client`, with a request id of its own in each. HTTP/2's frames are as large as each side takes them, all that a
-window has room for leave in one write, and the node never waits for window updates, as with HTTP/1.1. Must not know
-what is measured.
+A slow client causes more server wake-ups for the same work, and competes with the node for CPU. Python's grpcio client
+uses more CPU than the node itself, so these clients send requests that were encoded and signed in advance.
+
+gRPC calls have the same headers as those of `anvil.client`, including a request ID. The HTTP/2 client uses the largest
+permitted frames, sends all that flow control allows in one write, and never makes the node wait for a window update.
 """
 
 from __future__ import annotations
@@ -38,13 +37,13 @@ from tests.support.requests.raw_http2 import (
 )
 
 FRAME_BYTES = 4 << 20
-"""What gRPC's core takes."""
+"""The maximum frame size that gRPC core accepts."""
 SHORT_BYTES = 16 << 10
-"""Any stream takes so much at once, and any connection between two calls."""
+"""A request up to this size always fits in the stream and connection flow-control windows."""
 JOIN_BYTES = 32 << 10
-"""Up to this size a copy costs less than a second buffer."""
+"""Up to this size, joining buffers is cheaper than writing them separately."""
 WORKERS = 2
-"""Of the node that is measured."""
+"""The number of worker processes in the measured node."""
 ACCEPT_SECONDS = 10
 LARGEST = 2**31 - 1
 _SUCCEEDED = b"grpc-status\x010"
@@ -53,8 +52,10 @@ _FRAME_HEAD = struct.Struct(">IBI")
 
 
 class Method:
-    """Its header blocks are those of gRPC's core: from the second call of a connection on most headers are numbers in
-    the peer's table, and what is secret or differs is written out."""
+    """Encodes the HPACK header blocks for a gRPC method as gRPC core does.
+
+    After a connection's first call, most headers are table indexes. The credentials and request ID are always literals.
+    """
 
     def __init__(self, address: str, path: str, bearer: str) -> None:
         headers = [
@@ -67,28 +68,28 @@ class Method:
         self._first, self._following = (encoder.encode(headers, huffman=False) + end for _ in range(2))
 
     def block(self, number: int) -> bytes:
-        """`number`: of the call on its connection, which has only calls of this method."""
+        """Return the header block for call `number` on a connection that is used only for this method."""
         return (self._following if number else self._first).replace(_REQUEST_ID, b"%016X" % number)
 
 
 def _written_out(name: bytes, value: bytes) -> bytes:
-    """A header that the peer does not keep. Both are short."""
+    """Encode an HPACK literal header without indexing. The name and value must each be under 127 bytes."""
     return b"\0%c%b%c%b" % (len(name), name, len(value), value)
 
 
 class Call(NamedTuple):
-    """Of the native API, ready to be sent as the only one on its stream."""
+    """An encoded gRPC call and its stream ID."""
 
     stream: int
     head: bytes
-    """Frames: HEADERS, and all of the request where it is short."""
+    """The HEADERS frame, followed by the DATA frame if the request is short."""
     begin: bytes = b""
-    """Of the messages that follow."""
+    """The start of a long request's body, which continues in `rest`."""
     rest: memoryview = memoryview(b"")
 
 
 def calls_of(method: Method, requests: Iterable[tuple[bytes, memoryview]], clients: int, made: int = 0) -> list[Call]:
-    """`requests`: messages, in two parts. For so many `Connections`, which have had `made` calls together."""
+    """Encode two-part request bodies as calls for `clients` connections that have sent `made` calls in total."""
     calls = []
     for place, (begin, rest) in enumerate(requests, made):
         number = place // clients
@@ -102,14 +103,14 @@ def calls_of(method: Method, requests: Iterable[tuple[bytes, memoryview]], clien
 
 
 class Request(NamedTuple):
-    """Of S3, ready to be sent."""
+    """An encoded and signed S3 request."""
 
     head: bytes
     body: bytes = b""
 
 
 class Connection(asyncio.Protocol):
-    """One request at a time."""
+    """A connection that sends one request at a time."""
 
     def __init__(self) -> None:
         self._transport: Any = None
@@ -137,10 +138,10 @@ class Connection(asyncio.Protocol):
 
 
 class Http1Connection(Connection):
-    """Of S3."""
+    """An HTTP/1.1 connection to the S3 API."""
 
     async def request(self, request: Request) -> int:
-        """How many bytes the reply's body had."""
+        """Send a request and return the size of the response body."""
         self._partial, self._left, self._ended, self.received = b"", 0, False, 0
         self._send(request.head, request.body)
         await self._until_ended()
@@ -165,14 +166,14 @@ class Http1Connection(Connection):
 
 
 class Http2Connection(Connection):
-    """Of the native API."""
+    """An HTTP/2 connection to the native API."""
 
     def __init__(self) -> None:
         super().__init__()
         self._partial = b""
         self._skip = 0
         self._read_bytes = 0
-        """Since the node last got some of the connection's window back."""
+        """The bytes received since the last connection-level WINDOW_UPDATE was sent."""
         self._window = self._first_window = 65535
         self._stream = self._stream_window = 0
         self._unsent = memoryview(b"")
@@ -187,7 +188,7 @@ class Http2Connection(Connection):
         )
 
     async def request(self, call: Call) -> int:
-        """How many bytes of DATA the reply had."""
+        """Send a call and return the number of DATA bytes in the response."""
         self._read_bytes += self.received
         if self._read_bytes > LARGEST // 2:
             self._transport.write(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", self._read_bytes)))
@@ -198,7 +199,7 @@ class Http2Connection(Connection):
             self._unsent = call.rest
             self._send_allowed(call.head, call.begin)
         else:
-            self._window -= len(call.head)  # a little more than it takes
+            self._window -= len(call.head)  # This overestimates, because only DATA payloads count.
             self._transport.write(call.head)
         await self._until_ended()
         assert _SUCCEEDED in self._tail, self._tail
@@ -260,8 +261,10 @@ class Http2Connection(Connection):
 
 
 class Connections:
-    """So many to one port, kept for all rounds as clients keep theirs, and the same number of them to each worker: one
-    more to either changes a rate by more than the protocols differ."""
+    """Persistent connections to one port, spread evenly over the node's workers.
+
+    An imbalance of one connection would affect the request rate more than the choice of protocol does.
+    """
 
     def __init__(self, port: int, connect: type[Any], count: int) -> None:
         self._loop = uvloop.new_event_loop()
@@ -278,7 +281,7 @@ class Connections:
             transport.close()
 
     def send(self, requests: Sequence[Any], reply_bytes: int) -> None:
-        """Dealt out to the connections. Each answer has at least `reply_bytes`."""
+        """Send the requests round-robin, and check that each response has at least `reply_bytes` bytes."""
 
         async def some(connection: Any, own: Sequence[Any]) -> None:
             for request in own:
@@ -298,7 +301,7 @@ class Connections:
 
 
 def _worker_of(transport: Any, workers: set[int]) -> int:
-    """The process that has accepted the connection."""
+    """Return the PID of the worker that accepted the connection."""
     stop_at = time.monotonic() + ACCEPT_SECONDS
     while not (found := accepted(transport.get_extra_info("sockname")[1], workers)):
         assert time.monotonic() < stop_at, "no worker accepts the connection"

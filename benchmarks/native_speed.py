@@ -1,15 +1,14 @@
-"""The rates of the native API and of S3 on one node, and what a request costs: CPU time of all its processes.
+"""Compares the request rate and server CPU time of the native API and S3 on one node.
 
     python -m benchmarks.native_speed [--seconds 60] [--sizes 1k,1m] [--only GET] [--signed]
         [--libraries 8 | --empty]
 
-Both are asked by the same client, which costs little, over 8 connections. They take turns in short rounds, since a
-shared machine's speed changes within seconds, and each goes first in every second pair. A ratio is the geometric mean
-of those of the pairs, with twice its standard error.
+A lightweight client calls each API over 8 connections. The APIs alternate in short rounds, because a shared machine's
+speed changes within seconds, and their order is reversed in every second pair. The reported ratio is the geometric mean
+over all pairs, with twice its standard error.
 
-With `--signed` S3's bodies have their SHA-256 in the signature, as boto3 sends them without TLS. With `--libraries` so
-many threads ask by `anvil.client` and by boto3, which cost more than the node. With `--empty` both are answered by
-handlers that do nothing: what the protocols cost by themselves.
+`--signed` includes the body's SHA-256 in S3 signatures, as boto3 does without TLS. `--libraries N` uses `anvil.client`
+and boto3 from N threads; both need more CPU than the node. `--empty` uses no-op handlers to measure protocol overhead.
 """
 
 from __future__ import annotations
@@ -51,13 +50,13 @@ METHODS = ("PUT", "GET")
 CLIENTS = 8
 ROUND_REQUESTS = 128
 ROUND_BYTES = 32 << 20
-"""A round ends with either, but has two requests for each client."""
+"""A round is limited by both request count and bytes, but has at least two requests per client."""
 DATA = PutObjectRequest.DATA_FIELD_NUMBER
 
 
 Run = Callable[[], object]
 Rounds = Iterator[Run]
-"""Without end: each sends the same requests when it is called, made anew before."""
+"""An endless iterator of functions that each send one round. Requests are prepared before a function is yielded."""
 
 
 class Client(Protocol):
@@ -65,13 +64,13 @@ class Client(Protocol):
 
 
 def later_parts(body: bytes) -> list[PutObjectRequest]:
-    """Messages with all that the first one does not hold."""
+    """Return the messages that carry the body after its first MiB."""
     starts = range(MIB, len(body), MIB)
     return [PutObjectRequest(data=body[start : start + MIB], last=start == starts[-1]) for start in starts]
 
 
 class Native:
-    """By calls made ahead."""
+    """A native API client that sends pre-encoded calls."""
 
     def __init__(self, node: RunningNode | EmptyNode, bucket: str) -> None:
         self._port = node.port
@@ -102,7 +101,7 @@ class Native:
 
 
 class Library:
-    """As programs use one: a client for all their threads, and whole objects in memory."""
+    """Uses a client library as a typical program does, with one client for all threads and whole objects in memory."""
 
     def __init__(self, put: Callable[[str, bytes], object], get: Callable[[str], bytes], threads: int) -> None:
         self._put = put
@@ -124,7 +123,7 @@ class Library:
 
 
 def libraries(node: RunningNode, name: str, threads: int) -> tuple[Library, Library]:
-    """`anvil.client` and boto3, as they come."""
+    """Return wrappers for `anvil.client` and boto3 with their default settings."""
     sys.path.append(str(ROOT / "client"))
     from anvil.client import Client as AnvilClient
 
@@ -145,7 +144,7 @@ def libraries(node: RunningNode, name: str, threads: int) -> tuple[Library, Libr
 
 class S3:
     def __init__(self, target: Target, *, signed: bool = False) -> None:
-        """`signed`: with the SHA-256 of each body. Else bodies are checked as native ones are: by what is kept."""
+        """With `signed`, signatures cover the body's SHA-256. Otherwise bodies are unsigned, as in the native API."""
         self._target = target
         self._signed = signed
 
@@ -163,7 +162,7 @@ class S3:
 
 
 class Taken(NamedTuple):
-    """By a round."""
+    """The server CPU time and elapsed time of one round."""
 
     cpu_seconds: float
     seconds: float
@@ -177,7 +176,7 @@ def taken(target: Target, run: Run) -> Taken:
 
 
 def in_turns(target: Target, native: Rounds, s3: Rounds, seconds: float) -> list[tuple[Taken, Taken]]:
-    """Pairs of rounds, native and S3, after two that warm the connections."""
+    """Return the timings of (native, S3) pairs of rounds, excluding two warm-up pairs."""
     pairs: list[tuple[Taken, Taken]] = []
     stop_at = time.monotonic() + seconds
     while len(pairs) < 4 or time.monotonic() < stop_at:

@@ -1,9 +1,9 @@
-"""What a shard costs between two nodes: one process asks another over the loopback, both as nodes do it.
+"""Measures shard reads and writes between two processes that use the inter-node protocol over loopback.
 
     python -m benchmarks.peer_speed [directory]
 
-For each size and number of askers: MB/s (10^6), and CPU microseconds a request of the one that asks and of the one that
-has the shards.
+For each shard size and concurrency, it prints MB/s (10^6 bytes) and the CPU microseconds per request of the client
+(`asks`) and the server (`has`).
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ STORE = 7
 
 
 def serve(root: Path, talk: Connection) -> None:
-    """Says its port, and the CPU seconds it has used whenever it is asked."""
+    """Run the shard server. Send its port through `talk`, and then its CPU time on each request."""
     tune_malloc()
 
     async def run() -> None:

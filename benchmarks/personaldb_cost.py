@@ -1,8 +1,8 @@
-"""What PersonalDB costs: commits, catching up, and large files with one changed row.
+"""Measures PersonalDB commits, catch-up syncs, and syncs of large files with one changed row.
 
     python -m benchmarks.personaldb_cost [--commits 1000] [--megabytes 100 1000]
 
-Files are synced by the command `anvil`, as people do: its start is in their times, and in its memory.
+Syncs run the `anvil` command, so their time and memory include its startup.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class Cost(NamedTuple):
 
 
 class Client:
-    """`anvil personaldb` in a folder."""
+    """A simulated device that runs `anvil personaldb` in its own folder."""
 
     def __init__(self, node: RunningNode, folder: Path) -> None:
         folder.mkdir()
@@ -63,7 +63,7 @@ class Client:
 
     def run(self, *arguments: str) -> Cost:
         command = [sys.executable, str(ROOT / "manage.py"), "personaldb", *arguments]
-        of_node, began = cpu_seconds(self._node), time.monotonic()  # in this order: to ask for it takes time
+        of_node, began = cpu_seconds(self._node), time.monotonic()  # Read the CPU time first, because that is slow.
         process = subprocess.Popen(command, cwd=self.path.parent, env=self._environment, stdout=subprocess.DEVNULL)
         _, status, used = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
@@ -112,7 +112,7 @@ def measure_commits(node: RunningNode, folder: Path, group: HttpGroup, commits: 
         assert entry is not None
         index, previous = index + 1, sha256(entry.statement)
 
-    timed(commit, 20)  # the first start a process
+    timed(commit, 20)  # Warm up, because the first commits start a process.
     of_client, of_node = time.process_time(), cpu_seconds(node)
     took = timed(commit, commits)
     of_client, of_node = time.process_time() - of_client, cpu_seconds(node) - of_node

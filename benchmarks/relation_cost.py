@@ -1,9 +1,9 @@
-"""What checks and look-ups cost with a million relationships, and how long these take to load.
+"""Measures bulk import, permission checks and lookups with a million relationships.
 
     python -m benchmarks.relation_cost [--relationships 1000000] [--calls 1000]
 
-Groups lie in groups and folders in folders, documents in the folders. Wall-clock time is that of a client with one call
-at a time; CPU time is that of all processes of the node, with its PostgreSQL.
+The data consists of nested groups, and of documents in nested folders. Latency is measured with one call at a time. CPU
+time covers all of the node's processes, including PostgreSQL.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ definition document {
 """
 AT_ONCE: Final = 1_000
 LEVELS: Final = 5
-"""Folders that a computed check goes up."""
+"""The number of folder levels that a check of an inherited permission traverses."""
 
 
 class Store:
-    """Which relationships there are: every one follows from the numbers of its ends."""
+    """A synthetic data set whose relationships are computed from numeric object IDs."""
 
     def __init__(self, relationships: int) -> None:
         self.groups = max(10, relationships // 50)
@@ -70,7 +70,7 @@ class Store:
         return (group * 10 + place) * 7 % self.users
 
     def reading_group(self, folder: int) -> int:
-        """Few read much: those at the top of the folders are groups without others in them."""
+        """Return the group that may read a folder. Top folders get leaf groups, so few users have broad access."""
         return (self.groups - 1 - folder) % self.groups
 
     def reader(self, document: int) -> int:
@@ -96,7 +96,7 @@ def load(client: Any, store: Store) -> int:
 
 
 def questions(client: Any, store: Store, chance: random.Random) -> dict[str, Callable[[], object]]:
-    """Each asks something new every time; half of the checks are answered with yes."""
+    """Return functions that each send a random query. Half of the checks name a user who is known to have access."""
 
     def check(document: int, permission: str, user: int) -> None:
         client.CheckPermission(

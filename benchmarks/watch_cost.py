@@ -1,9 +1,9 @@
-"""What watches cost a node: memory and CPU time while nothing happens, then the lag of changes under load.
+"""Measures the memory and CPU use of idle watches, and then the latency of events under load.
 
     python -m benchmarks.watch_cost [--watches 1000] [--seconds 60] [--puts 1000]
 
-The lag is from the moment at which the database wrote a change down, just before the commit, until a client has it. The
-idle watches stay open meanwhile.
+Latency runs from when the database records a change, just before the commit, until the client receives it. The idle
+watches stay open during this measurement.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from tests.support.node_process import RunningNode, running_node
 from tests.support.waiting import until
 
 CONNECTIONS = 32
-"""That the puts come by."""
+"""The number of connections that send PUTs."""
 BODY = b"x" * 1024
 SETTLE_SECONDS = 60.0
-"""After its start a node has work of its own."""
+"""The time allowed for the node's startup work to finish."""
 QUIET_SECONDS = 10.0
-"""After the watches were opened."""
+"""The delay between opening the watches and measuring them."""
 MANY = {"MAX_WATCHES": "8192"}
-"""Connections are not spread evenly over the workers."""
+"""The limit is raised because connections are not spread evenly over the workers."""
 
 
 def main() -> None:
@@ -75,7 +75,7 @@ async def measure(node: RunningNode, watches: int, seconds: float, puts: int) ->
 
 
 async def idle(node: RunningNode, target: Target, seconds: float) -> tuple[float, float]:
-    """Share of a core and memory in MiB, of all processes."""
+    """Return the node's CPU usage in cores over `seconds`, and its memory use in MiB."""
     used, began = cpu_seconds(node), time.monotonic()
     await asyncio.to_thread(let_pass, seconds)
     return (cpu_seconds(node) - used) / (time.monotonic() - began), target.cost(memory=True).pss_mib
@@ -86,7 +86,7 @@ def cpu_seconds(node: RunningNode) -> float:
 
 
 async def watch(target: Target, prefix: str) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Returns when the watch has begun."""
+    """Open a watch and wait for its first bookmark."""
     head = target.head("GET", "", query={"events": "s3:*", "prefix": prefix})
     reader, writer = await asyncio.open_connection(target.address, target.port)
     writer.write(head.replace(b"\r\n\r\n", b"\r\nAccept: text/event-stream\r\n\r\n"))
@@ -102,7 +102,7 @@ async def note_lags(reader: asyncio.StreamReader, lags: list[float]) -> None:
 
 
 async def put(target: Target, number: int, seconds: float, puts: int) -> int:
-    """Every `CONNECTIONS`th one; how many there were."""
+    """Send one connection's share of the PUTs at a fixed rate, and return their count."""
     reader, writer = await asyncio.open_connection(target.address, target.port)
     digest, done, began = hashlib.sha256(BODY).hexdigest(), 0, time.monotonic()
     while (due := (done * CONNECTIONS + number) / puts) < seconds:

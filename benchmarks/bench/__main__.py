@@ -1,4 +1,4 @@
-"""`make bench`: measures a fresh node, alone or beside other S3 endpoints, and writes the figures as Markdown.
+"""Benchmarks a new node, alone or against other S3 endpoints, and prints the results as Markdown.
 
 Examples:
 
@@ -28,7 +28,7 @@ from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
 from tests.support.node_process import ROOT, NodeFailed
 
 BESIDE_PEERS = {"stores": "1,6", "sizes": "1k,64k,1m,16m,256m", "operations": "put,get", "seconds": 3.0}
-"""Unless the command line says otherwise."""
+"""The default options for a run with `--peers`."""
 QUICK = {"sizes": "1k,64k,1m,16m", "seconds": 1.5, "most_requests": 10_000}
 SIZE_UNITS = {"k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 
@@ -90,7 +90,7 @@ def arguments() -> argparse.ArgumentParser:
 
 
 def parsed(given: list[str]) -> tuple[argparse.ArgumentParser, argparse.Namespace]:
-    """What the command line names wins over `QUICK`, and that over `BESIDE_PEERS`."""
+    """Parse the arguments. Explicit options override `QUICK`, which overrides `BESIDE_PEERS`."""
     parser = arguments()
     asked = parser.parse_args(given)
     parser.set_defaults(**(BESIDE_PEERS if asked.peers else {}) | (QUICK if asked.quick else {}))
@@ -132,7 +132,7 @@ def run(options: argparse.Namespace, targets: list[Target], scratch: Path) -> li
 
 
 def about(options: argparse.Namespace, servers: Started) -> list[str]:
-    """Sentences about what was measured."""
+    """Return the report's description of the measured servers."""
     said = []
     if not options.no_node:
         said.append(
@@ -173,7 +173,7 @@ def main() -> int:
 
 
 def shown_command(given: list[str]) -> str:
-    """The command to repeat this run, without secrets and without paths of this machine."""
+    """Return the command that repeats this run, without secrets or local paths."""
     parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
     parser.add_argument("--peers")
     parser.add_argument("--output")
@@ -189,7 +189,7 @@ def shown_command(given: list[str]) -> str:
 
 
 def ram() -> str | None:
-    """A directory in memory for the driver's files, where there is one."""
+    """Return a tmpfs directory for the load generator's files, or None if there is none."""
     shm = Path("/dev/shm")
     return str(shm) if shm.is_dir() else None
 

@@ -1,7 +1,7 @@
-"""The measured cells: one operation at one size with one number of clients, on every target in turn.
+"""Measures benchmark cells. A cell is one combination of operation, object size and client count.
 
-Turns alternate (A B A B ...), so that a ratio holds although the machine's speed drifts. Everything that is not
-the operation itself (signing, seeding, checking the bytes, clearing away) happens outside the clock.
+The targets alternate (A B A B ...), so that ratios stay valid when the machine's speed drifts. Signing, seeding,
+verification and cleanup are not timed.
 """
 
 from __future__ import annotations
@@ -20,19 +20,19 @@ from benchmarks.bench.target import Target, TargetRefused
 OPERATIONS = ("put", "get", "list", "delete")
 MAX_DIFFERENT_KEYS_READ = 1000
 MAX_BYTES_KEPT = 2 << 30
-"""Of one size, on each target: what is read and deleted later."""
+"""The most data, per object size and target, that is kept for later GET and DELETE cells."""
 MAX_BYTES_LEFT = 1 << 30
-"""Of one size, on a target whose data is removed with it."""
+"""The most data, per object size, that is left undeleted on a disposable target."""
 SYNCED_BYTES = 1 << 20
 SEED_OBJECTS = 64
 LIST_KEYS = 1000
 UNHURRIED_SECONDS = 600.0
-"""Bound for work outside the clock."""
+"""The timeout for setup and cleanup."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Bounds of one cell on one target in one round."""
+    """The limits for one round of one cell on one target."""
 
     seconds: float
     requests: int
@@ -56,7 +56,7 @@ class Sample:
 
 @dataclass(slots=True)
 class Cell:
-    """All samples of a cell: by target name, one per round."""
+    """The results of a cell. `samples` maps each target's name to one sample per round."""
 
     operation: str
     size: int
@@ -65,7 +65,7 @@ class Cell:
 
 
 class Body:
-    """A file of random bytes; a request body of n bytes is its first n."""
+    """A file of random bytes. Each request body is a prefix of it."""
 
     def __init__(self, path: Path, size: int) -> None:
         self.path = path
@@ -102,7 +102,7 @@ class Bench:
         *,
         watch: Callable[[], AbstractContextManager[None]] = nullcontext,
     ) -> None:
-        """`watch` is entered whenever the clock runs."""
+        """`watch` returns a context manager that wraps each timed run."""
         self._targets = targets
         self._driver = driver
         self._body = body
@@ -114,11 +114,11 @@ class Bench:
         self._cells_left = 0
 
     def run(self, operations: list[str], sizes: list[int], clients: list[int]) -> Iterator[Cell]:
-        """Yields each cell when all its rounds are done."""
+        """Yield each cell once all its rounds have finished."""
         for size in sizes:
             for operation in operations:
                 if operation == "list" and size != sizes[0]:
-                    continue  # a listing costs the same whatever its objects weigh
+                    continue  # The cost of a listing does not depend on object size.
                 self._cells_left = self._rounds * len(clients)
                 for count in clients:
                     cell = Cell(operation, size, count, {target.name: [] for target in self._targets})
@@ -134,12 +134,12 @@ class Bench:
                     self._drop(target, size, stored)
 
     def _write_back(self, size: int) -> None:
-        """What one target has written and not synced would otherwise cost the next one."""
+        """Flush dirty pages, so that one target's unsynced writes do not slow down the next target."""
         if len(self._targets) > 1 and size >= SYNCED_BYTES:
             os.sync()
 
     def _sample(self, target: Target, operation: str, size: int, clients: int) -> Sample:
-        """One that fails leaves the others their turns."""
+        """Measure one round. A failure is recorded in the sample, so that the other targets still run."""
         try:
             return self._measure(target, operation, size, clients)
         except TargetRefused as problem:
@@ -178,7 +178,7 @@ class Bench:
         requests = self._puts(target, keys, size)
         sample = self._timed(target, requests, clients, wrap=False, most=most, body=self._body.path)
         stored = self._stored.setdefault((target.name, size), [])
-        # Requests are begun in order, and those under way at the end are awaited.
+        # Requests start in order and all of them finish, so the stored keys are a prefix of `keys`.
         stored += keys[: sample.outcome.requests] if not sample.outcome.errors else []
         kept = max(MAX_BYTES_KEPT // max(size, 1), 1)
         self._drop(target, size, stored[kept:])

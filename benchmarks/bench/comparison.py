@@ -1,4 +1,4 @@
-"""One line a cell, our nodes beside other servers: requests a second, the ratio to each other server, CPU time."""
+"""Builds the table that compares Anvil's request rate and CPU time with those of other servers."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from benchmarks.bench.cells import Cell, Sample
 
 
 def table(cells: list[Cell], own: list[str], others: list[str]) -> list[str]:
-    """A ratio has a figure for each of our nodes, in the order of their columns."""
+    """Return the table's lines. Each ratio field has one value per Anvil target, in column order."""
     names = [*own, *others]
     ratios = [f"ours : {other}" for other in others]
     head = ("", "clients", *(f"{name}, /s" for name in names), *ratios, *(f"{name}, CPU ms" for name in names))

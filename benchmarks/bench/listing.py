@@ -1,6 +1,6 @@
-"""Listings of a bucket with very many keys: a page from the middle, and the top level below a delimiter.
+"""Measures two listings of a large bucket: a page from the middle, and the top-level prefixes.
 
-A store that reads what it does not return shows here: both must cost the same however many keys there are.
+Neither should get slower as the bucket grows, unless the server reads keys that it does not return.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from benchmarks.bench.target import Target, TargetRefused
 PREFIXES = ("alpha", "beta", "gamma")
 FILL_CLIENTS = 16
 FILL_AT_ONCE = 50_000
-"""Requests signed and replayed together: memory stays bounded and signatures stay fresh."""
+"""The number of requests per batch. Batching limits memory use and keeps signatures from expiring."""
 
 
 def key_names(count: int) -> Iterator[str]:
@@ -24,7 +24,7 @@ def key_names(count: int) -> Iterator[str]:
 
 
 def fill(target: Target, driver: Driver, count: int) -> None:
-    """Puts `count` empty objects through the endpoint's own front door."""
+    """Upload `count` empty objects through the S3 API."""
     names = key_names(count)
     done = 0
     while done < count:
@@ -38,7 +38,7 @@ def fill(target: Target, driver: Driver, count: int) -> None:
 
 
 def queries(count: int) -> dict[str, tuple[dict[str, str], bytes, int]]:
-    """By scenario: the query, what to count in the reply, and how often it must be there."""
+    """Return each scenario's query, the XML tag to count in the response, and its minimum count."""
     middle = f"{PREFIXES[1]}/{count // len(PREFIXES) // 2:08d}"
     page = {"list-type": "2", "max-keys": "1000", "prefix": f"{PREFIXES[1]}/", "start-after": middle}
     top = {"list-type": "2", "delimiter": "/"}

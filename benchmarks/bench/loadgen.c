@@ -1,13 +1,13 @@
 /* loadgen - replays ready-made HTTP/1.1 requests over keep-alive connections and measures them.
  *
- * Duty: be cheap. Requests arrive signed in a file; heads and small bodies leave in one writev(2), large bodies
- * by sendfile(2), reply bodies are dropped inside the kernel (MSG_TRUNC). One thread, one epoll set.
- * It knows nothing of S3, signatures or what a benchmark is; the Python side next to it does.
+ * To minimize its own CPU use, it reads signed requests from a file and runs one thread with one epoll set.
+ * It sends headers and small bodies with one sendmsg(2), and large bodies with sendfile(2). The kernel discards
+ * response bodies (MSG_TRUNC). All S3-specific logic is in the Python modules of this folder.
  *
  * usage: loadgen ADDRESS PORT[+PORT...] CLIENTS SECONDS REQUESTS WRAP SCRIPT BODY
  *   stops after SECONDS, or after REQUESTS requests, or (WRAP = 0) at the end of SCRIPT; WRAP = 1 starts it over
  *   SCRIPT  records of { u32 head_bytes, u32 no_reply_body, u64 body_bytes, i64 reply_bytes (-1: any) } + head
- *   BODY    a file every request body is the beginning of
+ *   BODY    a file of data; each request body is a prefix of it
  * prints one JSON object. Latency is from the first byte sent to the last byte received.
  */
 #define _GNU_SOURCE
@@ -58,7 +58,7 @@ struct client {
     char error[EXCERPT];      /* the beginning of an error document */
     size_t error_used;
     int status;
-    uint64_t left, received;  /* reply body: bytes to come of it or of the chunk, bytes seen */
+    uint64_t left, received;  /* reply body: bytes remaining in the body or chunk, and bytes received */
     uint64_t replies;
     double started;
     uint16_t port;
@@ -97,7 +97,7 @@ static void note_error(int status, const char *text, size_t size) {
     run.last_bad_status = status;
     if (run.excerpt[0]) return;
     if (size > EXCERPT) size = EXCERPT;
-    for (size_t i = 0; i < size; i++) /* JSON needs no escapes for what is left */
+    for (size_t i = 0; i < size; i++) /* Replace characters that JSON would have to escape. */
         run.excerpt[i] = (isprint((unsigned char)text[i]) && text[i] != '"' && text[i] != '\\') ? text[i] : ' ';
 }
 
@@ -185,7 +185,7 @@ static void remember_latency(double seconds) {
     run.latencies[run.latencies_used++] = seconds;
 }
 
-/* The reply is whole. */
+/* Records a complete response. */
 static void finish(struct client *c) {
     const struct record *r = &c->request->record;
     c->phase = RESTING;
@@ -201,7 +201,7 @@ static void finish(struct client *c) {
         run.bytes += r->body_bytes + c->received;
         remember_latency(now() - c->started);
     }
-    if (!c->sent_all) c->closes = true; /* answered before the body was read: the connection is out of step */
+    if (!c->sent_all) c->closes = true; /* The connection cannot be reused after a partly sent request. */
 }
 
 static const char *header(struct client *c, const char *name) {
@@ -211,7 +211,7 @@ static const char *header(struct client *c, const char *name) {
     return NULL;
 }
 
-/* The head is whole and ends with a zero byte. */
+/* Parses the response head, which must be complete and NUL-terminated. */
 static void read_head(struct client *c) {
     c->status = atoi(c->head + 9);
     if (c->status == 100) {
@@ -236,7 +236,7 @@ static void read_head(struct client *c) {
     }
 }
 
-/* Takes one line into c->head; returns the bytes used of data, and sets *whole. */
+/* Appends up to one line to c->head and returns the bytes consumed. Sets *whole if the line is complete. */
 static size_t take_line(struct client *c, const char *data, size_t size, bool *whole) {
     const char *end = memchr(data, '\n', size);
     size_t used = end ? (size_t)(end - data) + 1 : size;
@@ -300,7 +300,7 @@ static void consume(struct client *c, const char *data, size_t size) {
     }
 }
 
-/* Reads what is there. Returns false when the connection ended or broke. */
+/* Reads the available data. Returns false when the connection ended or broke. */
 static bool receive_some(struct client *c) {
     for (;;) {
         bool drop = c->phase == IN_BODY && c->status <= 299;
@@ -325,7 +325,7 @@ static void reopen(struct client *c) {
     connect_client(c);
 }
 
-/* Does what can be done now; returns whether the client still has a request in flight. */
+/* Runs until I/O would block, and returns whether the client still has a request in flight. */
 static bool step(struct client *c, uint32_t events) {
     for (;;) {
         bool alive = true;
@@ -334,7 +334,7 @@ static bool step(struct client *c, uint32_t events) {
         if (!alive || (c->phase == RESTING && c->closes)) {
             if (c->phase != RESTING) {
                 bool stale = c->replies > 0 && c->phase == AWAITING_HEAD && c->head_used == 0;
-                if (stale) { /* an idle connection was closed under us: that request was never taken, send it again */
+                if (stale) { /* The server closed an idle connection, so resend the request. */
                     reopen(c);
                     c->sent = 0;
                     c->sent_all = false;
@@ -426,7 +426,7 @@ int main(int argc, char **argv) {
     struct client *clients = calloc((size_t)count, sizeof *clients);
     if (run.epoll < 0 || !clients) fail("start");
     const char *port = argv[2];
-    for (int i = 0; i < count; i++) { /* in turns: each client keeps its port */
+    for (int i = 0; i < count; i++) { /* Assign the ports to clients round-robin. */
         clients[i].port = (uint16_t)atoi(port);
         port = strchr(port, '+') ? strchr(port, '+') + 1 : argv[2];
         connect_client(&clients[i]);

@@ -1,7 +1,4 @@
-"""Compiles `loadgen.c` once per version of its text, writes scripts for it and runs it.
-
-Knows the driver's file format and its output, not what is measured.
-"""
+"""Compiles the load generator, `loadgen.c`, writes request scripts for it, and runs it."""
 
 from __future__ import annotations
 
@@ -18,13 +15,13 @@ from benchmarks.bench.target import Target
 
 SOURCE = Path(__file__).with_name("loadgen.c")
 RECORD = struct.Struct("=IIQq")
-"""Head bytes, reply has no body, body bytes, reply bytes (-1: any)."""
+"""A script record: head size, a flag for a response without a body, body size, and response size (-1 for any)."""
 ANY_SIZE = -1
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What one run of the driver saw."""
+    """The results of one run of the load generator."""
 
     requests: int
     errors: int
@@ -47,7 +44,7 @@ class Outcome:
 
 
 def binary(folder: Path) -> Path:
-    """The compiled driver in `folder`; needs a C compiler (CC, default cc)."""
+    """Return the load generator's path in `folder`. Compile it with $CC or `cc` if it is missing or outdated."""
     version = hashlib.sha256(SOURCE.read_bytes()).hexdigest()[:16]
     built = folder / f"loadgen-{version}"
     if not built.exists():
@@ -67,7 +64,7 @@ def binary(folder: Path) -> Path:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """One request head, signed, and what belongs to it."""
+    """A signed request head, with the sizes of the request body and the expected response body."""
 
     head: bytes
     body_bytes: int = 0
@@ -76,7 +73,7 @@ class Request:
 
 
 class Driver:
-    """Runs the compiled driver with scripts written to `folder` (a tmpfs is best)."""
+    """Runs the load generator. Its scripts are written to `folder`, which should be on a tmpfs."""
 
     def __init__(self, program: Path, folder: Path) -> None:
         self._program = program

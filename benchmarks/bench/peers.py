@@ -1,6 +1,6 @@
-"""Other S3 servers on this machine, started from their own programs: one process, loopback, data in a scratch folder.
+"""Starts other S3 servers for comparison, each as one process on loopback with its data in a temporary folder.
 
-Knows each program's command line. None reports usage or looks for updates: they would reach other hosts.
+Telemetry and update checks are disabled, because they would contact other hosts.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ MINIO_USER = {
 
 
 class PeerMissing(Exception):
-    """This peer cannot be measured; the text says why."""
+    """The peer could not be started. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """A command line, what its environment adds to ours, and commands that must have ended before it."""
+    """A server's command line, its additional environment variables, and setup commands to run first."""
 
     command: list[str]
     environment: dict[str, str]
@@ -52,15 +52,15 @@ class Peer:
     name: str
     program: str
     about: str
-    """How it stores what it is given, for whoever reads the table."""
+    """A description of the storage configuration, for the report."""
     start: Callable[[str, Path, int], Start]
-    """Of the program's path, an empty folder and the port to serve S3 on."""
+    """Builds the command from the program's path, an empty folder and the S3 port."""
 
 
 def _minio(program: str, folder: Path, port: int) -> Start:
     drives = [str(folder / f"drive{number}") for number in range(1, 7)]
     command = [program, "--config-dir", str(folder / "config"), "server", "--quiet", "--address", f"127.0.0.1:{port}"]
-    # Newer releases refuse folders on the system's drive, unless told that only smaller drives are that one.
+    # Newer releases reject folders on the root drive. With this threshold, no real drive counts as the root drive.
     options = {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_ROOTDRIVE_THRESHOLD_SIZE": "1MiB"}
     return Start([*command, *drives], MINIO_USER | options)
 
@@ -105,7 +105,7 @@ HELP = f"also start these: {','.join(PEERS)}, each from PATH, or from where NAME
 
 
 def parse_peers(text: str) -> dict[Peer, str]:
-    """An argparse type: each peer with the program that starts it."""
+    """Parse `--peers` into a mapping from each peer to its executable."""
     asked = {}
     for one in text.split(","):
         name, _, program = one.partition("=")
@@ -117,7 +117,7 @@ def parse_peers(text: str) -> dict[Peer, str]:
 
 @contextmanager
 def running_peer(peer: Peer, program: str, folder: Path) -> Iterator[Target]:
-    """Starts it with all its data in `folder`, which must not exist; yields it when it takes requests."""
+    """Start a peer with its data in `folder`, which must not exist, and yield it once it is ready."""
     found = shutil.which(program)
     if not found:
         raise PeerMissing(f"no command {program!r}: put it on PATH or give its place, {peer.name}=/path/to/program")
@@ -151,7 +151,7 @@ def running_peer(peer: Peer, program: str, folder: Path) -> Iterator[Target]:
 
 
 def _wait_until_it_serves(target: Target, process: subprocess.Popen[bytes], log: Path) -> None:
-    """Until it makes the bucket and stores an object: some take requests before all their parts are there."""
+    """Wait until an upload succeeds. Some servers accept requests before all their components are ready."""
     said = ""
     deadline = time.monotonic() + START_SECONDS
     while time.monotonic() < deadline:

@@ -1,7 +1,4 @@
-"""What a server costs: CPU time and memory of a process and everything below it, read from /proc.
-
-Knows Linux, not what the processes are. CPU time has the kernel's tick (10 ms) as its grain.
-"""
+"""Reads the CPU time and memory use of a process tree from /proc. CPU time has a resolution of one tick (10 ms)."""
 
 from __future__ import annotations
 
@@ -20,15 +17,15 @@ LISTENING = "0A"
 MIB = 1 << 20
 SETTLE_SECONDS = 60
 IDLE_SHARE = 0.1
-"""Of one core."""
+"""A server is idle if it uses less than this fraction of a core."""
 
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """CPU seconds since the processes began, and their memory now.
+    """The cumulative CPU time and current memory use of a set of processes.
 
-    `rss_mib` counts shared pages (PostgreSQL's buffers) once per process; `pss_mib` shares them out, and `own_mib` is
-    what remains of it without shared memory.
+    `rss_mib` counts shared pages, such as PostgreSQL's buffers, once per process. `pss_mib` divides them among the
+    processes, and `own_mib` is the PSS without shared memory.
     """
 
     cpu_seconds: float
@@ -38,13 +35,13 @@ class Cost:
 
 
 def _statistics() -> dict[int, list[str]]:
-    """Fields of /proc/PID/stat after the name, by pid."""
+    """Return the fields of /proc/PID/stat that follow the process name, keyed by PID."""
     found = {}
     for entry in os.listdir("/proc"):
         if entry.isdigit():
             try:
                 text = Path(f"/proc/{entry}/stat").read_text()
-            except OSError:  # gone since the listing
+            except OSError:  # The process has exited.
                 continue
             found[int(entry)] = text.rpartition(")")[2].split()
     return found
@@ -61,7 +58,7 @@ def _family(roots: set[int], statistics: dict[int, list[str]]) -> set[int]:
 
 
 def _pss_mib(pid: int) -> Counter[str]:
-    """`Pss`, and the part of it that is shared memory, `Pss_Shmem`."""
+    """Return a process's `Pss` and its shared memory portion, `Pss_Shmem`."""
     try:
         text = Path(f"/proc/{pid}/smaps_rollup").read_text()
     except OSError:
@@ -72,7 +69,7 @@ def _pss_mib(pid: int) -> Counter[str]:
 
 
 def measure(roots: set[int], *, memory: bool = False) -> Cost:
-    """Sums over `roots` and their descendants; exited and awaited children count in their parent's CPU time."""
+    """Return the totals for `roots` and their descendants. CPU time includes reaped children."""
     statistics = _statistics()
     family = _family(roots, statistics)
     ticks = sum(int(field) for pid in family for field in statistics[pid][11:15])
@@ -82,11 +79,11 @@ def measure(roots: set[int], *, memory: bool = False) -> Cost:
 
 
 def by_process(roots: set[int]) -> dict[int, tuple[str, float]]:
-    """Name and CPU seconds of each of `roots` and their descendants, without what exited children took."""
+    """Return the name and CPU seconds of each process in the trees under `roots`, excluding reaped children."""
     statistics = _statistics()
     found = {}
     for pid in _family(roots, statistics):
-        with contextlib.suppress(OSError):  # gone meanwhile
+        with contextlib.suppress(OSError):  # The process has exited.
             name = Path(f"/proc/{pid}/comm").read_text().strip()
             found[pid] = (name, sum(int(field) for field in statistics[pid][11:13]) / TICKS_PER_SECOND)
     return found
@@ -97,7 +94,7 @@ def children(pid: int) -> set[int]:
 
 
 def settle(roots: set[int]) -> None:
-    """Waits until a node that has just started has nothing more to do: its steward still loads, or looks at stores."""
+    """Wait up to `SETTLE_SECONDS` for the processes to become idle, for example after a node's startup work."""
     stop_at = time.monotonic() + SETTLE_SECONDS
     before = measure(roots).cpu_seconds
     while time.monotonic() < stop_at:
@@ -109,19 +106,19 @@ def settle(roots: set[int]) -> None:
 
 
 def listeners(port: int) -> set[int]:
-    """The processes that hold a listening TCP socket on this port."""
+    """Return the PIDs of the processes that listen on a TCP port."""
     sockets = {name for local, _, state, name in _tcp_sockets() if state == LISTENING and local == port}
     return {int(entry) for entry in os.listdir("/proc") if entry.isdigit() and sockets & _open_files(entry)}
 
 
 def accepted(client_port: int, pids: set[int]) -> set[int]:
-    """Those of some processes that hold the other end of a client's connection."""
+    """Return those of `pids` that hold the server side of a client's connection."""
     sockets = {name for _, remote, _, name in _tcp_sockets() if remote == client_port}
     return {pid for pid in pids if sockets & _open_files(str(pid))}
 
 
 def _tcp_sockets() -> Iterator[tuple[int, int, str, str]]:
-    """Of each its own port, its peer's, its state, and its name among open files."""
+    """Yield each TCP socket's local port, remote port, state and link target in /proc/PID/fd."""
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         try:
             rows = Path(table).read_text().splitlines()[1:]
@@ -135,8 +132,8 @@ def _tcp_sockets() -> Iterator[tuple[int, int, str, str]]:
 
 def _open_files(pid: str) -> set[str]:
     found = set()
-    with contextlib.suppress(OSError):  # gone, or another user's
+    with contextlib.suppress(OSError):  # The process has exited or belongs to another user.
         for descriptor in os.listdir(f"/proc/{pid}/fd"):
-            with contextlib.suppress(OSError):  # closed since the listing
+            with contextlib.suppress(OSError):  # The descriptor has been closed.
                 found.add(os.readlink(f"/proc/{pid}/fd/{descriptor}"))
     return found

@@ -1,4 +1,4 @@
-"""Turns cells into a Markdown table: medians over the rounds, ratios as medians of the ratios of single rounds."""
+"""Formats results as Markdown. Rates and times are medians over rounds, and ratios are medians of per-round ratios."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def show_size(size: int) -> str:
 
 
 def show_number(value: float) -> str:
-    """Three significant digits, thousands separated."""
+    """Format a number with thousands separators. Values below 100 are rounded to three significant digits."""
     if value >= 100:
         return f"{value:,.0f}"
     return f"{value:.1f}" if value >= 10 else f"{value:.3g}"
@@ -39,7 +39,7 @@ def middle(samples: list[Sample], figure: Callable[[Sample], float]) -> float:
 
 
 def ratio(samples: list[Sample], first: list[Sample]) -> str:
-    """How many times the first target's rate this one reaches, round by round."""
+    """Format the median of the per-round ratios between the request rates of `samples` and `first`."""
     rates = [
         (own.outcome.requests_per_second, other.outcome.requests_per_second)
         for own, other in zip(samples, first, strict=True)
@@ -97,7 +97,7 @@ def table_head() -> list[str]:
 
 
 def machine() -> str:
-    """One line about where this ran."""
+    """Return a one-line description of the hardware, kernel and Python version."""
     cpu = re.search(r"^model name\s*:\s*(.+)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
     return (
@@ -107,7 +107,7 @@ def machine() -> str:
 
 
 def document(command: str, about: list[str], compared: list[str], cells: list[Cell]) -> str:
-    """`compared` is a table that stands before the one with everything."""
+    """Return the Markdown report. `compared` is a summary table that precedes the full results."""
     lines = ["```sh", command, "```", "", f"{datetime.now(UTC):%Y-%m-%d}, {machine()}.", *about, ""]
     lines += [*compared, ""] if compared else []
     lines += table_head()

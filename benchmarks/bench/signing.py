@@ -1,7 +1,7 @@
-"""Signature Version 4 in its header form, for requests that are prepared before the clock starts.
+"""Signs requests with Signature Version 4 before a timed run.
 
-Knows the algorithm (AWS, "Authenticating Requests: Using the Authorization Header") and nothing of the server.
-The project's own verifier is not used here on purpose: a benchmark must not share its mistakes.
+This follows AWS's "Authenticating Requests: Using the Authorization Header". It is independent of Anvil's verifier, so
+that the two cannot share a bug.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ def quote_path(bucket: str, key: str = "") -> str:
 
 
 def quote_query(parameters: dict[str, str]) -> str:
-    """Sorted and encoded as the canonical request wants it, so it can be sent as it is."""
+    """Return the canonical query string, which can also be sent unchanged."""
     return "&".join(f"{quote(name, safe='~')}={quote(value, safe='~')}" for name, value in sorted(parameters.items()))
 
 
@@ -42,7 +42,7 @@ class Signer:
         return self._signing_key
 
     def headers(self, method: str, path: str, query: str, host: str, body_sha256: str) -> list[tuple[str, str]]:
-        """The headers to send, host included. `path` and `query` are encoded already."""
+        """Return the signed headers, including Host. `path` and `query` must already be URL-encoded."""
         now = datetime.now(UTC)
         time, day = now.strftime("%Y%m%dT%H%M%SZ"), now.strftime("%Y%m%d")
         canonical = (

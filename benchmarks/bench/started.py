@@ -1,4 +1,4 @@
-"""The servers that a run of the benchmark starts and ends: our nodes and clusters, and other servers."""
+"""Starts and stops the Anvil nodes, Anvil clusters and other S3 servers of a benchmark run."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ from tests.support.programs.local_cluster import LocalCluster, local_cluster
 
 @dataclass(frozen=True, slots=True)
 class NodeSpec:
-    """What to start."""
+    """The servers to start."""
 
     stores: list[int]
-    """One node for each number, with so many stores."""
+    """The store count of each standalone node."""
     workers: int
     clusters: list[int]
-    """One for each number, of so many nodes."""
+    """The node count of each cluster."""
     peers: Mapping[Peer, str]
 
 
@@ -32,11 +32,11 @@ class Started:
     own: list[Target] = field(default_factory=list)
     peers: list[Target] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
-    """Why a peer was not started."""
+    """A message for each peer that could not be started."""
 
 
 def node_names(stores: list[int]) -> list[str]:
-    """A single node is "anvil"; of several, each is named after its stores."""
+    """Return the nodes' names: "anvil" for a single node, and otherwise each node's store count."""
     return ["anvil"] if len(stores) == 1 else [f"{count} store{'s' * (count > 1)}" for count in stores]
 
 
@@ -46,7 +46,7 @@ def target_of(node: RunningNode, name: str, *, disposable: bool) -> Target:
 
 
 def _target_of_cluster(cluster: LocalCluster, *, disposable: bool) -> Target:
-    """All its nodes at once, with one worker each; its cost is that of all of them and their database."""
+    """Return a target that spans all nodes. Its resource usage includes every node and the database."""
     given = cluster.credentials
     signer = Signer(given["AWS_ACCESS_KEY_ID"], given["AWS_SECRET_ACCESS_KEY"], given["AWS_REGION"])
     first, *others = cluster.ports
@@ -56,7 +56,7 @@ def _target_of_cluster(cluster: LocalCluster, *, disposable: bool) -> Target:
 
 @contextlib.contextmanager
 def started(wanted: NodeSpec, directory: Path, *, disposable: bool) -> Iterator[Started]:
-    """`disposable`: nobody wants the data in `directory` afterwards."""
+    """Start the servers and yield them. Set `disposable` if `directory` will be deleted afterwards."""
     found = Started()
     with contextlib.ExitStack() as running:
         for name, stores in zip(node_names(wanted.stores), wanted.stores, strict=True):

@@ -1,6 +1,6 @@
-"""One S3 endpoint that is measured: where it is, how to sign for it, which processes it consists of.
+"""An S3 endpoint under test, with its address, credentials and processes.
 
-Requests made here are outside the clock; the measured ones are replayed by `loadgen`.
+This module sends setup and verification requests. `loadgen` sends the timed ones.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ HELP = "NAME=URL,access_key=...,secret_key=...[,region=us-east-1][,bucket=...][,
 
 
 class TargetRefused(Exception):
-    """The endpoint did not do what the benchmark needs; the text is its answer."""
+    """A request that the benchmark depends on failed. The message describes the response."""
 
 
 @dataclass(slots=True)
@@ -34,13 +34,13 @@ class Target:
     bucket: str
     pids: set[int] = field(default_factory=set)
     more_ports: tuple[int, ...] = ()
-    """Of further nodes of the same cluster on that address: the clients of a run take them in turns."""
+    """The ports of the cluster's other nodes at the same address. Clients are assigned to ports round-robin."""
     disposable: bool = False
-    """Its data is removed when it ends, so nothing needs to be deleted but to free space."""
+    """Whether the data is discarded after the run, so that objects need to be deleted only to free space."""
 
     @property
     def ports(self) -> str:
-        """As `loadgen` takes them."""
+        """The ports in the format of `loadgen`'s command line."""
         return "+".join(map(str, (self.port, *self.more_ports)))
 
     @property
@@ -56,7 +56,7 @@ class Target:
         body_bytes: int = 0,
         body_sha256: str = EMPTY_SHA256,
     ) -> bytes:
-        """A whole request head, signed now."""
+        """Return the request line and headers, signed with the current time."""
         path, encoded = quote_path(self.bucket, key), quote_query(query or {})
         lines = [f"{method} {path}{'?' + encoded if encoded else ''} HTTP/1.1"]
         lines += [
@@ -94,7 +94,7 @@ class Target:
             )
 
     def remove_bucket(self) -> None:
-        """Empties it and deletes it, as far as the endpoint lets us: what is left over costs only space."""
+        """Empty and delete the bucket. A failure to delete the bucket itself is ignored."""
         while True:
             status, answer = self.call("GET", query={"list-type": "2", "max-keys": "1000"})
             keys = re.findall(rb"<Key>([^<]+)</Key>", answer) if status == 200 else []
@@ -113,7 +113,7 @@ class Target:
 
 
 def parse_target(text: str) -> Target:
-    """An argparse type for `HELP`."""
+    """Parse a `--target` argument in the format that `HELP` shows."""
     name, found, rest = text.partition("=")
     url, *pairs = rest.split(",")
     options = dict(pair.partition("=")[::2] for pair in pairs)

@@ -1,13 +1,13 @@
-"""`make limits`: what the bounds of a node are worth, on real nodes under full load. Ends with 1 where one is broken.
+"""Checks a node's memory and latency limits under full load, and exits with 1 if any is exceeded.
 
     make limits
     make limits ARGS="--size 128m --parts memory"
     make limits ARGS="--stores 6 --workers 1 --directory /mnt/fast"
 
-memory  parallel PUTs, GETs and both of large objects: the largest resident set of each process
-crowd   latencies of small requests beside thousands of idle connections and hundreds of stalled ones, and without
-fair    latencies of small requests while large transfers saturate the node
-drain   SIGTERM with transfers of every kind halfway: each is completed, byte for byte
+memory  Measures each process's peak RSS during parallel PUTs and GETs of large objects.
+crowd   Compares small-request latency with and without thousands of idle and hundreds of stalled connections.
+fair    Measures small-request latency while large transfers saturate the node.
+drain   Sends SIGTERM during transfers of every kind, and checks that each completes intact.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ SMALL_BYTES = 1024
 LARGE_BYTES = 64 * MIB
 WARM_UP_SECONDS = 1.0
 SATURATED_P99_MS = 1000.0
-"""For a small request on a node whose cores large transfers have to themselves: it gets through, it does not queue."""
+"""The latency limit for small requests while large transfers saturate the CPU. They must not queue behind those."""
 PARTS = ("memory", "crowd", "fair", "drain")
 
 
 @dataclass(frozen=True, slots=True)
 class Probe:
-    """What small requests saw."""
+    """The latency and error count of a series of small requests."""
 
     p50_ms: float
     p99_ms: float
@@ -57,7 +57,7 @@ class Probe:
 
 
 class Run:
-    """One node, measured; `broken` collects what is beyond its bound."""
+    """The measurements on one node. `broken` lists the failed checks."""
 
     def __init__(self, node: RunningNode, folder: Path, options: argparse.Namespace) -> None:
         self.node = node
@@ -80,7 +80,7 @@ class Run:
             self.broken.append(what)
 
     def probe(self, seconds: float) -> dict[str, Probe]:
-        """Small GETs, then small PUTs, of a few clients that wait for each reply."""
+        """Measure small GETs and then small PUTs. Each client waits for a response before its next request."""
         gets = [Request(self.target.head("GET", f"small/{n}"), reply_bytes=SMALL_BYTES) for n in range(SMALL_KEYS)]
         digest = hashlib.sha256(bytes(SMALL_BYTES)).hexdigest()
         puts = [
@@ -131,12 +131,12 @@ def compare(
     *,
     most_ratio: float | None = None,
 ) -> None:
-    """Turns alternate, so that a ratio holds although the machine's speed drifts."""
+    """Compare latency with and without the `crowded` load. The two alternate to cancel drift in the machine's speed."""
     seen: dict[tuple[str, bool], list[Probe]] = {}
     for _ in range(run.options.rounds):
         for crowd_is_there in (False, True):
             with crowded() if crowd_is_there else contextlib.nullcontext():
-                run.probe(WARM_UP_SECONDS)  # what coming in costs is not what being there costs
+                run.probe(WARM_UP_SECONDS)  # Exclude the cost of setting up the connections.
                 for name, probe in run.probe(run.options.seconds).items():
                     seen.setdefault((name, crowd_is_there), []).append(probe)
     for name in dict.fromkeys(name for name, _ in seen):
@@ -204,7 +204,7 @@ def measure_fairness(run: Run) -> None:
 
 
 def measure_drain(run: Run) -> None:
-    """Last: the node is gone afterwards."""
+    """Check that transfers complete after SIGTERM. This stops the node, so it must run last."""
     body = content(run.options.drain_size)
     run.target.call("PUT", "to-get", body=body)
     with AllKinds(run.target, body) as transfers:

@@ -1,7 +1,6 @@
-"""Thousands of connections that want nothing, and hundreds that stand still in the middle of something.
+"""Opens many idle and stalled HTTP/1.1 and HTTP/2 connections.
 
-Each kind of standing still holds what it can of a server: a head without its end, a body without its rest, a reply
-that nobody reads, on HTTP/1.1 and HTTP/2. Knows the protocols, nothing of a node.
+A stalled connection ties up server resources with incomplete headers, an incomplete body or an unread response.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from tests.support.requests.raw_http2 import HEADERS, PREFACE, SETTINGS, frame
 UNSIGNED = "UNSIGNED-PAYLOAD"
 BODY_BYTES = 64 << 20
 SENT_BYTES = 100_000
-"""Of a body that then stops: more than is read before anybody asks, less than a segment."""
+"""The bytes sent before an upload stalls. This is more than the server reads ahead, but less than a segment."""
 RECEIVE_BUFFER_BYTES = 4096
 CONNECT_SECONDS = 30.0
 
@@ -90,7 +89,7 @@ STALLED: tuple[Callable[[Target], socket.socket], ...] = (
 
 
 class Crowd:
-    """Open connections of all kinds, in turn."""
+    """A set of open connections, divided evenly among the kinds in `IDLE` and `STALLED`."""
 
     def __init__(self, target: Target, *, idle: int, stalled: int) -> None:
         allow_open_files(idle + stalled + 256)
@@ -98,7 +97,7 @@ class Crowd:
         self.stalled = [STALLED[number % len(STALLED)](target) for number in range(stalled)]
 
     def still_open(self) -> tuple[int, int]:
-        """How many of the idle and of the stalled ones the server has not ended."""
+        """Return the numbers of idle and stalled connections that the server has not closed."""
         return _open(self.idle), _open(self.stalled)
 
     def close(self) -> None:
@@ -107,7 +106,7 @@ class Crowd:
 
 
 def _open(connections: list[socket.socket]) -> int:
-    """An end shows as a hang-up, or as readable with nothing to read."""
+    """Count the connections for which `poll` reports no hang-up or error."""
     poll = select.poll()
     for connection in connections:
         poll.register(connection, select.POLLRDHUP)
@@ -116,7 +115,7 @@ def _open(connections: list[socket.socket]) -> int:
 
 @contextmanager
 def crowd(target: Target, *, idle: int, stalled: int) -> Iterator[Crowd]:
-    """Needs an object `large` of more than the sockets' buffers hold."""
+    """Yield a `Crowd`. The bucket must have an object named `large` that exceeds the socket buffers."""
     made = Crowd(target, idle=idle, stalled=stalled)
     try:
         yield made

@@ -1,7 +1,4 @@
-"""How much memory each process of a node used at most, by the kernel's own high-water mark (VmHWM).
-
-Knows Linux and the names a node gives its processes, not what they do.
-"""
+"""Reads the peak memory use of a node's processes from the kernel's high-water mark (VmHWM)."""
 
 from __future__ import annotations
 
@@ -27,19 +24,19 @@ def _status(pid: int, field: str) -> str:
 
 
 class NodeMemory:
-    """The supervisor with this pid and everything below it, however often its children are replaced."""
+    """Tracks the peak memory use of a supervisor and its current descendants."""
 
     def __init__(self, supervisor_pid: int) -> None:
         self._supervisor_pid = supervisor_pid
 
     def reset(self) -> None:
-        """From now on peaks count from what is used at this moment."""
+        """Reset each process's peak to its current usage."""
         for pid in self._family():
             with contextlib.suppress(OSError):
                 Path(f"/proc/{pid}/clear_refs").write_text(_RESET_HIGH_WATER)
 
     def peaks_mib(self) -> dict[str, float]:
-        """The largest resident set of each process since `reset`; of the database's backends the largest."""
+        """Return the peak RSS since `reset` by process name. Processes that share a name report their maximum."""
         peaks: dict[str, float] = {}
         for pid in self._family():
             with contextlib.suppress(OSError):

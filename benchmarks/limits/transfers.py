@@ -1,7 +1,6 @@
-"""Large objects sent and fetched side by side over bare sockets, byte for byte checked.
+"""Uploads and downloads large objects in parallel over raw HTTP/1.1 sockets, and verifies every byte.
 
-A body is one random block over and over, so that it costs the driver neither disk nor memory. Knows HTTP/1.1 as far
-as one PUT and one GET need it.
+Each body repeats one random block, so the client needs no disk space and little memory.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ TIMEOUT_SECONDS = 300.0
 
 
 class TransferFailed(Exception):
-    """What the node answered, or what was wrong with it."""
+    """A transfer failed or returned the wrong data."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,17 +31,17 @@ class Job:
 
 
 class Transfers:
-    """PUTs and GETs of objects of one size."""
+    """Uploads and downloads objects of one size."""
 
     def __init__(self, target: Target, size: int) -> None:
         self._target = target
         self._size = size
-        # One block and a bit: any window of the repeated pattern lies within it.
+        # The block is doubled, so that a slice that wraps around its end is contiguous.
         self._block = os.urandom(BLOCK_BYTES)
         self._pattern = memoryview(self._block + self._block)
 
     def run(self, jobs: Sequence[Job]) -> float:
-        """All at once; the seconds they took together. Raises `TransferFailed`."""
+        """Run all jobs in parallel and return the elapsed seconds. Raises `TransferFailed`."""
         began = time.monotonic()
         with ThreadPoolExecutor(len(jobs)) as pool:
             for future in [pool.submit(self._do, job) for job in jobs]:
@@ -94,7 +93,7 @@ class Transfers:
 
 
 def _read_head(connection: socket.socket) -> tuple[int, bytes, bytes]:
-    """Status, head, and what was read of the body."""
+    """Read a response head, and return the status, the head and any body bytes received with it."""
     data = b""
     while b"\r\n\r\n" not in data:
         piece = connection.recv(65536)

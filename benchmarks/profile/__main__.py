@@ -1,10 +1,10 @@
-"""Where the time of a request goes: CPU time by process, by function of Anvil's, and by native library.
+"""Profiles the CPU time of requests by process, Anvil function and native library.
 
     make profile                                                      # PUT of 1 MiB, one client, one store
     make profile ARGS="--operation get --size 1k --clients 16"
     make profile ARGS="--stores 6 --size 16m --seconds 20"
 
-Needs no profiler. The last table is `perf`'s, where it is installed.
+The table of native libraries requires `perf`. The others need no external profiler.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def arguments() -> argparse.ArgumentParser:
 
 
 class Watch:
-    """What the processes did while the clock ran."""
+    """Collects the CPU profiles of the node's processes during a timed run."""
 
     def __init__(self, folder: Path, pids: set[int]) -> None:
         self.processes: dict[str, float] = defaultdict(float)

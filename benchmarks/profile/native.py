@@ -1,4 +1,4 @@
-"""CPU time by native library and symbol, by `perf` where it is installed and allowed."""
+"""Profiles CPU time by native library and symbol, if `perf` is installed and permitted."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MISSING = "Shares of native libraries need perf: install linux-perf (Debian), li
 
 @contextmanager
 def recording(file: Path, pids: set[int]) -> Iterator[list[str]]:
-    """Lines to print; filled at the end of the block."""
+    """Run `perf` during the block. The yielded list receives the report's lines when the block exits."""
     said: list[str] = []
     program = shutil.which("perf")
     if program is None:

@@ -1,4 +1,4 @@
-"""Tells the processes of a node when to sample themselves (`injected/sitecustomize.py`), and adds up their files."""
+"""Starts and stops the profiler (`injected/sitecustomize.py`) in a node's processes, and sums their samples."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from tests.support.waiting import wait_until
 
 
 def injected(folder: Path) -> dict[str, str]:
-    """What a node's environment needs, so that its processes sample themselves."""
+    """Return the environment variables that load the profiler into a node."""
     return {"PYTHONPATH": str(Path(__file__).with_name("injected")), "PROFILE_FOLDER": str(folder)}
 
 
 @contextmanager
 def sampling(folder: Path) -> Iterator[dict[str, float]]:
-    """Seconds by function of all processes; filled at the end of the block."""
+    """Profile the block. The yielded dictionary receives each function's CPU seconds when the block exits."""
     seconds: dict[str, float] = defaultdict(float)
     flag = folder / "sampling"
     flag.touch()

@@ -1,8 +1,8 @@
-"""How good the best hits of a search are, beside BM25 over the same words: nDCG@10 over the Cranfield collection.
+"""Compares Anvil's search ranking with BM25 by nDCG@10 on the Cranfield collection.
 
     python -m benchmarks.relevance [--source REPOSITORY] [--before CHECKOUT]
 
-The first run fetches the collection with git. Questions are whole sentences, so few documents have all of their words.
+The first run fetches the collection with git. Queries are whole sentences, so few documents contain all their words.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def _words(text: str) -> list[str]:
 
 
 def _line(name: str, collection: Collection, ask: Callable[[Sequence[str]], list[str]]) -> None:
-    """`ask`: the best documents for some words."""
+    """Print the mean nDCG of `ask`, which returns the top documents for a list of words."""
     gains = [
         ndcg(ask([*dict.fromkeys(_words(text))]), collection.relevant[question])
         for question, text in collection.questions.items()

@@ -26,11 +26,11 @@ class Collection(NamedTuple):
     documents: Mapping[str, str]
     questions: Mapping[str, str]
     relevant: Mapping[str, frozenset[str]]
-    """The documents that answer a question."""
+    """The IDs of the relevant documents for each question."""
 
 
 def fetched(source: str) -> Collection:
-    """`source`: what `git clone` takes. It is asked the first time only."""
+    """Load the collection. Clone the git repository `source` first unless it is cached."""
     if not CACHE.exists():
         subprocess.run(["git", "clone", "--quiet", "--bare", source, str(CACHE)], check=True)
     relevant = defaultdict(set)
@@ -40,7 +40,7 @@ def fetched(source: str) -> Collection:
             relevant[question].add(document)
     return Collection(
         dict(_DOCUMENT.findall(_file("cran.all.1400.xml"))),
-        # The judgments count the questions; the numbers in the file have gaps.
+        # The judgments refer to questions by position. The numbers in the file have gaps.
         {str(place): text for place, text in enumerate(_QUESTION.findall(_file("cran.qry.xml")), 1)},
         {question: frozenset(documents) for question, documents in relevant.items()},
     )

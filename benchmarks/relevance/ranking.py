@@ -1,4 +1,4 @@
-"""BM25 as in textbooks, to compare searches with, and how good a ranking is. Pure."""
+"""A textbook BM25 baseline and the nDCG ranking metric."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from math import log, log2
 from typing import Final
 
 SATURATION: Final = 1.2
-"""k1: the smaller, the less it counts how often a word occurs in a document."""
+"""BM25's k1 parameter. Lower values reduce the weight of term frequency."""
 LENGTH: Final = 0.75
-"""b: how much it counts against a document that it is long."""
+"""BM25's b parameter, the strength of document length normalization."""
 
 
 class Bm25:
     def __init__(self, documents: Mapping[str, Sequence[str]]) -> None:
-        """`documents`: their words."""
+        """Index `documents`, which maps each name to the document's words."""
         self._count = len(documents)
         average = sum(map(len, documents.values())) / self._count
         self._lengths = {name: 1 - LENGTH + LENGTH * len(found) / average for name, found in documents.items()}
@@ -25,7 +25,7 @@ class Bm25:
                 self._places[word][name] = times
 
     def best(self, question: Iterable[str], count: int) -> list[str]:
-        """The names of the documents that have any of the words, the best first."""
+        """Return the names of the top `count` documents that contain any of the words, best first."""
         scores: defaultdict[str, float] = defaultdict(float)
         for word in set(question):
             having = self._places.get(word, {})
@@ -36,6 +36,6 @@ class Bm25:
 
 
 def ndcg(found: Sequence[str], relevant: Collection[str], count: int = 10) -> float:
-    """Normalized discounted cumulative gain of the first `count`: 1 where all are relevant, or all that there are."""
+    """Return the normalized discounted cumulative gain of the first `count` results. An ideal ranking scores 1."""
     gain = sum(1 / log2(place + 1) for place, name in enumerate(found[:count], 1) if name in relevant)
     return gain / sum(1 / log2(place + 1) for place in range(1, min(count, len(relevant)) + 1))

@@ -1,4 +1,4 @@
-"""Shows what requests cost beside the committed figures; `--update` commits today's to `recorded.json`.
+"""Compares the calls and SQL statements per request with the baseline in `recorded.json`. `--update` rewrites it.
 
 make request-cost
 make request-cost ARGS=--update

@@ -1,7 +1,7 @@
-"""What requests cost, in counts that no other load on the machine changes: calls made by Anvil's code, and statements.
+"""Counts function calls and SQL statements per request. Unlike timings, these do not depend on the machine's load.
 
-The whole path of a request in one process: gateway, engine on six stores, metadata in PostgreSQL. A call is one of a
-Python or built-in function from a function of Anvil's, by the folder of the caller. What native code does is not seen.
+The gateway and an engine with six stores run in one process, with metadata in PostgreSQL. Every call from Anvil's code
+to a Python or built-in function is attributed to the caller's folder. Calls within native code are not counted.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from tests.support.requests.signing import ACCESS_KEY, SECRET_KEY, signed
 PACKAGES = ("anvil_cli", "anvil_http", "anvil_site", "control", "s3gateway", "dataplane", "gossip")
 WARM_UP = 2
 REPEATS = 6
-"""The least of them counts: now and then something else falls into a request."""
+"""The cheapest repetition is reported, because background work sometimes overlaps a request."""
 PIECE_BYTES = 64 << 10
 STORES = 6
 STATEMENTS = (psycopg.AsyncCursor.execute.__code__, DirectStatements.rows.__code__)
@@ -45,7 +45,7 @@ STATEMENTS = (psycopg.AsyncCursor.execute.__code__, DirectStatements.rows.__code
 class Cost:
     statements: int
     calls: dict[str, int]
-    """By the folder of the calling function."""
+    """The call counts, keyed by the calling function's folder."""
 
     @property
     def total(self) -> int:
@@ -53,7 +53,7 @@ class Cost:
 
 
 class CallCounter:
-    """Counts in every thread that begins after it was made, while `recording`."""
+    """Counts calls during `record`, in the current thread and in threads started inside `installed`."""
 
     def __init__(self) -> None:
         self._places: dict[CodeType, str | None] = {}
@@ -68,7 +68,7 @@ class CallCounter:
             yield
         finally:
             sys.setprofile(None)
-            threading.setprofile(None)  # type: ignore[arg-type] # as the documentation has it
+            threading.setprofile(None)  # type: ignore[arg-type] # None is documented as valid.
 
     async def record(self, request: Callable[[], Any]) -> Cost:
         self._seen = []
@@ -103,13 +103,13 @@ class CallCounter:
 
 
 def _begins(frame: FrameType) -> bool:
-    """Whether a function starts; a coroutine that goes on after a wait is announced in the same way."""
+    """Return whether a `call` event starts a function. A resumed coroutine triggers the same event."""
     return frame.f_code.co_code[frame.f_lasti + 1] & 3 == 0
 
 
 @asynccontextmanager
 async def gateway(regional_url: str, folder: Path) -> AsyncIterator[S3Gateway]:
-    """Everything a worker has between the HTTP server and the disk, but the global database."""
+    """Yield a gateway with real stores and a regional database. The global database is an in-memory fake."""
     directory = MemoryDirectory()
     directory.add_app(ACCESS_KEY, SECRET_KEY)
     bucket = make_bucket(regional_url)
@@ -124,7 +124,7 @@ async def gateway(regional_url: str, folder: Path) -> AsyncIterator[S3Gateway]:
 
 
 async def measure(regional_url: str, folder: Path) -> dict[str, Cost]:
-    """By request."""
+    """Return the cost of each kind of request."""
     counter = CallCounter()
     found: dict[str, Cost] = {}
     with counter.installed():

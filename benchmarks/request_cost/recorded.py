@@ -1,4 +1,4 @@
-"""The committed costs in `recorded.json`, and what today's exceed them by."""
+"""Reads and writes the baseline in `recorded.json`, and finds regressions against it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from benchmarks.request_cost.measure import Cost
 
 FILE = Path(__file__).with_name("recorded.json")
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
-"""Another version makes other calls of the same code."""
+"""The version is recorded because call counts differ between Python versions."""
 
 
 def write(costs: dict[str, Cost], file: Path = FILE) -> None:
@@ -19,7 +19,7 @@ def write(costs: dict[str, Cost], file: Path = FILE) -> None:
 
 
 def read(file: Path = FILE) -> tuple[str, dict[str, Cost]]:
-    """The Python version that they are of, and the costs."""
+    """Return the baseline's Python version and costs."""
     document = json.loads(file.read_text())
     return document["python"], {name: Cost(**cost) for name, cost in document["requests"].items()}
 

@@ -1,10 +1,10 @@
-"""What searches cost: in objects by their fields, in texts, among vectors; and what an index adds to a write.
+"""Measures metadata, full-text and vector searches, and the write overhead of an index.
 
     python -m benchmarks.search_cost [--parts texts,vectors] [--texts 1000000]
 
-Waiting times are those of a client with one question at a time; CPU time is that of all processes of the node, with its
-PostgreSQL. Everything is made by a seed and removed at the end. Objects come in archives that the node unpacks, vectors
-by PutVectors; of the texts some thousand are stored so, and copied in the database.
+Latency is measured with one query at a time. CPU time covers all of the node's processes, including PostgreSQL. The
+data is generated from a seed and deleted afterwards. Objects are uploaded in archives that the node extracts, and
+vectors with PutVectors. Only `--seeds` texts are uploaded; the rest are copies made in the database.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Stores many small objects quickly: a few archives at a time, which the node unpacks."""
+"""Loads many small objects quickly by uploading tar archives that the node extracts."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from tests.support.node_process import RunningNode
 from tests.support.s3_node import App
 
 AT_ONCE: Final = 5_000
-"""Objects of an archive."""
+"""The number of objects per archive."""
 TOGETHER: Final = 6
-"""Archives: of so many connections each of two workers nearly always has one."""
+"""The number of parallel uploads. This is almost always enough to keep both workers busy."""
 _BLOCK: Final = 512
 
 
@@ -32,7 +32,7 @@ class Archive(NamedTuple):
 
 
 def store(node: RunningNode, bucket: str, objects: Iterable[Small]) -> int:
-    """How many there were."""
+    """Upload the objects and return their count."""
     return send_all(node, bucket, packed(objects))
 
 
@@ -42,7 +42,7 @@ def packed(objects: Iterable[Small]) -> Iterator[Archive]:
 
 
 def packed_before(objects: Iterable[Small], directory: Path) -> Iterator[Archive]:
-    """All are on the disk when it returns: to make a corpus up is no part of loading it."""
+    """Write all archives to disk before returning, so that generating them does not count as upload time."""
     counts = {}
     for number, archive in enumerate(packed(objects)):
         path = directory / f"{number}.tar"
@@ -55,7 +55,7 @@ def packed_before(objects: Iterable[Small], directory: Path) -> Iterator[Archive
 
 
 def send_all(node: RunningNode, bucket: str, archives: Iterable[Archive]) -> int:
-    """How many objects they had."""
+    """Upload the archives and return the number of objects in them."""
     app = App(node.url, node.region, node.access_key, node.secret_key, timeout_seconds=3600)
 
     def send(archive: Archive) -> int:
@@ -75,14 +75,14 @@ def send_all(node: RunningNode, bucket: str, archives: Iterable[Archive]) -> int
 
 
 def _entry(each: Small) -> bytes:
-    """Python's tarfile takes as long as the node that unpacks."""
+    """Encode a tar entry. Python's `tarfile` would take as long as the node needs to extract it."""
     records = b"".join(_record(f"minio.metadata.x-amz-meta-{name}={value}") for name, value in each.metadata.items())
     extended = _header("pax", b"x", len(records)) + _padded(records) if records else b""
     return extended + _header(each.key, b"0", len(each.body)) + _padded(each.body)
 
 
 def _record(text: str) -> bytes:
-    """Its length comes first and counts itself."""
+    """Encode a pax record, whose length prefix includes its own digits."""
     rest = f" {text}\n".encode()
     length = len(rest) + 1
     while length != len(rest) + len(str(length)):

@@ -1,5 +1,6 @@
-"""Upstream's corpus made anew, small JSON objects with twelve fields: how long it takes to store and to index it, with
-how much memory, and its question of four conditions.
+"""Measures storing, indexing and filtering small JSON objects with twelve metadata fields.
+
+The synthetic corpus and the query with four conditions are modeled on the upstream project's.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ ECOSYSTEMS: Final = [f"ecosystem-{number}" for number in range(20)]
 SEVERITIES: Final = ("none", "low", "medium", "high", "critical")
 LICENCES: Final = ("MIT", "Apache-2.0", "GPL-3.0", "BSD-3-Clause", "none")
 FIELDS: Final = {"published": "date", "score": "number"}
-"""Results can be ordered by them."""
+"""The fields by which results can be sorted."""
 
 
 def objects(count: int) -> Iterator[Small]:

@@ -1,4 +1,4 @@
-"""Asks a node the same kind of question many times: how long a client waits, and what the node works for it."""
+"""Repeats search queries and reports their latency and server CPU time."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from benchmarks.workloads.versions import Version
 
 HEADING: Final = "| | p50 ms | p95 ms | CPU ms | answers |\n|---|--:|--:|--:|--:|"
 WARMING: Final = 10
-"""Questions that are not counted."""
+"""The number of untimed warm-up queries."""
 TURN: Final = 20
 """The queries that one version answers before the next has its turn."""
 
 Question = Callable[[], int]
-"""Asks something new every time; how much was found."""
+"""A function that sends a different query on each call and returns the number of results."""
 
 
 @dataclass(slots=True)
@@ -45,7 +45,7 @@ class _Timings:
 
 
 def ask(name: str, target: Target, question: Question, count: int) -> None:
-    """Prints a line of the table."""
+    """Time `count` queries after a warm-up, and print a table row."""
     for _ in range(WARMING):
         question()
     timings = _Timings(target)
@@ -71,7 +71,7 @@ def _count_hits(target: Target, bucket: str, query: Mapping[str, Any]) -> int:
 
 
 def step(target: Target, what: str, count: int, work: Callable[[], object]) -> None:
-    """Prints how long it took."""
+    """Run `work`, and print its elapsed time and the CPU time per item."""
     began, used = time.monotonic(), target.cost().cpu_seconds
     work()
     took, used = time.monotonic() - began, target.cost().cpu_seconds - used

@@ -1,7 +1,7 @@
-"""Text search in very many documents, which lie in buckets of very unequal size.
+"""Measures full-text search over many documents in buckets of very different sizes.
 
-Some thousand texts are stored and indexed as clients do it; the others are copies of them with keys, times and buckets
-of their own, made in the database, since a million PUTs would take hours.
+Seed documents are uploaded and indexed normally. The rest are copied from them in the database, with new keys,
+timestamps and buckets, because a million PUTs would take hours.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ from tests.support.waiting import wait_until
 SEEDS: Final = "seeds"
 BUCKETS: Final = 100
 SMALL: Final = 3_000
-"""Documents of the small bucket that is searched."""
+"""The number of documents in the small bucket that is searched."""
 VOCABULARY: Final = 50_000
 EVERYWHERE: Final = "everywhere"
 BUILD_SECONDS: Final = 7200.0
 RARE, USUAL = 20_000, 100
-"""Ranks of words; a word of rank r is the r-th most frequent."""
+"""The frequency ranks of a rare and a common word."""
 
-# Copy n of seed s is number n * (number of seeds) + s of its bucket, and as much older as n says.
+# Copy n of seed s is document n * (number of seeds) + s in its bucket, and is n hours older than the seed.
 COPY_OBJECTS: Final = """
     INSERT INTO object_version (bucket_id, key, created, {columns})
     SELECT %(bucket_id)s, n || '-' || key, created - n * interval '1 hour', {columns}
@@ -65,7 +65,7 @@ SET_BY_COPIES: Final = {
 
 
 class Texts:
-    """By a seed: words as frequent as in natural languages, and one in each text."""
+    """Generates reproducible texts with Zipf-distributed words. Every text also contains `EVERYWHERE`."""
 
     def __init__(self, seed: int) -> None:
         self._chance = random.Random(seed)
@@ -83,7 +83,7 @@ def word(rank: int) -> str:
 
 
 def sizes(documents: int) -> list[int]:
-    """Of buckets, the largest first; one has `SMALL`."""
+    """Return the buckets' document counts in descending order, followed by `SMALL`."""
     whole = sum(1 / number for number in range(1, BUCKETS + 1))
     return [int(documents / number / whole) for number in range(1, BUCKETS + 1)] + [SMALL]
 
@@ -121,20 +121,20 @@ def measure(versions: Sequence[Version], documents: int, seeds: int, questions: 
 
 
 def index_seeds(node: RunningNode, target: Target, seeds: int) -> None:
-    """Stored and indexed by the node."""
+    """Upload and index the seed documents through the node's API."""
     replace(target, bucket=SEEDS).make_bucket()
     step(target, f"{seeds:,} documents are stored", seeds, lambda: store(node, SEEDS, Texts(seeds).some(seeds)))
     step(target, "and indexed", seeds, lambda: make_index(target, SEEDS))
 
 
 def make_index(target: Target, *names: str, **definition: object) -> None:
-    """Returns when all are complete."""
+    """Create an index on each named bucket, and wait until all are ready."""
     body = json.dumps(definition).encode()
     for name in names:
         status, answer = replace(target, bucket=name).call("PUT", query={"searchIndex": ""}, body=body)
         assert status == 200, answer
     for name in names:
-        # Each look costs the node something.
+        # Poll slowly, because each request adds to the measured CPU time.
         wait_until(
             partial(is_ready, replace(target, bucket=name)), "the index is built", BUILD_SECONDS, pause_seconds=1
         )
@@ -164,7 +164,7 @@ def multiply(node: RunningNode, target: Target, counts: list[int], seeds: int) -
         seed_index, seed_generation = indexes[ids[SEEDS]]
         objects, documents = copies(connection, COPY_OBJECTS), copies(connection, COPY_DOCUMENTS)
         connection.execute(QUICK)
-        # To make the index of words anew takes a tenth of adding a million documents to it.
+        # Rebuilding the word index is ten times faster than inserting a million documents into it.
         [definition] = connection.execute("SELECT pg_get_indexdef('index_document_words'::regclass)").fetchone() or ()
         connection.execute("DROP INDEX index_document_words")
         for number, count in enumerate(counts):
@@ -189,7 +189,7 @@ def multiply(node: RunningNode, target: Target, counts: list[int], seeds: int) -
 
 
 def copies(connection: psycopg.Connection, statement: str) -> sql.Composed:
-    """With all columns that the copies share with their seeds."""
+    """Return `statement` with `{columns}` replaced by the columns that are copied unchanged."""
     table = statement.split()[2]
     names = connection.execute(
         "SELECT column_name FROM information_schema.columns WHERE table_name = %s AND is_generated = 'NEVER' "

@@ -1,6 +1,6 @@
-"""Nearest neighbours among very many vectors: how many of the true ones are found, with and without a filter.
+"""Measures the latency and recall of nearest-neighbour search, with and without a filter.
 
-Vectors lie in clusters, as embeddings do. The true neighbours are computed by the database, which compares all of them.
+The vectors are clustered like real embeddings. An exhaustive search in the database provides the ground truth.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ NOISES: Final = 4_000
 AT_ONCE: Final = 500
 TOP: Final = 10
 GROUPS: Final = 20
-"""A filter on one of them passes 5 %."""
+"""The number of values of the `group` field. A filter on one value matches 5 % of the vectors."""
 NAMES: Final = {"vectorBucketName": "bench", "indexName": "texts"}
 FILTERS: Final[Mapping[str, Mapping[str, Any] | None]] = {
     "no filter": None,
@@ -70,7 +70,7 @@ class Vectors:
 
 
 class Client:
-    """One connection. boto3 takes longer for the numbers than the node."""
+    """A minimal S3 Vectors client. boto3 takes longer to serialize vectors than the node takes to process them."""
 
     def __init__(self, node: RunningNode) -> None:
         self._url = node.url
@@ -78,7 +78,7 @@ class Client:
         self._connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=3600)
 
     def rest(self) -> None:
-        """Until the next call. The node would end a connection that says nothing for long."""
+        """Close the connection, which may have timed out while idle. The next call reconnects."""
         self._connection.close()
 
     def call(self, operation: str, **arguments: Any) -> dict[str, Any]:

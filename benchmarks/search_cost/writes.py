@@ -1,5 +1,7 @@
-"""What search costs a write of 1 KiB: in a bucket without an index against a version before there was search, in turns;
-and what an index adds, from the write until the document can be found."""
+"""Measures the CPU time of a 1 KiB PUT with and without a text index, and optionally on an earlier version.
+
+With an index, the measurement includes the background work until the document is searchable.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ from tests.support.text_search import wait_until_fresh
 
 BODY: Final = (b"every word of a text that is found again " * 30)[:1024]
 PUTS: Final = 2_000
-"""Of one turn."""
+"""The number of PUTs per variant and round."""
 
 
 def measure(folder: Path, before: Path | None, rounds: int) -> None:
@@ -57,7 +59,9 @@ def measure(folder: Path, before: Path | None, rounds: int) -> None:
 def put(
     driver: Driver, body: Path, target: Target, afterwards: Callable[[], object] = lambda: None
 ) -> Callable[[], float]:
-    """CPU milliseconds of a write, with what the node does for it `afterwards`."""
+    """Return a function that measures CPU milliseconds per PUT, including the node's work until `afterwards`
+    returns.
+    """
 
     digest = hashlib.sha256(BODY).hexdigest()
 

@@ -1,7 +1,7 @@
-"""`make soak MINUTES=30`: a real node with six stores and two workers under a steady mixed load, watched from outside.
+"""Runs a soak test (`make soak MINUTES=30`): a steady mixed load on a node with six stores and two workers.
 
-Graces and intervals are short, so that what takes a day or a week otherwise comes round many times. Ends with status 0
-where no answer was wrong, nothing was left behind, and everything that was watched levelled out.
+Grace periods and intervals are shortened, so that daily and weekly jobs run many times. The exit status is 0 if every
+response was correct, no data was left behind, and all monitored resource usage levelled out.
 
     python -m benchmarks.soak --minutes 30 --output .cache/soak
     python -m benchmarks.soak --judge .cache/soak/samples.jsonl            (judges and draws an earlier run again)

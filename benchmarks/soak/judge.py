@@ -1,8 +1,8 @@
-"""Whether a series of measurements has levelled out. Pure.
+"""Decides whether a time series has stopped growing after a warm-up.
 
-After a warm-up the trend must be flat: neither the robust slope (Theil-Sen: the median of the slopes between all pairs
-of points) over the judged time, nor the step from its first to its last quarter (medians), may exceed what is allowed:
-a share of the series' own level, or its grain where that is more. What falls is fine.
+Growth is estimated in two ways: from the Theil-Sen slope (the median slope over all pairs of points), and as the
+difference between the medians of the first and last quarters. Neither may exceed a fraction of the series' median or a
+noise floor, whichever is larger. A decreasing series passes.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 WARM_UP_SHARE = 1 / 3
 FEWEST_POINTS = 12
-"""In the judged time; fewer prove nothing."""
+"""The minimum number of samples after the warm-up."""
 
 
 class Point(NamedTuple):
@@ -25,12 +25,12 @@ class Point(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """`share` of the level may be added over the judged time; growth below `grain` is not told from noise."""
+    """A growth limit. `share` is a fraction of the series' median, and `grain` is the absolute noise floor."""
 
     share: float
     grain: float
     unit: str
-    """"B" or "" (a count)."""
+    """The unit is "B" for bytes, or empty for a count."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,15 +38,15 @@ class Verdict:
     series: str
     flat: bool
     level: float = 0.0
-    """The median of the judged time."""
+    """The median after the warm-up."""
     growth: float = 0.0
-    """Over the judged time: by the slope or by the step, whichever is more."""
+    """The larger of the two estimates of growth after the warm-up."""
     allowed: float = 0.0
     seconds: float = 0.0
-    """The judged time."""
+    """The length of the period after the warm-up."""
     unit: str = ""
     reason: str = ""
-    """Why nothing could be judged."""
+    """The reason why the series could not be evaluated, if any."""
 
     def __str__(self) -> str:
         if self.reason:
@@ -60,7 +60,7 @@ class Verdict:
 
 
 def theil_sen(points: Sequence[Point]) -> float:
-    """Change a second. Up to 29 % of the points may be anything without moving it far."""
+    """Return the Theil-Sen slope per second, which tolerates up to 29 % outliers."""
     slopes = [
         (later.value - earlier.value) / (later.seconds - earlier.seconds)
         for earlier, later in itertools.combinations(points, 2)
@@ -77,7 +77,7 @@ def after_warm_up(points: Sequence[Point], share: float = WARM_UP_SHARE) -> list
 
 
 def judge(series: str, points: Sequence[Point], rule: Rule, *, warm_up_share: float = WARM_UP_SHARE) -> Verdict:
-    """`points` in the order of time."""
+    """Check a series against a rule. `points` must be in chronological order."""
     judged = after_warm_up(points, warm_up_share)
     if len(judged) < FEWEST_POINTS:
         return Verdict(
@@ -95,7 +95,7 @@ def judge(series: str, points: Sequence[Point], rule: Rule, *, warm_up_share: fl
 def judge_all(
     series: Mapping[str, Sequence[Point]], rules: Mapping[str, Rule], *, warm_up_share: float = WARM_UP_SHARE
 ) -> list[Verdict]:
-    """`rules` by series name or by the part before its slash; a rule that nothing falls under is a failure too."""
+    """Check each series against the rule for its name, or for the part before the slash. An unused rule fails."""
     verdicts = []
     unused = set(rules)
     for name, points in sorted(series.items()):
@@ -107,7 +107,7 @@ def judge_all(
 
 
 def shown(value: float, unit: str, *, sign: bool = False) -> str:
-    """A number as people read it: 1.5 MiB, +12."""
+    """Format a value for display, such as `1.5 MiB` or `+12`."""
     plus = "+" if sign and value >= 0 else ""
     if unit != "B":
         return f"{plus}{value:,.4g}" if abs(value) < 10_000 else f"{plus}{value:,.0f}"

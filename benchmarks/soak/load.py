@@ -1,10 +1,9 @@
-"""The load of the soak, in a process of its own: some users, each in a thread, at a steady rate together.
+"""The soak test's load generator, which runs one thread per simulated user at a steady total rate.
 
     python -m benchmarks.soak.load HOST --users 8 --per-second 60        (the key pair in the usual AWS_ variables)
 
-Every five seconds a line of JSON says what was done (`Tick`). It obeys lines on its standard input: `stop` ends the
-load, `read` compares all that must be there, `empty` removes it; each is answered by a line. The end of the input
-ends the process.
+It prints statistics as a JSON line every five seconds. It also answers commands on standard input: `stop` ends the
+load, `read` verifies all objects, and `empty` deletes them. It exits when its input closes.
 """
 
 from __future__ import annotations
@@ -27,13 +26,13 @@ from benchmarks.soak.user import PLAIN, VERSIONED, XML, Material, User, WrongAns
 
 TICK_SECONDS = 5.0
 MAX_BEHIND_SECONDS = 1.0
-"""A user that was held up longer does not make up for it: the load is steady, not a flood."""
+"""The longest delay that a user catches up on. This prevents a burst of requests after a stall."""
 ERRORS_SHOWN = 20
 FAILURES = (WrongAnswer, OSError, http.client.HTTPException)
 
 
 class Tally:
-    """What all users did since it was last taken; errors since the beginning."""
+    """The operations and latencies since the last `take`, and the errors since the start."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -67,7 +66,7 @@ class Tally:
 
 
 def percentile(ordered: Sequence[float], share: float) -> float:
-    """The smallest value that `share` of all do not exceed; 0 of none."""
+    """Return the nearest-rank percentile for a `share` between 0 and 1, or 0 if there are no values."""
     return ordered[max(0, math.ceil(len(ordered) * share) - 1)] if ordered else 0.0
 
 

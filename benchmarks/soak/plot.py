@@ -1,6 +1,6 @@
-"""Draws series as one SVG of small panels, readable on a light page and on a dark one. Pure: points in, text out.
+"""Renders time series as an SVG grid of charts, with light and dark themes.
 
-A panel's axis begins at 0, so that flat looks flat; the warm-up, which is not judged, is shaded.
+Each y-axis starts at 0, so that noise does not look like growth. The warm-up period is shaded.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ COLUMNS = 2
 WIDTH, HEIGHT = 430, 190
 LEFT, RIGHT, TOP, BOTTOM = 62, 12, 42, 24
 MAX_POINTS = 120
-"""Of one line: more cannot be told apart and only make the file large."""
+"""The maximum number of points per line. More would enlarge the file without adding visible detail."""
 DIVISIONS = 4
 MINUTE_STEPS = (0.5, 1, 2, 5, 10, 20, 60, 240)
 MAX_MINUTE_LABELS = 7
@@ -50,7 +50,7 @@ class Panel:
     title: str
     unit: str
     lines: Mapping[str, Sequence[Point]]
-    """By what the legend calls them; at most `COLOURS`."""
+    """Up to `COLOURS` series, keyed by legend label."""
 
 
 def draw(panels: Sequence[Panel], *, warm_up_share: float) -> str:
@@ -103,7 +103,7 @@ def _panel(panel: Panel, warm_up_share: float) -> list[str]:
 
 
 def thinned(points: Sequence[Point], most: int = MAX_POINTS) -> list[Point]:
-    """Every n-th point, and of each stretch between them its highest: no peak is hidden."""
+    """Downsample to at most `most` points, keeping the maximum of each interval so that peaks stay visible."""
     if len(points) <= most:
         return list(points)
     step = math.ceil(len(points) / most)
@@ -111,7 +111,7 @@ def thinned(points: Sequence[Point], most: int = MAX_POINTS) -> list[Point]:
 
 
 def rounded_up(value: float, *, binary: bool) -> float:
-    """The next value that divides nicely by four: 1, 2, 4 or 8 times a power of ten, or of 1,024 for bytes."""
+    """Round up to an axis maximum that gives readable quarter ticks. With `binary`, it is a power of two."""
     if value <= 0:
         return 1.0
     base = 2.0 ** (10 * math.floor(math.log(value, 1024))) if binary else 10.0 ** math.floor(math.log10(value))

@@ -1,4 +1,4 @@
-"""Samples on their way to a file and back: one line of JSON for each, and series by name made of them."""
+"""Writes and reads samples as JSON Lines, and converts them to time series."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Record = Mapping[str, Any]
 
 
 class Recording:
-    """Appends to a file as it goes: a soak that is cut short leaves what it saw."""
+    """Writes each sample immediately, so that an interrupted run keeps its data."""
 
     def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -35,7 +35,7 @@ def load(path: Path) -> list[Record]:
 
 
 def series_of(records: Sequence[Record]) -> dict[str, list[Point]]:
-    """`sample` of each record by the seconds since the first one; a table that came later is nothing before."""
+    """Group the sampled values into time series by name. A series starts at the first record that contains it."""
     series: dict[str, list[Point]] = defaultdict(list)
     for record in records:
         for name, value in record["sample"].items():

@@ -1,4 +1,4 @@
-"""What a soak says in the end: a verdict for each series, what was wrong besides, a page and a graph of it."""
+"""Evaluates a soak test's samples, and reports the result as text, Markdown and SVG."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from benchmarks.soak.recording import Record, series_of
 KIB, MIB = 1 << 10, 1 << 20
 
 RULES: Mapping[str, Rule] = {
-    # The allocator keeps freed memory in steps, and a transfer holds some buffers of a segment.
+    # The allocator retains freed memory in chunks, and each transfer holds a few segment buffers.
     "memory": Rule(0.05, 8 * MIB, "B"),
     "descriptors": Rule(0.10, 4, ""),
     "threads": Rule(0.10, 2, ""),
@@ -26,16 +26,16 @@ RULES: Mapping[str, Rule] = {
     "bytes/metrics page": Rule(0.10, 16 * KIB, "B"),
     "bytes/metrics files": Rule(0.10, MIB, "B"),
     "files/tmp": Rule(0.10, 24, ""),
-    # PostgreSQL adds several pages at once, of tables and of their maps.
+    # PostgreSQL extends tables and their maps by several pages at a time.
     "table": Rule(0.10, 96 * KIB, "B"),
     "index": Rule(0.10, 96 * KIB, "B"),
-    # Saw teeth: a partition goes every minute, dead bodies with every vacuum.
+    # These follow a sawtooth: a partition is dropped every minute, and each vacuum frees deleted inline objects.
     "table/journal": Rule(0.15, 256 * KIB, "B"),
     "index/journal": Rule(0.15, 128 * KIB, "B"),
     "toast": Rule(0.15, MIB, "B"),
     "catalogue": Rule(0.05, 256 * KIB, "B"),
     "partitions": Rule(0.10, 1, ""),
-    # By segments of 16 MiB.
+    # The WAL grows in segments of 16 MiB.
     "wal/bytes": Rule(0.10, 48 * MIB, "B"),
     "server": Rule(0.10, MIB, "B"),
     "database/bytes": Rule(0.05, 4 * MIB, "B"),
@@ -48,9 +48,9 @@ LEDGERS: Mapping[str, float] = {
     "bucket_state": KIB,
     "bucket_usage": KIB,
 }
-"""Tables that are records and grow by design, and the most bytes that a bucket made and deleted may leave in them."""
+"""The tables that grow by design, and the bytes that each may gain per created and deleted bucket."""
 LEDGER_GRAIN = 256 * KIB
-"""Pages are added several at once, and the maps of a table with its first vacuum."""
+"""An allowance for PostgreSQL adding pages in batches, and creating a table's maps during its first vacuum."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ class Result:
     records: Sequence[Record]
     verdicts: Sequence[Verdict]
     problems: Sequence[str]
-    """What is wrong besides single series."""
+    """The failures that are not covered by `verdicts`."""
 
     @classmethod
     def of(cls, records: Sequence[Record], problems: Iterable[str] = ()) -> Result:
@@ -96,7 +96,7 @@ class Result:
         )
 
     def write(self, output: Path) -> None:
-        """OUTPUT.svg, and OUTPUT.md with the tables that belong to it."""
+        """Write the charts to OUTPUT.svg and the results table to OUTPUT.md."""
         output.with_suffix(".svg").write_text(draw(panels(series_with_load(self.records)), warm_up_share=WARM_UP_SHARE))
         output.with_suffix(".md").write_text(self.page())
 
@@ -108,7 +108,7 @@ class Result:
 
 
 def ledger_problems(series: Mapping[str, Sequence[Point]], changes: Sequence[Point]) -> list[str]:
-    """`changes` counts the buckets made and deleted."""
+    """Report the `LEDGERS` tables that grew too much. `changes` is the running count of created and deleted buckets."""
     counted = growth(after_warm_up(changes))
     problems = []
     for table, most in LEDGERS.items():
@@ -127,7 +127,7 @@ def growth(points: Sequence[Point]) -> float:
 
 
 def totals(records: Sequence[Record]) -> tuple[Counter[str], float, float]:
-    """What was done by name, and the medians of the ticks' p50 and p99 in milliseconds."""
+    """Return the count of each operation, and the medians of the per-interval p50 and p99 in milliseconds."""
     ticks = {record["load"]["at"]: record["load"] for record in records if record["load"]}.values()
     done: Counter[str] = Counter()
     for tick in ticks:
@@ -137,7 +137,7 @@ def totals(records: Sequence[Record]) -> tuple[Counter[str], float, float]:
 
 
 def series_with_load(records: Sequence[Record]) -> dict[str, list[Point]]:
-    """The samples' series, and the load's own: actions a second, p50 and p99."""
+    """Return the sampled series plus the load generator's rate, p50 and p99."""
     series = series_of(records)
     before: Record | None = None
     for record in records:
@@ -181,5 +181,5 @@ def _row(verdict: Verdict) -> str:
 
 
 def _is_worth_a_line(verdict: Verdict) -> bool:
-    """Tables that nothing was put into, of which there are many, are judged and not shown."""
+    """Return whether to show a verdict. Small, stable sizes are omitted, because many tables stay empty."""
     return verdict.unit != "B" or verdict.level >= 512 * KIB or not verdict.flat

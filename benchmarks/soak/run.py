@@ -1,4 +1,4 @@
-"""One soak: starts the node and the load, takes samples, and at the end looks whether anything was left behind."""
+"""Starts the node and the load for a soak test, samples resource usage, and finally checks for leaked data."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ SAMPLE_SECONDS = 5.0
 STORES, WORKERS = 6, 2
 ANSWER_SECONDS = 300.0
 SETTLE_SECONDS = 180.0
-"""For deletions to be worked off once nothing is written any more."""
+"""The time allowed for queued deletions to finish after the load stops."""
 POLL_SECONDS = 0.5
 
 SCRUB_SECONDS = 60
@@ -48,11 +48,11 @@ NODE_OPTIONS = {
     "METADATA_CACHE_TTL_SECS": "20",
     "EMBEDDED_DATABASE_SETTINGS": "checkpoint_timeout=30s",
 }
-"""A day in half an hour: everything that comes round by the clock comes round many times."""
+"""Short intervals make every periodic job run many times in half an hour."""
 
 
 class SoakFailed(Exception):
-    """The soak could not be carried through; the text says why."""
+    """The soak test could not be completed. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class Plan:
 
 
 class LoadProcess:
-    """The load in a process of its own: its ticks, and its answers to orders."""
+    """Controls the load generator's process and reads its statistics."""
 
     def __init__(self, node: RunningNode, plan: Plan) -> None:
         command = [sys.executable, "-m", "benchmarks.soak.load", f"127.0.0.1:{node.port}"]
@@ -83,7 +83,7 @@ class LoadProcess:
         self._reader.start()
 
     def order(self, name: str) -> dict[str, Any]:
-        """Raises SoakFailed where it cannot be done."""
+        """Send a command and return its response. Raises `SoakFailed` on failure or timeout."""
         assert self._process.stdin is not None
         try:
             self._process.stdin.write(f"{name}\n")
@@ -132,7 +132,7 @@ def load_process(node: RunningNode, plan: Plan) -> Iterator[LoadProcess]:
 
 
 def soak(plan: Plan, directory: Path, record: Path) -> tuple[list[Record], list[str]]:
-    """The samples of the loaded time, and what was wrong besides trends. Raises SoakFailed and NodeFailed."""
+    """Run the test, and return its samples and any problems other than growth. Raises `SoakFailed` or `NodeFailed`."""
     recording = Recording(record)
     with running_node(directory, stores=STORES, workers=WORKERS, options=NODE_OPTIONS) as node:
         database = DatabaseSampler(node.storage[0])
@@ -168,7 +168,7 @@ def watch(
 
 
 def leave_nothing(node: RunningNode, database: DatabaseSampler, load: LoadProcess) -> list[str]:
-    """Stops the load; then files are exactly those that rows name, and once all is deleted there is none."""
+    """Stop the load, and report leftover tasks and files, both before and after deleting all objects."""
     tick = load.order("stop")
     problems = [f"{tick['errors']} wrong answers, such as: {text}" for text in tick["error_texts"][:5]]
     load.order("read")
@@ -192,7 +192,7 @@ def leave_nothing(node: RunningNode, database: DatabaseSampler, load: LoadProces
 
 
 def alarms(page: Sample, *, scrubs: bool) -> list[str]:
-    """Nothing was damaged: whatever the node found to repair was not there. And it has to have looked."""
+    """Report false corruption alarms. With `scrubs`, also report if the scrubber checked no shards."""
     problems = [f"{name} is {page[f'counter/{name}']:g}" for name in FALSE_ALARMS if page[f"counter/{name}"]]
     if scrubs and not page[f"counter/{SCRUBBED}"]:
         problems.append(f"nothing was scrubbed: {SCRUBBED} is 0")
@@ -200,7 +200,7 @@ def alarms(page: Sample, *, scrubs: bool) -> list[str]:
 
 
 def has_short_periods(partitions: list[str]) -> bool:
-    """Whether the journal's partitions are those of the short retention, and those it was made with are gone."""
+    """Return whether the journal's initial partitions have been replaced by one-minute partitions."""
     return sum(name.endswith("_1") for name in partitions) > 1 and len(partitions) == 1 + sum(
         name.endswith("_1") for name in partitions
     )
@@ -216,7 +216,7 @@ def wait_until(condition: Callable[[], bool], seconds: float) -> bool:
 
 
 def log_problems(log: Path) -> list[str]:
-    """What the node itself called an error."""
+    """Return messages for the first three errors in the node's log."""
     found = [
         line for line in log.read_text(errors="replace").splitlines() if '"level":"error"' in line.replace(" ", "")
     ]

@@ -1,7 +1,4 @@
-"""One keep-alive connection to an S3 endpoint that signs what it sends. For one thread.
-
-Knows HTTP and Signature Version 4 (botocore's, not the project's own); nothing of what is asked for.
-"""
+"""A minimal S3 client with one keep-alive connection and botocore's signer. It is not thread-safe."""
 
 from __future__ import annotations
 
@@ -20,16 +17,16 @@ Bytes = bytes | memoryview
 
 TIMEOUT_SECONDS = 60
 IDLE_SECONDS = 4.0
-"""A connection that nobody used for so long may be closed by the server at any moment: a new one is made."""
+"""The client reconnects after this much idle time, because the server may be about to close the connection."""
 UNSIGNED_ABOVE_BYTES = 64 << 10
-"""The digest of a larger body would cost this side more than the request."""
+"""Larger bodies are unsigned, because hashing them would cost the client more than sending them."""
 _SAFE = "-._~"
 
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
     host: str
-    """With its port."""
+    """The address as `host:port`."""
     region: str
     access_key: str
     secret_key: str = field(repr=False)
@@ -39,7 +36,7 @@ class Endpoint:
 class SoakResponse:
     status: int
     headers: Mapping[str, str]
-    """By lower-case name."""
+    """The header names are in lower case."""
     body: bytes
 
 
@@ -66,7 +63,7 @@ class S3Client:
         headers: Mapping[str, str] | None = None,
         body: Bytes = b"",
     ) -> SoakResponse:
-        """`path` is "/bucket/key", not encoded. Raises OSError and http.client.HTTPException."""
+        """Send a request to an unencoded "/bucket/key" path. Raises `OSError` or `http.client.HTTPException`."""
         if time.monotonic() - self._used_at > IDLE_SECONDS:
             self._connection.close()
         try:
@@ -83,7 +80,7 @@ class S3Client:
             raise
 
     def break_off(self, method: str, path: str, body: Bytes) -> None:
-        """Sends half of the body, then hangs up."""
+        """Send half of the body and then disconnect."""
         try:
             self._send_head(method, path, {}, {}, body)
             self._connection.send(body[: len(body) // 2])

@@ -1,6 +1,6 @@
-"""What a node takes up right now, as flat `series name: value` pairs: processes, files, tables, write-ahead log, queue.
+"""Samples a node's resource usage as a mapping from series name to value.
 
-Read from outside: /proc, the stores' directories, the embedded database's own views. Judges nothing.
+The sources are /proc, the store directories, /metrics and the embedded database.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ PARTITIONS = "SELECT inhrelid::regclass::text FROM pg_inherits WHERE inhparent =
 TASKS = "SELECT kind, dead, count(*) FROM task GROUP BY 1, 2"
 SHARDS = "SELECT coalesce(sum(cardinality(stores)), 0), count(*) FROM blob"
 RECORDS = ("control_auditentry",)
-"""Tables of the global database that are told by themselves; the others, all of them small, count together."""
+"""The global database's tables that get their own series. The others are small and are summed."""
 SERVER_DIRECTORIES = ("pg_multixact", "pg_xact", "pg_subtrans")
 
 
 FALSE_ALARMS = ("anvil_blob_reads_damaged_total", "anvil_repair_reports_total", "anvil_repair_failures_total")
-"""What a node counts when something is damaged. Here nothing is."""
+"""Counters that indicate corruption. They must stay at zero, because the test damages nothing."""
 SCRUBBED = "anvil_scrub_shards_total"
 COUNTERS = (*FALSE_ALARMS, SCRUBBED, "anvil_orphan_removed_files_total")
 
@@ -53,13 +53,13 @@ class Process:
     name: str
     resident_bytes: int
     shared_bytes: int
-    """Of those, pages of files and of memory that processes share."""
+    """The part of `resident_bytes` that is file-backed or shared memory."""
     descriptors: int
     threads: int
 
 
 def processes(root: int) -> Iterator[tuple[int, Process]]:
-    """`root` and everything below it."""
+    """Yield the PID and usage of `root` and each of its descendants."""
     found = _process(root)
     if found is not None:
         yield root, found
@@ -68,9 +68,9 @@ def processes(root: int) -> Iterator[tuple[int, Process]]:
 
 
 def process_sample(root: int) -> Sample:
-    """Memory, descriptors and threads by process name; the database server with its backends is one.
+    """Sample memory, file descriptors and threads by process name. PostgreSQL's processes are summed.
 
-    What backends share is counted once: a backend's own figure grows for as long as it touches more of the buffers.
+    Their shared memory is counted once, because a backend's RSS keeps growing as it touches more shared buffers.
     """
     sample: Sample = {}
     server = []
@@ -94,7 +94,7 @@ def process_sample(root: int) -> Sample:
 
 
 def store_sample(stores: Sequence[Path]) -> Sample:
-    """Files and bytes below `shards` and `tmp` of all stores, and directories below `shards`."""
+    """Count the files, bytes and directories under `shards` and `tmp` in all stores."""
     sample: Sample = {}
     for name in ("shards", "tmp"):
         files = directories = size = 0
@@ -110,9 +110,9 @@ def store_sample(stores: Sequence[Path]) -> Sample:
 
 
 def page_sample(url: str, metrics: Path, log: Path) -> Sample:
-    """Scrapes /metrics, as somebody does all day; how large the page is, the files it comes from, and the node's log.
+    """Scrape /metrics, and return `COUNTERS` and the sizes of the page, its backing files and the log.
 
-    Raises OSError.
+    Raises `OSError`.
     """
     with urllib.request.urlopen(f"{url}/metrics", timeout=30) as reply:
         page = reply.read()
@@ -122,7 +122,7 @@ def page_sample(url: str, metrics: Path, log: Path) -> Sample:
 
 
 def counters(page: str, names: Sequence[str]) -> dict[str, float]:
-    """Each metric over all its labels; 0 where the page has none of it."""
+    """Sum each named metric over all its labels. A missing metric is 0."""
     totals = dict.fromkeys(names, 0.0)
     for line in page.splitlines():
         name = line.partition("{")[0].partition(" ")[0]
@@ -132,10 +132,10 @@ def counters(page: str, names: Sequence[str]) -> dict[str, float]:
 
 
 class DatabaseSampler:
-    """Asks the embedded server of a node. Keeps two connections, which count among its backends."""
+    """Samples a node's embedded PostgreSQL. The sampler's two connections are included in the backend count."""
 
     def __init__(self, root: Path) -> None:
-        """`root`: the node's first storage path. Raises LookupError where no server runs there."""
+        """Connect to the server in `root`, the node's first store. Raises `LookupError` if it is not running."""
         socket_dir = running_socket_dir(root / "postgres")
         if socket_dir is None:
             raise LookupError(f"no PostgreSQL answers in {root}/postgres")
@@ -172,11 +172,11 @@ class DatabaseSampler:
         return sample
 
     def partitions(self) -> list[str]:
-        """Of the journal."""
+        """Return the names of the journal's partitions."""
         return [row[0] for row in self._regional.execute(PARTITIONS).fetchall()]
 
     def shards_named(self) -> int:
-        """How many shard files the rows of blobs name."""
+        """Return the number of shard files that the `blob` table references."""
         return int(self._one(self._regional, SHARDS)[0])
 
     def close(self) -> None:
@@ -191,14 +191,14 @@ class DatabaseSampler:
 
 
 def _process(pid: int) -> Process | None:
-    """None where it is gone."""
+    """Return a process's usage, or None if it has exited."""
     try:
         name = Path(f"/proc/{pid}/comm").read_text().strip()
         descriptors = len(os.listdir(f"/proc/{pid}/fd"))
         fields = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
     except (FileNotFoundError, ProcessLookupError):
         return None
-    if "VmRSS" not in fields:  # a zombie
+    if "VmRSS" not in fields:  # The process is a zombie.
         return None
     kilobytes = {key: int(fields[key].split()[0]) for key in ("VmRSS", "RssFile", "RssShmem")}
     shared = kilobytes["RssFile"] + kilobytes["RssShmem"]
@@ -217,7 +217,7 @@ def _children(pid: int) -> list[int]:
 
 
 def _walk(directory: Path) -> Iterator[int | None]:
-    """The size of each file below, None for each directory; what goes meanwhile is not there."""
+    """Recursively yield each file's size, and None for each directory. Skip entries that are deleted meanwhile."""
     try:
         with os.scandir(directory) as entries:
             for entry in entries:

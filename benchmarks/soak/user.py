@@ -1,8 +1,7 @@
-"""One user of the soak: keys of its own, a known answer to every question, and a dice that says what it does next.
+"""A simulated user that performs random S3 operations on its own keys.
 
-Every answer is compared with what this user wrote; whatever differs is a `WrongAnswer`. The number of keys, versions
-and buckets is bounded, so a store that gives space back holds about the same after an hour as after a minute.
-Knows S3, nothing of the node behind it.
+A response that contradicts the user's writes raises `WrongAnswer`. The numbers of keys, versions and buckets are
+bounded, so storage use stays level if the server reclaims space.
 """
 
 from __future__ import annotations
@@ -22,18 +21,18 @@ KIB, MIB = 1 << 10, 1 << 20
 PLAIN, VERSIONED = "soak-plain", "soak-versioned"
 LARGEST_BYTES = 8 * MIB
 PART_BYTES = 5 * MIB
-"""The least that S3 allows of any part but the last."""
+"""S3's minimum size for every part except the last."""
 MAX_VERSIONS = 5
 XML = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 
 
 class SizeClass(NamedTuple):
-    """Keys keep to their class, so that what all keys hold together hardly varies."""
+    """A range of object sizes. Each key stays in one class, which keeps the total size stable."""
 
     name: str
     keys: int
     share: float
-    """Of the writes."""
+    """The fraction of writes that use this class."""
     smallest: int
     largest: int
 
@@ -50,18 +49,18 @@ MULTIPART_KEYS = 2
 
 
 class WrongAnswer(Exception):
-    """The node answered something else than it had to; the text says what."""
+    """The node returned an unexpected response."""
 
 
 class Stretch(NamedTuple):
-    """Bytes of the common material: what an object holds, without keeping it."""
+    """A byte range of `Material`, which identifies an object's content without copying it."""
 
     offset: int
     size: int
 
 
 class Material:
-    """Random bytes that all bodies are cut from; incompressible, and no two cuts are likely the same."""
+    """An incompressible random buffer. Bodies are slices at random offsets, so they are unlikely to be equal."""
 
     SPARE = 1 << 20
 
@@ -79,25 +78,25 @@ class Material:
 class Version:
     id: str
     stretch: Stretch | None
-    """None is a delete marker."""
+    """The content, or None for a delete marker."""
 
 
 @dataclass(slots=True)
 class Memory:
-    """What must be there."""
+    """The objects and versions that the server is expected to have."""
 
     plain: dict[str, tuple[Stretch, ...]] = field(default_factory=dict)
     versions: dict[str, list[Version]] = field(default_factory=dict)
-    """Newest last."""
+    """The versions of each key, oldest first."""
 
 
 class User:
-    """`act()` does one thing and returns its name."""
+    """A simulated user. `act()` performs one random operation and returns its name."""
 
     def __init__(self, number: int, client: S3Client, material: Material, seed: int) -> None:
         self.written_bytes = 0
         self.bucket_changes = 0
-        """Buckets made and deleted: each leaves its lines in the audit trail."""
+        """The number of buckets created and deleted. Each adds entries to the audit log."""
         self._number = number
         self._client = client
         self._material = material
@@ -130,7 +129,7 @@ class User:
         return name
 
     def read_everything(self) -> int:
-        """Every object and version against what was written; how many there are."""
+        """Verify the content of every object and version, and return their count."""
         for key in self._memory.plain:
             self._compare(key)
         count = len(self._memory.plain)
@@ -206,7 +205,7 @@ class User:
         source = self._known_key()
         if source is None:
             return
-        # Within its class: what all keys hold together must not drift.
+        # Copy within the size class, so that the total size stays stable.
         kind = source.rpartition("-")[0]
         count = next((each.keys for each in CLASSES if kind == f"{self._prefix}{each.name}"), MULTIPART_KEYS)
         target = f"{kind}-{self._dice.randrange(count)}"
@@ -294,7 +293,7 @@ class User:
             answer = self._upload_part(key, upload_id, number, stretch)
             parts += f"<Part><PartNumber>{number}</PartNumber><ETag>{answer.headers['etag']}</ETag></Part>"
         body = f"<CompleteMultipartUpload {XML}>{parts}</CompleteMultipartUpload>".encode()
-        for _ in range(self._dice.choice([1, 2])):  # twice: as a client does whose first answer was lost
+        for _ in range(self._dice.choice([1, 2])):  # Sometimes retry, as a client does after a lost response.
             answer = self._client.call("POST", f"/{PLAIN}/{key}", {"uploadId": upload_id}, body=body)
             self._expect(answer, 200, key)
             if b"<Error>" in answer.body:
@@ -304,7 +303,7 @@ class User:
     def _aborted_multipart(self) -> None:
         key = f"{self._prefix}aborted"
         upload_id = self._begin_upload(key)
-        for number in (1, 1, 2):  # a part sent again replaces the first
+        for number in (1, 1, 2):  # The second upload of part 1 replaces the first.
             self._upload_part(key, upload_id, number, self._material.cut(self._dice, self._dice.randrange(MIB)))
         self._expect(self._client.call("DELETE", f"/{PLAIN}/{key}", {"uploadId": upload_id}), 204, key)
 
@@ -326,13 +325,13 @@ class User:
     def _broken_off(self) -> None:
         key, _ = self._any_key()
         stretch = self._material.cut(self._dice, self._dice.randrange(128 * KIB, 2 * MIB))
-        with contextlib.suppress(OSError):  # told earlier than we hang up
+        with contextlib.suppress(OSError):  # The server may close the connection first.
             self._client.break_off("PUT", f"/{PLAIN}/{key}", self._material.of(stretch))
 
     # -- buckets
 
     def _brief_bucket(self) -> None:
-        """A name used again and again: made, filled, refused to go while it holds something, emptied, deleted."""
+        """Create a bucket under a reused name, check that deleting it fails until it is empty, and delete it."""
         bucket = f"soak-brief-{self._number}"
         self._expect(self._client.call("PUT", f"/{bucket}"), 200, bucket)
         self._expect(self._client.call("PUT", f"/{bucket}/only", body=b"one"), 200, bucket)
@@ -344,9 +343,9 @@ class User:
     # -- keys and answers
 
     def _any_key(self) -> tuple[str, int]:
-        """A key of this user, which may not exist, and a size for it."""
+        """Return a random key of this user, which may not exist, and a size from its class."""
         [chosen] = self._dice.choices(CLASSES, [each.share for each in CLASSES])
-        # As many small as large ones within a class, by the order of magnitude.
+        # Sizes are log-uniform within a class.
         least, most = max(1, chosen.smallest), max(1, chosen.largest)
         size = min(chosen.largest, round(least * (most / least) ** self._dice.random()))
         return f"{self._prefix}{chosen.name}-{self._dice.randrange(chosen.keys)}", size
@@ -385,5 +384,5 @@ def _excerpt(answer: SoakResponse) -> str:
 
 
 def _crc32(body: bytes) -> dict[str, str]:
-    """These requests must carry a digest of their body."""
+    """Return a checksum header for operations that require one."""
     return {"x-amz-checksum-crc32": base64.b64encode(zlib.crc32(body).to_bytes(4, "big")).decode()}

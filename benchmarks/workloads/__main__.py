@@ -1,12 +1,12 @@
-"""What a node takes for work that `make bench` does not have: CPU time and memory, one version beside another at will.
+"""Measures CPU time and memory for workloads that `make bench` lacks, optionally against another version.
 
     python -m benchmarks.workloads
     python -m benchmarks.workloads --parts ranges,clients --before /path/to/another/checkout
     python -m benchmarks.workloads --parts large --sizes 512m,5g --stores 6
 
-large    multipart uploads, GET, CopyObject and UploadPartCopy: does ten times the size cost ten times as much?
-ranges   a file read as Parquet readers do, and ranges of one length at random places; HEAD
-clients  very many that stay connected and ask now and then
+large    Shows how multipart uploads, GET, CopyObject and UploadPartCopy scale with object size.
+ranges   Measures Parquet-style reads, fixed-length ranges at random offsets, and HEAD.
+clients  Measures many persistent connections that send occasional requests.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ from tests.support.node_process import ROOT
 
 GIB = 1 << 30
 FILE_PART_BYTES = 8 << 20
-"""As boto3 uploads files."""
+"""The default part size of boto3."""
 READERS = 4
 ASKED_PER_SECOND = 100.0
 
 
 class Run:
-    """The versions in turns; each row is printed as soon as it is there."""
+    """Runs each workload on the versions alternately, and prints each row when it is complete."""
 
     def __init__(self, versions: list[Version], driver: Driver, body: Body, options: argparse.Namespace) -> None:
         self._versions = versions
@@ -44,7 +44,7 @@ class Run:
         self._options = options
 
     def row(self, name: str, unit: str, rounds: int, action: Callable[[Version], tuple[float, Figures]]) -> None:
-        """`action` answers of how many units the cost is."""
+        """Measure and print one row. `action` returns the number of units processed and their cost."""
         took: dict[str, list[tuple[float, Figures]]] = {version.name: [] for version in self._versions}
         for _ in range(rounds):
             for version in self._versions:

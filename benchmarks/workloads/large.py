@@ -1,4 +1,4 @@
-"""Large objects: uploaded in parts, and copied by the server in each way that clients ask for."""
+"""Workloads for multipart uploads and server-side copies of large objects."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from benchmarks.bench.loadgen import Driver, Request
 from benchmarks.workloads.versions import Version
 
 PART_BYTES = 64 << 20
-"""Such that 5 GiB have 80: boto3 takes 8 MiB, most others more."""
+"""A 5 GiB object has 80 parts of this size. boto3 uses 8 MiB, and most other clients use more."""
 CLIENTS = 4
 
 
 def upload(  # noqa: PLR0917
     version: Version, driver: Driver, body: Body, key: str, size: int, part_bytes: int = PART_BYTES
 ) -> None:
-    """An object of `size` bytes, each part the beginning of `body`."""
+    """Upload an object of `size` bytes in parts. Each part is a prefix of `body`."""
     target = version.target
     begun = version.s3.create_multipart_upload(Bucket=target.bucket, Key=key)["UploadId"]
     count, digest = size // part_bytes, body.sha256(part_bytes)
@@ -42,7 +42,7 @@ def complete(version: Version, key: str, upload_id: str) -> None:
 
 
 class Copies:
-    """Of one object to others, which are removed at once."""
+    """Copies an object in several ways, and deletes each copy immediately."""
 
     def __init__(self, version: Version, key: str, size: int) -> None:
         self._s3: Any = version.s3
@@ -75,7 +75,7 @@ class Copies:
         self._s3.delete_object(Bucket=self._bucket, Key="copy")
 
     def other_ranges(self) -> None:
-        """Each part replaces the one before, so that the disk never holds the object twice."""
+        """Copy ranges that straddle the source's parts. Each replaces the previous one to save disk space."""
         begun = self._begin()
         for start in range(PART_BYTES // 2, self._size - PART_BYTES, PART_BYTES):
             self._copy_part(begun, 1, start)

@@ -1,4 +1,4 @@
-"""Ranges of large objects, as their readers ask for them, and clients that are connected and mostly idle."""
+"""Workloads for range reads and for mostly idle connections."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from benchmarks.limits.crowd import allow_open_files
 KIB = 1 << 10
 FOOTER_BYTES = 64 * KIB
 COLUMN_CHUNKS = 20
-"""Read of a file after its footer."""
+"""The number of column chunks that are read after each footer."""
 SMALLEST_CHUNK, LARGEST_CHUNK = 8 * KIB, 1024 * KIB
 
 
@@ -24,7 +24,7 @@ def ranged(target: Target, key: str, start: int, stop: int) -> Request:
 
 
 def as_parquet_readers(target: Target, key: str, size: int, files: int) -> list[Request]:
-    """The length of the footer, the footer, then column chunks: 8 KiB to 1 MiB from anywhere."""
+    """Return requests for the footer length, the footer, and random column chunks of 8 KiB to 1 MiB."""
     chance = random.Random(size)
     found = []
     for _ in range(files):
@@ -43,7 +43,7 @@ def of_one_length(target: Target, key: str, size: int, length: int, count: int) 
 
 
 class Connected:
-    """Clients that keep their connections and ask one after the other, so many times a second together."""
+    """Persistent connections that send requests round-robin at a fixed total rate."""
 
     def __init__(self, target: Target, request: Request, count: int) -> None:
         allow_open_files(count + 256)
@@ -52,7 +52,7 @@ class Connected:
         self._connections: Sequence[socket.socket] = [socket.create_connection(address, 30) for _ in range(count)]
 
     def request(self, per_second: float, seconds: float) -> int:
-        """How many requests there were."""
+        """Send requests for `seconds`, and return their count."""
         count, began = int(per_second * seconds), time.monotonic()
         for number in range(count):
             while (early := began + number / per_second - time.monotonic()) > 0:

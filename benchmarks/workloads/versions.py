@@ -1,4 +1,4 @@
-"""The nodes that are measured: one of this checkout, and with `--before` one of another beside it."""
+"""Starts a node from this checkout and, with `--before`, a node from another checkout for comparison."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from tests.support.node_process import PRESENT, RunningNode, Software, running_n
 from tests.support.s3_node import App
 
 OPTIONS = {"DELETE_GRACE_SECONDS": "0"}
-"""The disk is to have room for one large object, not for all that were there."""
+"""Deleted data is reclaimed immediately, so that the disk needs room for only one large object."""
 PATIENT = {"read_timeout": 3600, "max_pool_connections": 8}
 
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """What something cost a node with its database; `mib` is the largest resident set of one process meanwhile."""
+    """The cost of an action to a node and its database. `mib` is the highest peak RSS of any one process."""
 
     cpu_seconds: float
     seconds: float
@@ -31,7 +31,7 @@ class Figures:
 
 @dataclass(frozen=True, slots=True)
 class Version:
-    """A running node; `s3` is boto3 for it."""
+    """A running node of one Anvil version. `s3` is a boto3 client for it."""
 
     name: str
     node: RunningNode
@@ -49,7 +49,7 @@ class Version:
 
 @contextmanager
 def running_versions(folder: Path, before: Path | None, stores: int) -> Iterator[list[Version]]:
-    """The present one is the last."""
+    """Start the nodes and yield them, with the current version last."""
     wanted = {} if before is None else {"before": Software(before, str(before / ".venv" / "bin" / "python"))}
     with ExitStack() as running:
         versions = []

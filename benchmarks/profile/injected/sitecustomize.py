@@ -1,8 +1,8 @@
-"""Samples the functions of the Python process that imports it: `make profile` puts this folder on a node's PYTHONPATH.
+"""A sampling profiler that `make profile` loads into a node's processes through PYTHONPATH.
 
-While the file `sampling` exists in PROFILE_FOLDER, a sample is taken every few milliseconds of the process's CPU time.
-What each thread used since the last one counts for the function that it is in, and native code for the function that
-called it. Standard library only: every process imports it.
+While the file `sampling` exists in PROFILE_FOLDER, a sample is taken every few milliseconds of CPU time. Each thread's
+CPU time since the previous sample is attributed to its current function, and native code to its caller. Every process
+imports this module, so it must use only the standard library.
 """
 
 from __future__ import annotations
@@ -20,18 +20,18 @@ from types import FrameType
 ROOT = f"{Path(__file__).resolve().parents[3]}/"
 TESTS = f"{ROOT}tests/"
 LOOP = "anvil_site/node/processes/entry.py"
-"""Its `main` is the outermost function of a loop that runs no other of Anvil's."""
+"""Samples whose innermost Anvil frame is in this file are attributed to the event loop."""
 IDLE = "concurrent/futures/thread.py"
 CPU_SECONDS = 0.004
 LOOK_SECONDS = 0.05
 
 spent: Counter[str] = Counter()
-"""Nanoseconds by function."""
+"""The CPU nanoseconds attributed to each function."""
 clocks: dict[int, int] = {}
 
 
 def _name_of(frame: FrameType) -> str:
-    """The innermost function of Anvil's in the stack; where there is none, the innermost module's file."""
+    """Return the name of the innermost Anvil function on the stack, or else the innermost frame's file."""
     caller: FrameType | None = frame
     while caller is not None:
         path = caller.f_code.co_filename
