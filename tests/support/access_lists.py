@@ -1,4 +1,4 @@
-"""ACLs as boto3 answers them, and waiting until one is in force on every worker."""
+"""Reads ACLs from boto3 responses, and waits until an ACL is in effect on every worker."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Builds backups without tables in a place, and damages their files."""
+"""Builds backups without database tables in a backup location, and corrupts their files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Buckets that are logged, and what their logs say."""
+"""Sets up buckets with server access logging, and reads their logs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Bucket policies on a real node, in force on every worker when they are returned."""
+"""Sets bucket policies on a real node, and waits until every worker enforces them."""
 
 from __future__ import annotations
 

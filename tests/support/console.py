@@ -1,4 +1,4 @@
-"""What tests of the REST API and of the admin console share: people, and the deployment a node would install."""
+"""Provides the users and the deployment object for tests of the REST API and the admin console."""
 
 from __future__ import annotations
 

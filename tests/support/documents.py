@@ -1,4 +1,4 @@
-"""Files as people have them, as small as their formats allow: Office, OpenDocument, EPUB, PDF, e-mail, pictures."""
+"""Builds minimal Office, OpenDocument, EPUB, PDF, e-mail and image files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The first tenant and app of a node on given databases, by the commands of docs/deploy/configure.md."""
+"""Creates the first tenant and app in external databases, using the commands from docs/deploy/configure.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Agents of a cluster in this process, each on a UDP socket of its own on loopback."""
+"""Runs gossip agents in the test process, each with its own loopback UDP socket."""
 
 from __future__ import annotations
 

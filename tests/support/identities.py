@@ -1,4 +1,4 @@
-"""Users and roles of IAM on a real node, and changes that hold on every worker."""
+"""Creates IAM users and roles on a real node, and waits until changes reach every worker."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""A listener in a thread of its own, on a free port, in front of a small ASGI application.
+"""Runs the HTTP server with a small ASGI application in a background thread, on a free port.
 
-The tests speak to it with blocking sockets, curl, grpcio or a real proxy. `Probe` is what the application saw.
+Tests connect with blocking sockets, curl, grpcio or a real proxy. `Probe` records what the application received.
 """
 
 from __future__ import annotations

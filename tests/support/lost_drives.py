@@ -1,4 +1,4 @@
-"""Store directories, and ways to lose them."""
+"""Creates store directories and simulates the loss of their drives."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Making versions for tests of the regional metadata, and checking what must hold of its rows at any moment."""
+"""Creates object versions for tests of the regional database, and checks the invariants of its rows."""
 
 from __future__ import annotations
 

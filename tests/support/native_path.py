@@ -1,4 +1,4 @@
-"""How the nodes under test run their native code: as it is, not at all, or with calls that fail now and then.
+"""Selects whether test nodes run with native code, without it, or with intermittently failing native calls.
 
 NATIVE_PATH=without .venv/bin/pytest tests/conformance
 """

@@ -1,4 +1,4 @@
-"""A request for every call of the native API, made from the protocol: a new call is tested from its first day."""
+"""Generates a request for every native API method from its descriptor, so new methods are tested automatically."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""A whole node as its users start it: `manage.py anvil_serve` in a process of its own, on ports of its own.
+"""Runs a complete node as a `manage.py anvil_serve` subprocess on free ports.
 
-For what must see the real thing from outside: benchmarks, real clients, conformance suites. Knows the command, its
-options and `credentials.env`, nothing of the code behind them.
+Benchmarks, interoperability tests and conformance suites use it as a black box, through its command line, options and
+`credentials.env`.
 """
 
 from __future__ import annotations

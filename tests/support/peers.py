@@ -1,6 +1,6 @@
-"""Nodes of one region as far as shards go: their stores behind real peer servers on the loopback, on one event loop.
+"""Runs the shard stores and peer servers of several nodes on loopback, in one event loop.
 
-A node can be killed (its connections end with it), fall silent, and have its wire listened to and changed.
+Tests can kill a node and its connections, make it unresponsive, and inspect or modify its traffic.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""A real PostgreSQL for tests: one cluster a test process, databases cloned from the two that a new node has.
+"""Runs one PostgreSQL server per test process, and clones test databases from the two that a new node has.
 
-The cluster is the node's own embedded PostgreSQL on a temporary directory, with syncing off (nothing here has to
-survive a crash; tests of durability start real nodes). It is started by the first test that asks.
+The server is Anvil's embedded PostgreSQL in a temporary directory, started on first use. It does not use fsync, because
+durability tests start real nodes instead.
 """
 
 from __future__ import annotations

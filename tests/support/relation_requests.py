@@ -1,4 +1,4 @@
-"""A request for every call of SpiceDB's protocol, made from the protocol, about one relationship."""
+"""Generates a request for every SpiceDB API method from its descriptor. All refer to the same relationship."""
 
 from __future__ import annotations
 

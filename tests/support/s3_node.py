@@ -1,7 +1,7 @@
-"""One real node for the whole test session, and clients for it: boto3, and raw requests signed by botocore.
+"""A real node that all tests in a run share, with clients for boto3 and raw signed requests.
 
-Started by `manage.py anvil_serve` with six stores and two workers on free ports; stopped at the session's end.
-Buckets of tests are made fresh and never emptied: the node's directory goes as a whole.
+It runs `manage.py anvil_serve` with six stores and two workers on free ports. Tests create new buckets and do not empty
+them, because the node's directory is deleted at the end.
 """
 
 from __future__ import annotations

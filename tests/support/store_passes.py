@@ -1,4 +1,4 @@
-"""Scrubs and sweeps over six real stores and a real database, run one by one; what they report is kept in a list."""
+"""Runs individual scrub and sweep passes over six real stores and a database, and collects their reports."""
 
 from __future__ import annotations
 

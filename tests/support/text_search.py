@@ -1,4 +1,4 @@
-"""Text indexes of buckets, over the wire."""
+"""Manages and searches the text indexes of buckets through a node's API."""
 
 from __future__ import annotations
 

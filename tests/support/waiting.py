@@ -1,4 +1,4 @@
-"""Waits for a condition with a deadline: the one place where a test lets time pass."""
+"""Polls for a condition with a timeout. Tests use this instead of sleeping."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Connections to a node that are known to be held by different workers. Knows Linux' /proc."""
+"""Opens connections to different workers of a node, using /proc to identify the worker that accepted each one."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Several real nodes on one shared PostgreSQL, each on a host of its own, and what can go wrong with them."""
+"""Runs clusters of real nodes on simulated hosts with a shared PostgreSQL, and injects faults into them."""

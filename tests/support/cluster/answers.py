@@ -1,7 +1,4 @@
-"""What clients were answered, by the time since something happened to the cluster. Pure.
-
-Must not know: what happened, who asked.
-"""
+"""Summarizes the responses that clients received, by the time elapsed since a cluster event."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Some nodes that share their databases and secrets and nothing else: the cluster as an operator sets it up.
+"""A test cluster whose nodes share only their databases and secrets, as in production.
 
-Everything it starts and mounts is ended and removed with it, also when a test fails or is interrupted.
+All its processes and mounts are cleaned up, even if a test fails or is interrupted.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""One PostgreSQL server for all nodes of a cluster, on a host of its own: a global and a regional database.
+"""Runs the PostgreSQL server for a cluster's global and regional databases on a separate simulated host.
 
-Its data goes with the test, so it syncs nothing; the nodes do. Must not know what is in the databases.
+The server does not use fsync, because its data is discarded after the test. The nodes still do.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""One node of a cluster: a host, a directory, and whatever process serves from it just now.
+"""A node of a test cluster, with its host, data directory and current process.
 
-It can be killed, paused, cut off, given a full drive or another clock, and started again on what it left. Must not know
-the other nodes.
+Tests can kill, pause or partition it, fill its drive, skew its clock, and restart it on its existing data.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""What `anvil watch --json` prints, from `anvil.client`.
+"""Watches a bucket with `anvil.client`, and prints events in the format of `anvil watch --json`.
 
     python -m tests.support.cluster.native_watch BUCKET PREFIX [TOKEN]
 
-Tokens come in lines of their own, as a program would keep them. Must not know: what happens to the nodes.
+Resume tokens are printed on separate lines.
 """
 
 from __future__ import annotations

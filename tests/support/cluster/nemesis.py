@@ -1,7 +1,4 @@
-"""Does to a cluster, one after the other, what may happen to it, and mends it again. Drawn from a seed.
-
-Must not know: what clients do meanwhile.
-"""
+"""Injects a seeded random sequence of faults into a cluster, and reverts each one."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Hosts for nodes: each a network namespace of its own, all on one switch that can cut them off from each other.
+"""Simulates hosts as network namespaces on a virtual switch that can partition them.
 
-Nothing of this machine's network is touched: hosts, switch and the place from which the tests speak are namespaces that
-nobody else sees, and the kernel removes them with the last process that has them open, however it ends. Without root
-the hosts are loopback addresses, which nothing can cut. Must not know what runs on the hosts.
+The hosts, the switch and the test clients use private namespaces, so the machine's network is unaffected. The kernel
+removes a namespace when its last user exits. Without root, hosts are loopback addresses and cannot be partitioned.
 """
 
 from __future__ import annotations

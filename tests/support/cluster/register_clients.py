@@ -1,7 +1,7 @@
-"""Clients that use objects as registers, over several nodes, and keep a history of each for `linearizability`.
+"""Clients that use objects as registers across several nodes, and record histories for `linearizability`.
 
-They put, swap (If-Match), claim (If-None-Match), delete, read, and append by reading and swapping. A few keys at a time
-are fought for, each for a short while. Must not know: what happens to the nodes meanwhile.
+They put, compare-and-swap (If-Match), create (If-None-Match), delete, read, and append by read-modify-write. They
+contend for a small, frequently changing set of keys.
 """
 
 from __future__ import annotations

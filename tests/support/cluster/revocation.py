@@ -1,4 +1,4 @@
-"""How long the nodes of a cluster obey a key that one of them has revoked."""
+"""Measures how long a cluster's nodes keep accepting an access key after one of them has revoked it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""Programs that watch a bucket, are killed again and again, and go on from the last token that they had printed.
+"""Bucket watchers that are killed repeatedly and resume from the last token they printed.
 
-Each is `anvil watch --json`, or one that uses `anvil.client`, in a process of its own, at any node. Must not know: what
-happens to the nodes, who writes.
+Each is a process that runs `anvil watch --json` or uses `anvil.client`, and may connect to any node.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""A process that works under a lease or off the queue, for tests that stop, resume or kill it.
+"""A process that runs a leased job or queued tasks, for tests that stop, resume or kill it.
 
-It says what happens to it in lines of JSON on its standard output. Started by `BackgroundProcess`; run as a module it
-is that process.
+`BackgroundProcess` runs this module as a subprocess, which reports events as JSON lines on standard output.
 """
 
 from __future__ import annotations

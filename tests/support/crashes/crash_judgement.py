@@ -1,7 +1,4 @@
-"""Reads back over S3 all that a load wrote, and says what contradicts the ledger of what was acknowledged.
-
-Must not know what was killed, or how many nodes there are: it asks one.
-"""
+"""Reads a workload's objects back over S3, and reports any that contradict the ledger of acknowledged writes."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""What may be read after crashes: for each key, what was acknowledged and what was only tried. Pure; thread-safe.
+"""A thread-safe record of attempted and acknowledged writes, which determines the valid states after a crash.
 
-The rule is linearizability of a register. A write takes effect at some instant between its beginning and its
-answer; one that got no answer may take effect at any time after its beginning, or never. So a state may be read
-unless a write that was acknowledged came wholly after it. `None` is the state of a key that is not there.
+Each key is a linearizable register. A write takes effect between its request and its response. A write without a
+response may take effect at any later time, or never. A state is therefore valid unless an acknowledged write began
+after the state's own write had finished. `None` represents a missing key.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""Writers, overwriters, deleters and readers over S3 that keep a ledger of what they were told.
+"""A seeded S3 workload of writes, overwrites, deletes and reads that records the responses in a ledger.
 
-Everything is drawn from a seed. What must never be seen at all (a 500, a 503 without Retry-After, a body that was
-never written) is collected as `violations`. Knows S3 and the ledger; must not know who kills what.
+`violations` collects responses that are never valid: a 500, a 503 without Retry-After, or data that was never written.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Single operations to be killed in: each can be prepared, done (again and again) and looked at afterwards.
+"""Crash test scenarios, each with a setup, one repeatable operation and a check of the outcome.
 
-`World` is an engine on real stores and databases with what an earlier process prepared. A scenario's `applied` says
-whether the operation took effect, and fails the test where half of it did.
+`World` holds an engine on real stores and databases, and the state that an earlier process prepared. A scenario's
+`applied` returns whether the operation took effect, and fails the test if it was only partly applied.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Processes that do one operation each and are killed in it: `python -m tests.support.crashes.crash_steps`.
+"""Runs crash scenarios in forked processes: `python -m tests.support.crashes.crash_steps`.
 
-Reads lines of JSON: a case and what ANVIL_FAILPOINTS is to be. Each is played in a fork of this process, which has
-everything imported and nothing opened; it prints what the operation was prepared with, arms the fail points, does
-it, and prints `done`. The answer is a line of JSON: the fork's exit status and what it printed.
+Each JSON input line gives a case and a value for ANVIL_FAILPOINTS. The parent imports all modules but opens no
+resources. Its child prints the prepared state, enables the failpoints, runs the operation, and prints `done`. The
+parent responds with a JSON line that contains the child's exit status and output.
 """
 
 from __future__ import annotations

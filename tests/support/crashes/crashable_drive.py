@@ -1,8 +1,7 @@
-"""Drives whose power can be cut: ext4 in a file, mounted by a loop device, shut down by the kernel without a flush.
+"""Simulates power loss by shutting down a loop-mounted ext4 file system without a flush.
 
-`cut` is the ioctl that xfstests uses for the same purpose. From that instant nothing reaches the file any more,
-neither what the page cache holds nor what the journal has not committed: what was not synced is gone when the file
-is mounted again. Needs root, CAP_SYS_ADMIN and loop devices. Must not know what runs on the drives.
+`cut` uses the same ioctl as xfstests. It discards dirty pages and uncommitted journal entries, so unsynced data is
+missing after the next mount. This requires root, CAP_SYS_ADMIN and loop devices.
 """
 
 from __future__ import annotations

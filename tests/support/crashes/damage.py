@@ -1,4 +1,4 @@
-"""Damage done to shard files on real store directories, as drives, crashes and people do it."""
+"""Damages shard files in real stores to simulate drive faults, crashes and operator mistakes."""
 
 from __future__ import annotations
 

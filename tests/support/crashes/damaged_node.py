@@ -1,6 +1,6 @@
-"""A whole node with six stores, what it holds, and somebody who reads all of it all the time.
+"""A node with six stores and a client that continuously reads all its objects.
 
-For tests of damage: they break files, drives and mounts below the running node, and ask it by its own commands.
+Tests damage files, drives and mounts while the node runs, and inspect it with its administration commands.
 """
 
 from __future__ import annotations

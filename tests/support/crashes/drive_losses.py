@@ -1,4 +1,4 @@
-"""One round of the proof that a node survives lost drives: destroy them under load, check, put new ones in."""
+"""Runs one round of the drive failure test: destroy drives under load, verify the data, and replace the drives."""
 
 from __future__ import annotations
 

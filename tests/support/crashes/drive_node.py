@@ -1,4 +1,4 @@
-"""A node on several stores that loses drives: it keeps its ports over all its lives, wherever its primary store is."""
+"""A node for drive failure tests. It keeps its ports across restarts, even if its primary store changes."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Transfers that stop halfway and go on when a test says so: HTTP/1.1 and HTTP/2, up and down, each byte checked.
+"""Uploads and downloads over HTTP/1.1 and HTTP/2 that pause halfway until the test resumes them.
 
-For drains and overload. Knows how to sign and what S3's bytes look like on either protocol, nothing of a node.
+Tests of graceful shutdown and overload use them. Every byte is verified.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Compares each document of a text index with the current objects of its bucket. Must not know who wrote them."""
+"""Compares each document of a text index with the current objects of its bucket."""
 
 from __future__ import annotations
 

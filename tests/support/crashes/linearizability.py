@@ -1,11 +1,12 @@
-"""Whether what clients saw of one register can have happened in some order that respects time. Pure.
+"""Checks whether the history of a single register is linearizable.
 
-A history is linearizable if each operation can be given an instant between its beginning and its answer at which it
-takes effect at once (Herlihy and Wing 1990). The search is the just-in-time one of Lowe, "Testing for linearizability"
-(2017): nothing is given its instant before the answer of some operation demands it. Operations that change nothing take
-effect as soon as they may, unanswered ones only where that lets another one happen, and of two ways to the same state
-the one counts that used up fewer of those: so histories with many clients and many crashes stay small.
-Must not know: where histories come from.
+A history is linearizable if each operation can take effect atomically between its invocation and its response (Herlihy
+and Wing 1990). The search uses the just-in-time algorithm from Lowe, "Testing for linearizability" (2017), which
+linearizes an operation only when a response requires it.
+
+Three rules keep the search small with many clients and crashes. Read-only operations take effect as early as possible.
+Operations without a response take effect only if that enables another operation. Of two paths to the same state, the
+one that consumed fewer operations without a response is kept.
 """
 
 from __future__ import annotations

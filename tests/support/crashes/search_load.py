@@ -1,6 +1,6 @@
-"""Writers of documents: all that can change what a text index holds, over S3. Each document has the word `every`.
+"""An S3 workload of all operations that can change a text index. Each document contains the word `every`.
 
-Keeps no ledger: that acknowledged writes survive is shown by others. Must not know who kills what.
+It keeps no ledger, because other tests cover the durability of acknowledged writes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The row of one blob without a database, for jobs that repair and move its shards."""
+"""An in-memory fake of one blob's database row, for tests of the jobs that repair and move shards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A connection without a socket: bytes are fed by hand, in any pieces, and what is written is kept."""
+"""A fake transport that lets a test supply input in arbitrary chunks and records the output."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Uploads in parts for the store in memory, with its failures on demand."""
+"""Multipart uploads for the in-memory native API, with fault injection."""
 
 from __future__ import annotations
 

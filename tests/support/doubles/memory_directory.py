@@ -1,4 +1,4 @@
-"""`dataplane.ports.Directory` in memory: credentials and buckets as a test wants them."""
+"""An in-memory `dataplane.ports.Directory` whose credentials and buckets are set by the test."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`MemoryGroup`: a PersonalDB group without a node, whose answers get lost where a test says so."""
+"""An in-memory PersonalDB group that can simulate lost responses."""
 
 from __future__ import annotations
 

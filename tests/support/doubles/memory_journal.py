@@ -1,6 +1,6 @@
-"""The journal of a regional database in memory: numbers and transactions as PostgreSQL gives them out.
+"""An in-memory fake of `dataplane.metadata.journal.journal_tail.JournalTail`.
 
-Mirrors `dataplane.metadata.journal.journal_tail.JournalTail`.
+It allocates sequence numbers and transaction IDs as PostgreSQL does.
 """
 
 from __future__ import annotations

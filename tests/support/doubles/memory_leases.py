@@ -1,4 +1,4 @@
-"""Users' leases in memory, as `dataplane.metadata.tasks.user_lease_rows.UserLeases` has them. Time stands still."""
+"""An in-memory fake of `dataplane.metadata.tasks.user_lease_rows.UserLeases` with a frozen clock."""
 
 from __future__ import annotations
 

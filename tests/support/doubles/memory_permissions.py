@@ -1,4 +1,4 @@
-"""`dataplane.relations.port.PermissionSource` over relationships in memory, with the schema that Anvil has ready."""
+"""An in-memory `dataplane.relations.port.PermissionSource` that uses Anvil's built-in relationship schema."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The regional half of buckets in memory, with faults on request, for tests of the control plane."""
+"""An in-memory fake of the regional database's bucket state, with fault injection, for control plane tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Text indexes in memory, and searches that find nothing: for tests of who may use them."""
+"""In-memory text indexes for authorization tests. Searches always return no results."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A task queue and lease rows in memory, with the fencing of the real ones; time is a clock that a test moves."""
+"""An in-memory task queue and lease table with the real fencing rules and a clock that the test controls."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Stores in memory, each behind a lane of its own that a test can fail, stall or empty: for quorum rules."""
+"""In-memory shard stores for quorum tests. Each store can be failed, stalled or emptied independently."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where a program would connect, without letting it."""
+"""Blocks a program's connection attempts and records their destinations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The real Caddy in front of a listener, with the `reverse_proxy h2c://` of the handbook."""
+"""Runs Caddy as a reverse proxy with the manual's `reverse_proxy h2c://` configuration."""
 
 from __future__ import annotations
 

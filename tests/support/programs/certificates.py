@@ -1,4 +1,4 @@
-"""Certificates that no authority vouches for."""
+"""Generates self-signed certificates."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Real S3 clients, run as their users run them: from a shell that sourced `credentials.env`.
+"""Runs real S3 clients from a shell that has sourced `credentials.env`.
 
-The clients live in a virtual environment of their own (.venv-interop, made by `make test-slow`), because their pins of
-botocore disagree with the test environment's. Knows programs and environment variables, nothing of Anvil's code.
+`make test-slow` installs them in a separate virtual environment, .venv-interop, because their botocore pins conflict
+with those of the test environment.
 """
 
 from __future__ import annotations

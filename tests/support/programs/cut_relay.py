@@ -1,6 +1,6 @@
-"""A way to a TCP port of this machine that can be cut: connections are reset, new ones too until it is mended.
+"""A local TCP proxy that can be cut, after which it resets existing and new connections until it is restored.
 
-It can cut itself in the middle of what a client sends, so that a test need not hit the moment.
+It can also cut itself partway through a client's data, so that tests do not depend on timing.
 """
 
 from __future__ import annotations

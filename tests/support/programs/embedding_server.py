@@ -1,4 +1,4 @@
-"""A server of embeddings on 127.0.0.1 with OpenAI's interface. Its model knows which words mean the same."""
+"""A fake OpenAI-compatible embeddings server on 127.0.0.1 whose model recognizes synonyms."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""`make cluster` as a process: some nodes and their database on this machine, for whoever needs them running.
+"""Runs the nodes and database of `make cluster` as a subprocess.
 
-Black box, like `node_process`: knows the command, what it prints and `credentials.env`.
+Like `node_process`, it relies only on the command, its output and `credentials.env`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""As much of OpenSearch on 127.0.0.1 as text indexes use, by its documentation: aliases, bulk requests with external
-versions, refreshes, searches and deletions by query. What the documentation refuses, it refuses.
+"""A fake OpenSearch server on 127.0.0.1 with the features that text indexes use.
 
-With `make opensearch-proof` a real one answers in its place, behind the same password and the same outages."""
+It implements and validates aliases, bulk requests with external versions, refreshes, searches and delete-by-query as
+documented. With `make opensearch-proof`, a real server responds instead, with the same password and simulated outages.
+"""
 
 from __future__ import annotations
 

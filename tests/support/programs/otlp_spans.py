@@ -1,4 +1,4 @@
-"""A collector of OpenTelemetry on 127.0.0.1 (OTLP over HTTP), and the spans that it was sent."""
+"""An OpenTelemetry collector (OTLP over HTTP) on 127.0.0.1 that records the spans it receives."""
 
 from __future__ import annotations
 

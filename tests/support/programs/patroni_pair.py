@@ -1,4 +1,4 @@
-"""Two PostgreSQL servers of which Patroni makes one the primary, by what etcd holds. All on 127.0.0.1."""
+"""Runs two PostgreSQL servers on 127.0.0.1, with Patroni and etcd to elect the primary."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A device of somebody who shares a SQLite file: `anvil personaldb`, and a program beside it that uses sqlite3."""
+"""Simulates a PersonalDB device that edits a file with sqlite3 and syncs it with `anvil personaldb`."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Runs the tests of OpenSearch against an installed one, which is started for them on 127.0.0.1.
+"""Starts an installed OpenSearch on 127.0.0.1, and runs the OpenSearch tests against it.
 
     python -m tests.support.programs.real_open_search /usr/share/opensearch [ARGUMENTS OF PYTEST]
 
-The folder is that of its distribution, with `bin`, `config` and `modules`. It is only read.
+The folder must contain the distribution's `bin`, `config` and `modules`. It is not modified.
 """
 
 from __future__ import annotations

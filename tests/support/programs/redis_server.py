@@ -1,4 +1,4 @@
-"""A real Redis that keeps nothing on the disk."""
+"""Runs a real Redis server without persistence."""
 
 from __future__ import annotations
 

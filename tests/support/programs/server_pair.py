@@ -1,4 +1,4 @@
-"""A primary PostgreSQL and a standby that streams from it and as a rule confirms each commit, both on 127.0.0.1."""
+"""Runs a PostgreSQL primary and a streaming standby, synchronous by default, on 127.0.0.1."""
 
 from __future__ import annotations
 

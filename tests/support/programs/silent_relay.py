@@ -1,6 +1,6 @@
-"""A way to a database that can go silent: what is connected stays so and hears nothing more; who comes new gets by.
+"""A database proxy that can silently drop the traffic of existing connections while it serves new ones.
 
-So it looks when a server's host dies, or a pooler hangs, and another has taken its place.
+This simulates a failover after a database host has died or a pooler has hung.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Terraform with its provider for AWS, as it is found on the machine: nothing is downloaded.
+"""Runs the locally installed Terraform and its AWS provider without downloading anything.
 
-It talks to the node alone: every endpoint is named, and a proxy for all else is the node, which is none.
+Every endpoint points to the node. The node is also set as the proxy, so requests to any other host fail.
 """
 
 from __future__ import annotations

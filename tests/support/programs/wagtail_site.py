@@ -1,7 +1,6 @@
-"""Wagtail, a content management system, as its own template makes a site of it, with its media in S3.
+"""A Wagtail CMS site, generated from the standard template, that stores its media in S3 with django-storages.
 
-Only the settings are ours: django-storages keeps the media. People use it by its pages: editors upload and delete,
-browsers load what the pages link. Must not know who serves S3.
+Only the settings are customized. Tests upload, delete and load media through the site's pages.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A receiver of event notifications on 127.0.0.1, as their users write one: it checks the signature, and may refuse."""
+"""A webhook endpoint on 127.0.0.1 that verifies the signatures of event notifications and can reject deliveries."""
 
 from __future__ import annotations
 

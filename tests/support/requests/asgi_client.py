@@ -1,6 +1,6 @@
-"""Drives an ASGI application without a server: one request in, the messages it sent out.
+"""Sends a request to an ASGI application without a server, and collects the response messages.
 
-Plays the client as well: body in pieces, never sending the rest, leaving, not reading.
+It can simulate clients that send the body in chunks, stall, disconnect or stop reading.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Clients as threads, and what they have in common: a beginning, an end, and what they were answered.
-
-Must not know: what they ask.
-"""
+"""Common code for starting and stopping client threads and recording their responses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Names as people give them to files, and some that only programs give."""
+"""Sample file names, including unusual ones that only programs generate."""
 
 from __future__ import annotations
 

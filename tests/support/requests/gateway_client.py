@@ -1,6 +1,6 @@
-"""Calls an `S3Gateway` in process, as an ASGI server would, with requests that botocore signed.
+"""Calls an `S3Gateway` in process through ASGI, with requests signed by botocore.
 
-One request at a time; the body may be cut into pieces as a network would. Knows nothing of handlers.
+It sends one request at a time, and can split the body into chunks.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A gRPC service of all four kinds of method, on plain bytes, for tests of what carries it."""
+"""A gRPC service for transport tests, with all four kinds of method and raw bytes as messages."""
 
 from __future__ import annotations
 

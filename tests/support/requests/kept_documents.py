@@ -1,4 +1,4 @@
-"""One good document of every kind that is kept and not acted upon, as boto3 takes and gives it."""
+"""A valid example, in boto3's format, of each configuration that Anvil stores but does not apply."""
 
 from __future__ import annotations
 

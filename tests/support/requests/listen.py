@@ -1,4 +1,4 @@
-"""MinIO's listen request, sent without its client."""
+"""Sends MinIO's ListenBucketNotification request without a MinIO client."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The least arguments that botocore's model of an operation takes."""
+"""Generates the minimal arguments that botocore's model of an operation requires."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Replication rules as boto3 takes them, and what it says of an object."""
+"""Builds replication rules for boto3, and reads the replication status of objects."""
 
 from __future__ import annotations
 

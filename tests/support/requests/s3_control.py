@@ -1,7 +1,7 @@
-"""boto3's client of S3 Control for a node that has an address and no name.
+"""A boto3 S3 Control client for a node that has an IP address but no host name.
 
-The client puts the account before the host, and no resolver knows `123456789012.127.0.0.1`: the request is made and
-signed for that host, and sent to the node, as with a wildcard in the DNS.
+boto3 prepends the account ID to the host, and `123456789012.127.0.0.1` does not resolve. Requests are therefore signed
+for that host but sent to the node's address, as they would be with wildcard DNS.
 """
 
 from __future__ import annotations

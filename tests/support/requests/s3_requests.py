@@ -1,7 +1,6 @@
-"""A well-formed request for every row of the table of operations, made of botocore's model of S3.
+"""Generates a valid request for every S3 operation in the gateway's table, from botocore's model.
 
-An operation that botocore knows needs nothing here, unless S3 asks for more than its model does; one that it does not
-know needs a function of its own.
+An operation needs custom code here only if botocore lacks it, or if S3 requires more than the model specifies.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Requests signed by botocore, as raw as they go over the wire: the oracle for our verification."""
+"""Builds raw requests signed by botocore, as the reference for tests of signature verification."""
 
 from __future__ import annotations
 

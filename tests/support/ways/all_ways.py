@@ -1,4 +1,4 @@
-"""Every way to an object, and the operations and jobs that are none."""
+"""Lists every access path ("way") to an object, and the operations and jobs that are not access paths."""
 
 from __future__ import annotations
 

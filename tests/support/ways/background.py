@@ -1,4 +1,4 @@
-"""The ways to an object through work that the actor orders and that the node does later."""
+"""The access paths to an object through background work that a caller requests."""
 
 from __future__ import annotations
 

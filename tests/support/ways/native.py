@@ -1,4 +1,4 @@
-"""The ways to an object through the native API."""
+"""The access paths to an object through the native API."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The situations in which every way is tried, and the code that plays one of them."""
+"""Defines and runs the scenarios in which every access path is tested."""
 
 from __future__ import annotations
 

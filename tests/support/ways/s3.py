@@ -1,4 +1,4 @@
-"""The ways to an object through S3 requests."""
+"""The access paths to an object through S3 requests."""
 
 from __future__ import annotations
 

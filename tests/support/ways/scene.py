@@ -1,4 +1,4 @@
-"""A scene is a bucket, its owner and an app that acts on it, under one rule. Each scene has tenants of its own."""
+"""A scene is the fixture for testing one access rule: a bucket, its owner and a calling app, in dedicated tenants."""
 
 from __future__ import annotations
 

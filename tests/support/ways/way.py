@@ -1,4 +1,4 @@
-"""A way is one method of reaching an object. It says how to try it, and how to see whether the attempt got through."""
+"""A way is an access path to an object. It defines how to attempt the access and how to detect success."""
 
 from __future__ import annotations
 
