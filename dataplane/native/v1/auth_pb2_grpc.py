@@ -47,8 +47,9 @@ class AuthServiceServicer:
     """
 
     def GetAccessToken(self, request, context):
-        """Fails with UNAUTHENTICATED where the credential does not hold (not told which part), with PERMISSION_DENIED where
-        the app has none of the rights asked for, with INVALID_ARGUMENT where a scope is not written `action|resource`.
+        """Fails with UNAUTHENTICATED if the id or secret is wrong, without revealing which. Fails with
+        PERMISSION_DENIED if the app has none of the requested permissions, and with INVALID_ARGUMENT if a scope is
+        not `action|resource`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

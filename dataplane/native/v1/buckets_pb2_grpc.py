@@ -62,28 +62,28 @@ class BucketServiceServicer:
     """
 
     def CreateBucket(self, request, context):
-        """Fails with ALREADY_EXISTS where the name is taken, by this tenant or another one.
+        """Creates a bucket. Fails with ALREADY_EXISTS if any tenant has a bucket with this name.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetBucket(self, request, context):
-        """Fails with NOT_FOUND where there is none.
+        """Returns a bucket, or fails with NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ListBuckets(self, request, context):
-        """Those that the caller may use, by name, a page at a time.
+        """Returns a page of the buckets that the caller may use, sorted by name.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DeleteBucket(self, request, context):
-        """Fails with FAILED_PRECONDITION where the bucket is not empty.
+        """Deletes a bucket. Fails with FAILED_PRECONDITION if it is not empty.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -26,8 +26,8 @@ if _version_not_supported:
 
 
 class LeaseServiceStub:
-    """Leases for workers of your own: of several that ask for a name, one holds it, until it releases the lease or stops
-    renewing it. A lease's name is a key of the bucket as far as permissions go: who may write objects there may hold it.
+    """Leases are named locks with an expiry time. One client holds a lease until it releases it or stops renewing
+    it. Holding a lease requires permission to write the object key with the same name.
     """
 
     def __init__(self, channel):
@@ -59,33 +59,33 @@ class LeaseServiceStub:
 
 
 class LeaseServiceServicer:
-    """Leases for workers of your own: of several that ask for a name, one holds it, until it releases the lease or stops
-    renewing it. A lease's name is a key of the bucket as far as permissions go: who may write objects there may hold it.
+    """Leases are named locks with an expiry time. One client holds a lease until it releases it or stops renewing
+    it. Holding a lease requires permission to write the object key with the same name.
     """
 
     def AcquireLease(self, request, context):
-        """Fails with FAILED_PRECONDITION, `LeaseHeld`, while somebody else has it.
+        """Acquires a lease. Fails with FAILED_PRECONDITION (`LeaseHeld`) if another client holds it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def RenewLease(self, request, context):
-        """Fails with FAILED_PRECONDITION, `LeaseLost`, once it is over.
+        """Extends a lease. Fails with FAILED_PRECONDITION (`LeaseLost`) if it has ended.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ReleaseLease(self, request, context):
-        """Succeeds where it is over already.
+        """Releases a lease. Succeeds even if it has already ended.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ListLeases(self, request, context):
-        """Those that are held, by name.
+        """Lists the leases that are currently held, sorted by name.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -123,8 +123,8 @@ def add_LeaseServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class LeaseService:
-    """Leases for workers of your own: of several that ask for a name, one holds it, until it releases the lease or stops
-    renewing it. A lease's name is a key of the bucket as far as permissions go: who may write objects there may hold it.
+    """Leases are named locks with an expiry time. One client holds a lease until it releases it or stops renewing
+    it. Holding a lease requires permission to write the object key with the same name.
     """
 
     @staticmethod

@@ -26,8 +26,9 @@ if _version_not_supported:
 
 
 class LinkServiceStub:
-    """Objects that point to another object of their bucket. Who reads a link, also by S3, gets what it points to, if they may
-    read that, with the additional metadata `anvil-link`. Everything else is about the link itself.
+    """A link is an object that points to another object in its bucket. Reading it, including through S3, returns
+    the target with the additional metadata `anvil-link`, and requires permission to read the target. Other
+    operations act on the link itself.
     """
 
     def __init__(self, channel):
@@ -44,12 +45,13 @@ class LinkServiceStub:
 
 
 class LinkServiceServicer:
-    """Objects that point to another object of their bucket. Who reads a link, also by S3, gets what it points to, if they may
-    read that, with the additional metadata `anvil-link`. Everything else is about the link itself.
+    """A link is an object that points to another object in its bucket. Reading it, including through S3, returns
+    the target with the additional metadata `anvil-link`, and requires permission to read the target. Other
+    operations act on the link itself.
     """
 
     def CreateLink(self, request, context):
-        """Fails where the target does not exist or is a link itself, and where the caller may not read it.
+        """Creates a link. Fails if the target is missing, is itself a link, or is not readable by the caller.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -72,8 +74,9 @@ def add_LinkServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class LinkService:
-    """Objects that point to another object of their bucket. Who reads a link, also by S3, gets what it points to, if they may
-    read that, with the additional metadata `anvil-link`. Everything else is about the link itself.
+    """A link is an object that points to another object in its bucket. Reading it, including through S3, returns
+    the target with the additional metadata `anvil-link`, and requires permission to read the target. Other
+    operations act on the link itself.
     """
 
     @staticmethod

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class ObjectServiceStub:
-    """Objects: the same ones that S3 shows, with the same permissions.
+    """Reads and writes the same objects as the S3 API, with the same permissions.
     """
 
     def __init__(self, channel):
@@ -78,62 +78,61 @@ class ObjectServiceStub:
 
 
 class ObjectServiceServicer:
-    """Objects: the same ones that S3 shows, with the same permissions.
+    """Reads and writes the same objects as the S3 API, with the same permissions.
     """
 
     def PutObject(self, request_iterator, context):
-        """The first message has the header, and each may have data. The object is there, whole, when the call succeeds; until
-        then nothing of it can be seen.
+        """Uploads an object atomically. The first message has the header, and any message may have data.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetObject(self, request, context):
-        """The first message describes the object, and each may have data.
+        """Downloads an object. The first message describes it, and any message may have data.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def HeadObject(self, request, context):
-        """What GetObject describes, without the data.
+        """Returns an object's metadata without its data.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ListObjects(self, request, context):
-        """A page of keys in the order of their UTF-8 bytes.
+        """Returns a page of keys in UTF-8 byte order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DeleteObject(self, request, context):
-        """Where the bucket keeps versions, this hides the object behind a delete marker; with `version_id` that version is gone.
-        Succeeds where there is nothing to delete.
+        """Deletes an object, or adds a delete marker in a versioned bucket. With `version_id`, it permanently deletes
+        that version. Succeeds even if the object does not exist.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def CopyObject(self, request, context):
-        """No byte is sent or, in most cases, written.
+        """Copies an object on the server, usually without rewriting its data.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetObjects(self, request, context):
-        """Up to 1,000 objects of up to 1 MiB each, in the order asked for, each with a result of its own.
+        """Reads up to 1,000 objects of up to 1 MiB each, and returns one result per object in request order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DeleteObjects(self, request, context):
-        """Up to 1,000 keys, each with a result of its own.
+        """Deletes up to 1,000 keys, and returns one result per key.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -191,7 +190,7 @@ def add_ObjectServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class ObjectService:
-    """Objects: the same ones that S3 shows, with the same permissions.
+    """Reads and writes the same objects as the S3 API, with the same permissions.
     """
 
     @staticmethod

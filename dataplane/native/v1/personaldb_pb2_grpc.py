@@ -26,9 +26,9 @@ if _version_not_supported:
 
 
 class PersonalDbServiceStub:
-    """SQLite files that people share. A group agrees on one chain of signed entries, and each device applies them to its own
-    file. `anvil personaldb` does all of this; here are the calls for other programs. Who may read an object `name` in the
-    bucket may read the group, who may write it may submit changes, and who may write `name/TABLE` may change that table.
+    """Synchronizes shared SQLite files, as `anvil personaldb` does. A group is a chain of signed entries that each
+    device applies to its own file. Permission to read the object key `name` allows reading the group, permission
+    to write it allows submitting changes, and permission to write `name/TABLE` allows changing that table.
     """
 
     def __init__(self, channel):
@@ -70,50 +70,51 @@ class PersonalDbServiceStub:
 
 
 class PersonalDbServiceServicer:
-    """SQLite files that people share. A group agrees on one chain of signed entries, and each device applies them to its own
-    file. `anvil personaldb` does all of this; here are the calls for other programs. Who may read an object `name` in the
-    bucket may read the group, who may write it may submit changes, and who may write `name/TABLE` may change that table.
+    """Synchronizes shared SQLite files, as `anvil personaldb` does. A group is a chain of signed entries that each
+    device applies to its own file. Permission to read the object key `name` allows reading the group, permission
+    to write it allows submitting changes, and permission to write `name/TABLE` allows changing that table.
     """
 
     def CreatePersonalDb(self, request, context):
-        """Makes a group with a schema as its first entry. Again with the same schema it answers the same.
+        """Creates a group with a schema as its first entry. A retry with the same schema returns the same response.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetPersonalDb(self, request, context):
-        """How far the group is, and the keys that certify its entries.
+        """Returns the group's latest position and the keys that verify its entries.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ReadEntries(self, request, context):
-        """All entries that follow. The first message has the group, each one after it an entry.
+        """Streams the entries after a position. The first message has the group, and each later one has an entry.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SubmitEntry(self, request, context):
-        """Appends an entry. Again with the same it answers the same. Fails with FAILED_PRECONDITION, `PreconditionFailed`, where
-        others were faster: read their entries first.
+        """Appends an entry idempotently. Fails with FAILED_PRECONDITION (`PreconditionFailed`) if another client
+        appended first. In that case, read the new entries and retry.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def WatchPersonalDb(self, request, context):
-        """The last entry's number at once, then whenever there is another one, and at least every 20 s. Ends with UNAVAILABLE
-        when the node stops, and with NOT_FOUND when the group is deleted. The permission is checked again every minute.
+        """Streams the latest entry's number: immediately, after each new entry, and at least every 20 s. Ends with
+        UNAVAILABLE when the node stops, and with NOT_FOUND when the group is deleted. Permissions are rechecked
+        every minute.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DeletePersonalDb(self, request, context):
-        """The files of its members stay as they are, and so do objects below its name.
+        """Deletes a group. The devices' files and the objects under the group's name are kept.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -161,9 +162,9 @@ def add_PersonalDbServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class PersonalDbService:
-    """SQLite files that people share. A group agrees on one chain of signed entries, and each device applies them to its own
-    file. `anvil personaldb` does all of this; here are the calls for other programs. Who may read an object `name` in the
-    bucket may read the group, who may write it may submit changes, and who may write `name/TABLE` may change that table.
+    """Synchronizes shared SQLite files, as `anvil personaldb` does. A group is a chain of signed entries that each
+    device applies to its own file. Permission to read the object key `name` allows reading the group, permission
+    to write it allows submitting changes, and permission to write `name/TABLE` allows changing that table.
     """
 
     @staticmethod

@@ -26,7 +26,8 @@ if _version_not_supported:
 
 
 class SearchServiceStub:
-    """Finds objects by their words, tags, metadata, size and time. All that the caller may not read counts as not there.
+    """Finds objects by their words, tags, metadata, size and time. Objects that the caller may not read are
+    omitted.
     """
 
     def __init__(self, channel):
@@ -63,7 +64,8 @@ class SearchServiceStub:
 
 
 class SearchServiceServicer:
-    """Finds objects by their words, tags, metadata, size and time. All that the caller may not read counts as not there.
+    """Finds objects by their words, tags, metadata, size and time. Objects that the caller may not read are
+    omitted.
     """
 
     def Search(self, request, context):
@@ -75,28 +77,28 @@ class SearchServiceServicer:
         raise NotImplementedError('Method not implemented!')
 
     def CreateIndex(self, request, context):
-        """Makes the text index of a bucket, or builds it again: the old one answers until the new one is complete.
+        """Creates or rebuilds a bucket's text index. The old index serves searches until the new one is complete.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetIndex(self, request, context):
-        """Fails with NOT_FOUND where the bucket has none.
+        """Returns a bucket's text index, or fails with NOT_FOUND.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ListIndexes(self, request, context):
-        """Those of the buckets that the caller may read, by the names of the buckets.
+        """Lists the indexes of the buckets that the caller may read, sorted by bucket name.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DeleteIndex(self, request, context):
-        """Objects stay as they are. Succeeds where there is no index.
+        """Deletes an index without changing any objects. Succeeds even if there is no index.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -139,7 +141,8 @@ def add_SearchServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class SearchService:
-    """Finds objects by their words, tags, metadata, size and time. All that the caller may not read counts as not there.
+    """Finds objects by their words, tags, metadata, size and time. Objects that the caller may not read are
+    omitted.
     """
 
     @staticmethod

@@ -26,8 +26,8 @@ if _version_not_supported:
 
 
 class StreamServiceStub:
-    """Records appended one after the other, by any number of writers, until the stream becomes an ordinary object. Until then
-    each record is an object of its own below `STREAM.records/`.
+    """Append-only streams with any number of writers. Each record is a separate object under `STREAM.records/`
+    until the stream is sealed and becomes an ordinary object.
     """
 
     def __init__(self, channel):
@@ -54,26 +54,27 @@ class StreamServiceStub:
 
 
 class StreamServiceServicer:
-    """Records appended one after the other, by any number of writers, until the stream becomes an ordinary object. Until then
-    each record is an object of its own below `STREAM.records/`.
+    """Append-only streams with any number of writers. Each record is a separate object under `STREAM.records/`
+    until the stream is sealed and becomes an ordinary object.
     """
 
     def AppendRecord(self, request, context):
-        """The record is stored for good when the call succeeds. Records of several writers follow each other; none is split.
+        """Appends a record durably. Records from concurrent writers are never split or interleaved.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ReadRecords(self, request, context):
-        """Those that there are, in order.
+        """Returns the existing records in order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def SealStream(self, request, context):
-        """All records together become the object STREAM; later appends fail with the reason `StreamSealed`. Can be repeated.
+        """Concatenates all records into the object STREAM. Later appends fail with `StreamSealed`. The call is
+        idempotent.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -106,8 +107,8 @@ def add_StreamServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class StreamService:
-    """Records appended one after the other, by any number of writers, until the stream becomes an ordinary object. Until then
-    each record is an object of its own below `STREAM.records/`.
+    """Append-only streams with any number of writers. Each record is a separate object under `STREAM.records/`
+    until the stream is sealed and becomes an ordinary object.
     """
 
     @staticmethod

@@ -27,8 +27,8 @@ if _version_not_supported:
 
 
 class UploadServiceStub:
-    """Objects of any size up to 48.8 TiB, in parts that may be sent side by side and again. S3's multipart uploads: what one
-    API begins the other may go on with.
+    """Multipart uploads of up to 48.8 TiB. Parts can be sent in parallel and retried. An upload that was started
+    through this API can be continued through S3, and vice versa.
     """
 
     def __init__(self, channel):
@@ -60,33 +60,33 @@ class UploadServiceStub:
 
 
 class UploadServiceServicer:
-    """Objects of any size up to 48.8 TiB, in parts that may be sent side by side and again. S3's multipart uploads: what one
-    API begins the other may go on with.
+    """Multipart uploads of up to 48.8 TiB. Parts can be sent in parallel and retried. An upload that was started
+    through this API can be continued through S3, and vice versa.
     """
 
     def CreateUpload(self, request, context):
-        """Headers, metadata and tags are given here, data follows in parts.
+        """Starts an upload and sets the object's headers, metadata and tags.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def UploadPart(self, request_iterator, context):
-        """The first message has the header, and each may have data, as in PutObject. Replaces an earlier part of the number.
+        """Uploads a part, replacing any part with the same number. The messages are structured as in PutObject.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def CompleteUpload(self, request, context):
-        """The named parts become the object, at once or not at all; the others are given up. A repetition answers alike.
+        """Atomically assembles the listed parts into the object, and discards the others. The call is idempotent.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def AbortUpload(self, request, context):
-        """Gives all parts up.
+        """Aborts an upload and discards its parts.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -124,8 +124,8 @@ def add_UploadServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class UploadService:
-    """Objects of any size up to 48.8 TiB, in parts that may be sent side by side and again. S3's multipart uploads: what one
-    API begins the other may go on with.
+    """Multipart uploads of up to 48.8 TiB. Parts can be sent in parallel and retried. An upload that was started
+    through this API can be continued through S3, and vice versa.
     """
 
     @staticmethod

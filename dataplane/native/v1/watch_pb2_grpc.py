@@ -47,13 +47,12 @@ class WatchServiceServicer:
     """
 
     def Watch(self, request, context):
-        """Every committed change under the prefix, at least once, those of one key in order. Keep the last token, and a watch
-        after a disconnect misses nothing, at whichever node of the region. It needs the permission to list the prefix, which
-        is checked again every minute.
+        """Streams every committed change under the prefix at least once, in order for each key. After a disconnect,
+        resume from the last token on any node of the region. The caller needs permission to list the prefix, which
+        is rechecked every minute.
 
-        Ends with UNAVAILABLE when the node stops: go on after the last token. A token that is too old fails with
-        OUT_OF_RANGE, WatchCursorExpired in the trailing metadata `anvil-error`, and the oldest valid token in
-        `anvil-oldest-token`.
+        Ends with UNAVAILABLE when the node stops. An expired token fails with OUT_OF_RANGE; the trailing metadata
+        then has WatchCursorExpired in `anvil-error` and the oldest valid token in `anvil-oldest-token`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
