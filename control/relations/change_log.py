@@ -62,7 +62,11 @@ def record(tenant_id: int, updates: Iterable[RelationshipUpdate] = (), *, of_sch
 
 
 def read_horizon() -> tuple[TransactionSample, str]:
-    """Return the current position and transaction horizon of the log for all tenants, and the database epoch."""
+    """Return a sample of PostgreSQL's transaction state, and the database epoch.
+
+    The sample has the log's last sequence number across all tenants, and the horizon, which is the transaction ID
+    below which all transactions have ended.
+    """
     [(next_xid, horizon_xid, number, now, epoch)] = _rows(_HORIZON)
     return TransactionSample(next_xid, horizon_xid, number, now), epoch
 

@@ -53,7 +53,7 @@ class InflightLimits:
 
 
 class CancelReason(enum.Enum):
-    """The reason why the sweep cancelled a request."""
+    """The reason why the periodic check for timeouts and disconnects cancelled a request."""
 
     CLIENT_STALLED = "stalled client: nothing sent or read before the timeout"
     CLIENT_SLOW = "slow client: below the minimum transfer rate"

@@ -59,7 +59,10 @@ async def put_object(
 async def _put_parts(
     requests: RemoteBucketClient, attempt: ReplicationAttempt, source: ObjectVersion, headers: Mapping[str, str]
 ) -> tuple[RemoteResponse, bool]:
-    """Return the response to the completion, and whether the replica has the original's checksum."""
+    """Replicate an object as a multipart upload with the same parts as the original.
+
+    Return the CompleteMultipartUpload response, and whether the replica has the original's checksum.
+    """
     key, checksum = attempt.key, _checksum_to_send(source.checksum)
     upload, by_parts = await _create_upload(requests, source, headers)
     complete_headers = {REPLICA_OF: attempt.replica_id}

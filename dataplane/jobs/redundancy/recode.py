@@ -87,7 +87,7 @@ class BlobRecoder:
     def _fitting(
         self, stores: Sequence[StoreRecord], wanted: ErasureProfile | None
     ) -> tuple[list[ErasureProfile], int]:
-        """Return the fitting profiles and the number of failure domains.
+        """Return the erasure coding profiles that `stores` can support, and their number of failure domains.
 
         The result is cached, because a pass checks millions of blobs against the same stores.
         """

@@ -44,7 +44,7 @@ class DocumentAnalyzer:
     async def documents(
         self, texts: Sequence[ObjectText], language: str, store: StorePassages
     ) -> list[IndexedDocument]:
-        """Return a document for each text. The passages of long ones have been passed to `store` by then."""
+        """Build an index document for each text. Long texts are split into passages, which are saved with `store`."""
         builders = [_Builder(text, with_sequence=self._with_sequences) for text in texts]
         waiting = (_Step(builder, passage) for builder in builders for passage in builder.passages())
         run = _inline if sum(len(text.text) + len(text.key) for text in texts) <= INLINE_CHARACTERS else _in_thread

@@ -39,7 +39,7 @@ EXPECTED_REASONS: Final = frozenset((MissingTextReason.BINARY, MissingTextReason
 
 @dataclass(frozen=True, slots=True)
 class ObjectText:
-    """The text of an object. `reason` and the sentence in `detail` are set if some or all of it is missing."""
+    """The text extracted from an object. If any is missing, `reason` is a code and `detail` a message that say why."""
 
     key: str
     written: datetime

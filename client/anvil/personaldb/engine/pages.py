@@ -37,7 +37,7 @@ class BTreePages:
 
 
 class DatabaseImage:
-    """A SQLite file that does not change while it is read. `unpack_digests` takes an offset and a length."""
+    """Reads the pages of a SQLite file through `read(offset, length)`. The file must not change meanwhile."""
 
     def __init__(self, read: Callable[[int, int], bytes], size: int) -> None:
         self._read = read

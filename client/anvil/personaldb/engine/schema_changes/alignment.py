@@ -68,9 +68,10 @@ def keep_newer_revision(database: apsw.Connection, plan: MigrationPlan) -> None:
 def _align_column(
     database: apsw.Connection, tables: _TableVersions, name: str, sides: tuple[bool, bool], fill: FillValue | None
 ) -> Iterator[MergeConflict]:
-    """Set the base values of a new column, and yield conflicts for its values in deleted rows.
+    """Fill in a new column in the base table (the common ancestor) of a three-way merge.
 
-    If the group has the column, the base starts with the values that the group's migration assigned.
+    Yield a conflict where one side set the column in a row that the other side deleted. If the group's shared schema
+    has the column, the base starts with the values that the group's migration assigned.
     """
     is_mine, is_theirs = sides
     layout, column = tables.layout, quote_identifier(name)

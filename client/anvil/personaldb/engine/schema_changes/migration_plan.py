@@ -150,7 +150,10 @@ def _is_ahead(
     records: _AppliedMigrations,
     declarations: Declarations,
 ) -> bool:
-    """Return whether the file has all of the group's schema changes, or the group all of the file's."""
+    """Return True if the local schema supersedes the group's shared schema, and False if the group's should be kept.
+
+    Raises `DeclarationNeededError` if they have diverged and the user has not chosen one with `--schema`.
+    """
     if declarations.schema is not None:
         return declarations.schema == "mine"
     if records.is_ahead or records.is_behind:
