@@ -1,7 +1,5 @@
 """The options for signing in with OpenID Connect or LDAP."""
 
-
-
 from __future__ import annotations
 
 import dataclasses

@@ -88,8 +88,9 @@ def _provider(config: OidcConfig) -> Iterator[DjangoOAuth2App]:
             f"Single sign-on failed ({str(error)[:300].rstrip(': ')}). Try again, or contact your administrator."
         ) from error
     except (OSError, HTTPException, ValueError, KeyError, TypeError) as error:
+        reason = "it did not respond in time" if isinstance(error, TimeoutError) else str(error)[:300]
         raise ProviderUnavailable(
-            f"The identity provider {config.issuer} is unavailable ({str(error)[:300]}). "
+            f"The identity provider {config.issuer} is unavailable ({reason}). "
             "Try again later, or sign in with a local account."
         ) from error
 

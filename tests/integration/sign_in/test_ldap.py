@@ -13,13 +13,13 @@ import pytest
 from django.contrib import auth
 from django.test import Client
 from rest_framework.authtoken.models import Token
-from tests.support.tls import Authority
 
 from control.sign_in.attempts import PER_ADDRESS
 from control.sign_in.provider_accounts import current_config
 from control.sign_in.provider_calls import MAX_CONCURRENT_CALLS
 from tests.support import console
 from tests.support.programs.slapd import GROUPS, PASSWORD, PEOPLE, Slapd, running_slapd
+from tests.support.tls import Authority
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 SetOptions = Callable[..., None]
