@@ -109,7 +109,7 @@ class Load:
         for thread in self._threads:
             thread.start()
 
-    def apply_store_states(self, order: str) -> dict[str, Any]:
+    def run_command(self, order: str) -> dict[str, Any]:
         match order:
             case "stop":
                 self._stop.set()
@@ -172,10 +172,10 @@ def main() -> None:
     threading.Thread(target=tell, daemon=True).start()
     for line in sys.stdin:
         try:
-            say({"done": line.strip(), **load.apply_store_states(line.strip())})
+            say({"done": line.strip(), **load.run_command(line.strip())})
         except FAILURES as error:
             say({"failed": line.strip(), "reason": f"{type(error).__name__}: {error}"})
-    load.apply_store_states("stop")
+    load.run_command("stop")
 
 
 if __name__ == "__main__":
