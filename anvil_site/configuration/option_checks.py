@@ -49,18 +49,7 @@ def find_option_conflicts(options: Options) -> list[str]:
         )
         if value is not None and len(value) < MINIMUM_SECRET_CHARACTERS
     ]
-    problems += options.vault_problems()
-    if isinstance(options.secret_encryption_key, bytes):  # Ciphertexts are compared after they are unwrapped.
-        for key_id, key in options.secret_encryption_previous_keys:
-            if (
-                key_id == options.secret_encryption_key_id
-                and isinstance(key, bytes)
-                and key != options.secret_encryption_key
-            ):
-                problems.append(
-                    f"ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS: {key_id!r} is also the current key's id; "
-                    "give the new key another ANVIL_SECRET_ENCRYPTION_KEY_ID"
-                )
+    problems += options.vault_problems() + _server_key_problems(options)
     problems += _cluster_problems(options) + _model_problems(options) + _tls_problems(options)
     if options.cache_backend == "redis" and options.redis_url is None:
         problems.append("REDIS_URL is missing: CACHE_BACKEND is redis")
@@ -90,6 +79,22 @@ def variables_with_comments(options: Options) -> list[str]:
         for field in dataclasses.fields(options)
         if has_comment(str(getattr(options, field.name)))
     ]
+
+
+def _server_key_problems(options: Options) -> list[str]:
+    problems = []
+    if isinstance(options.secret_encryption_key, bytes):  # Ciphertexts are compared after they are unwrapped.
+        for key_id, key in options.secret_encryption_previous_keys:
+            if (
+                key_id == options.secret_encryption_key_id
+                and isinstance(key, bytes)
+                and key != options.secret_encryption_key
+            ):
+                problems.append(
+                    f"ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS: {key_id!r} is also the current key's id; "
+                    "give the new key another ANVIL_SECRET_ENCRYPTION_KEY_ID"
+                )
+    return problems
 
 
 def _cluster_problems(options: Options) -> list[str]:
