@@ -1,4 +1,7 @@
-"""The interfaces for the status of the embedded database and its mirrors, which the node's supervisor provides."""
+"""The interfaces through which the node's supervisor process reports the status of the embedded database.
+
+The embedded database is the PostgreSQL server that a node runs itself. Its mirrors are copies on other storage paths.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +37,8 @@ class EmbeddedDatabase(Protocol):
 
     @property
     def problems(self) -> Sequence[str]:
-        """Return sentences about what reduces the database's redundancy."""
+        """Return a message for each problem that reduces the database's redundancy."""
 
     @property
     def notices(self) -> Sequence[str]:
-        """Return sentences about what needs a decision but reduces no redundancy."""
+        """Return a message for each issue that needs an operator's decision but does not reduce redundancy."""

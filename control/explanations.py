@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class AccessQuery:
-    """A hypothetical request by `owner` whose authorization is to be explained."""
+    """A hypothetical request whose authorization is to be explained. `owner` is the app or role that sends it."""
 
     owner: App | IamRole
     action: str

@@ -1,4 +1,4 @@
-"""Reads and edits element trees by paths such as `Filter/S3Key/FilterRule[Name=prefix]/Value`."""
+"""Reads and edits the XML trees of bucket settings by paths such as `Filter/S3Key/FilterRule[Name=prefix]/Value`."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def _create_child(parent: Element, step: str) -> Element:
 
 
 def _condition_name(element: Element, steps: Sequence[str]) -> str:
-    """Return the tag of the child that only identifies `element`, such as `Name` for `FilterRule[Name=prefix]`."""
+    """Return the child tag by which the path selects `element`, such as `Name` for `FilterRule[Name=prefix]`."""
     return next((key for name, key, _ in map(_parse_step, steps) if name == element.tag and key), "")
 
 

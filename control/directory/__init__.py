@@ -1,1 +1,1 @@
-"""The cached lookups through which the data plane reads credentials, buckets and subscriptions."""
+"""The directory: cached lookups through which the data plane reads credentials, buckets and subscriptions."""

@@ -46,9 +46,10 @@ def remote_ids(tenant_id: int) -> dict[str, int]:
 def open_remote(
     tenant_id: int, name: str, key_ring: KeyRing, remote_id: int | None = None
 ) -> tuple[str, str, str, str] | None:
-    """Return the URL, region, access key and secret key of a remote. Raise `TaskPostponed` if it is paused.
+    """Return the URL, region, access key and secret key of a remote S3 endpoint, or None if it does not exist.
 
-    With `remote_id`, a later remote that has the same name is not found.
+    Pass `remote_id` to exclude a remote that was recreated under the same name. Raises `TaskPostponed` if the remote is
+    paused.
     """
     rows = Remote.objects.filter(tenant_id=tenant_id, name=name).select_related("tenant")
     row = (rows if remote_id is None else rows.filter(pk=remote_id)).first()

@@ -33,7 +33,10 @@ _SETS_BOUNDARY: Final = frozenset(
 
 
 def call_values(call: IamCall, operation: str) -> ConditionLookup:
-    """Return the call's condition values. A parameter counts only for the operations that use it."""
+    """Return a function that looks up the values of policy condition keys for an IAM or STS call.
+
+    Request parameters that `operation` does not use are ignored.
+    """
 
     def values(key: str) -> tuple[str, ...] | UnresolvedCondition | None:
         name, _, tag = key.partition("/")

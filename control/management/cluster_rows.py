@@ -35,7 +35,7 @@ def node_row(node: NodeStatus) -> dict[str, Any]:
 
 
 def healing_row(healing: HealingProgress) -> dict[str, Any]:
-    """Describe the progress of healing. Counts are in shards unless the field name gives another unit."""
+    """Describe the progress of shard repairs and moves. Counts are in shards unless the field name gives a unit."""
     return {
         "paused": healing.pause is not None,
         "missing": healing.shards(RepairReason.MISSING, RepairReason.OWED),
@@ -52,7 +52,10 @@ def healing_row(healing: HealingProgress) -> dict[str, Any]:
 
 
 def redundancy_row(found: Redundancy) -> dict[str, Any]:
-    """Return the counts of objects and parts that lack shards. Each count is included in the previous one."""
+    """Return the counts of objects and parts that lack shards.
+
+    `degraded` includes `no_redundancy`, which includes `unreadable`.
+    """
     return {
         "degraded": found.short.degraded,
         "no_redundancy": found.short.no_redundancy,

@@ -48,7 +48,10 @@ class BucketClient:
         return self.list_objects(protocol.objects_query(prefix or None, delimiter=DELIMITER, limit=limit, token=token))
 
     def list_deleted(self, prefix: str, *, after: tuple[str, str], limit: int) -> VersionPage:
-        """List the current delete markers among the next `limit` versions. Folders are not filtered."""
+        """List the current delete markers among the next `limit` versions.
+
+        All of the page's folders (common prefixes) are returned, whether or not they contain deleted objects.
+        """
         query = protocol.versions_query(prefix or None, delimiter=DELIMITER, limit=limit, after=after)
         page = self.list_versions(query)
         markers = tuple(version for version in page.versions if version.is_marker and version.is_latest)

@@ -61,10 +61,10 @@ class ObjectDetails:
 
 
 def _decode_header(value: str) -> str:
-    """Decode a value that the store sent as `=?UTF-8?B?S8O2bG4=?=`, which is how it sends what is not ASCII.
+    """Decode an RFC 2047 encoded word such as `=?UTF-8?B?S8O2bG4=?=`, which the gateway sends for non-ASCII values.
 
-    Anything else is the user's own text, even if it looks like an encoded word. Control characters stay encoded,
-    because a form field cannot hold them.
+    Any other form is the user's own text and is returned unchanged, even if it looks like an encoded word. A value with
+    control characters stays encoded, because a form field cannot hold them.
     """
     encoded = _ENCODED.fullmatch(value)
     try:
@@ -102,7 +102,7 @@ def set_tags(objects: BucketClient, key: str, tags: Sequence[tuple[str, str]]) -
 
 
 def link_target(objects: BucketClient, found: ObjectDetails) -> str | None:
-    """Return the key that the object points to, or None if it is not a link.
+    """Return the target key if the object is a link (an empty object that points to another), and otherwise None.
 
     HEAD describes the target, so only a listing can distinguish a link from a plain object with the same metadata.
     """

@@ -49,9 +49,10 @@ def defines_s3_permissions(tenant_id: int) -> bool:
 
 
 def inherited_from(tenant_id: int, refs: Iterable[ObjectRef], name: str) -> dict[ObjectRef, list[ObjectRef]]:
-    """Map objects and folders to the bucket and folders from which S3 lets them inherit the permission `name`.
+    """Map each object or folder to the enclosing bucket and folders from which it inherits the S3 permission `name`.
 
-    Only the tenant's buckets that have relationships switched on count. Elsewhere the schema alone decides.
+    This inheritance applies only in the tenant's buckets that have relationship-based access enabled. Other references
+    are omitted, because only the relationship schema determines their permissions.
     """
     if name not in PERMISSIONS:
         return {}

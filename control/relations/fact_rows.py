@@ -1,8 +1,8 @@
 """Loads only the relationships needed to check a permission, regardless of how many the tenant has.
 
-The query walks from the subject to the sets that contain it, and from the objects along the schema's arrows. For the
-objects reached, it loads only relationships to the subject, the wildcard or a set. It is a single statement and
-therefore sees one snapshot.
+The query walks from the subject to the subject sets that contain it (such as `group:staff#member`), and from the
+objects to related ones along the schema's arrows (such as `parent->view`). For the objects reached, it loads only
+relationships to the subject, the wildcard or a set. It is a single statement and therefore sees one snapshot.
 """
 
 from __future__ import annotations

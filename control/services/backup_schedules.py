@@ -140,9 +140,10 @@ def mark_verified(schedule: BackupSchedule) -> None:
 
 
 def mark_done(schedule: BackupSchedule, backup_id: str | None, problem: str = "") -> None:
-    """Record a finished backup; its id is None if it lacks content.
+    """Record a finished backup on its schedule. `backup_id` is None if the backup is missing object data.
 
-    A `problem` raises the alert, but does not bring the next backup forward, because each one pushes an old one out.
+    A `problem` is stored as the schedule's last error, which triggers an alert. It does not make the next backup due
+    earlier, because each new backup displaces an older one.
     """
     BackupSchedule.objects.filter(pk=schedule.pk).update(
         last_backup=backup_id or F("last_backup"), last_error=problem[:1000]

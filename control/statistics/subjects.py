@@ -1,4 +1,7 @@
-"""Resolves bucket, tenant and node names to statistics subjects, and returns their history as rows."""
+"""Resolves bucket, tenant and node names to statistics subjects, and returns their history as rows.
+
+A subject is the key of a time series: `region`, `node/ID`, `tenant/ID` or `bucket/ID`.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,10 @@ def resolve_subject(region: str, *, bucket: str = "", tenant: str = "", node: st
 
 
 def history_rows(subject: str, span: str) -> list[dict[str, Any]]:
-    """Return one row per step of the span, oldest first. Raises `InvalidArgument` for an unknown span."""
+    """Return a subject's statistics over the period named by `span`, with one row per interval, oldest first.
+
+    Raises `InvalidArgument` if `span` is not in `SPANS`.
+    """
     if span not in SPANS:
         raise InvalidArgument("span", span, f"give one of {', '.join(SPANS)}.")
     return [_row(point) for point in history_of(subject, SPANS[span]).points]

@@ -47,7 +47,7 @@ _SCOPE_ACTIONS: Final[Mapping[str, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class ScopedPolicies:
-    """The `Entitlements` of an app that authenticates with a token."""
+    """An app's identity policies, restricted to the scopes of its bearer token. Implements `Entitlements`."""
 
     scopes: tuple[Grant, ...]
     policies: Entitlements | None
@@ -69,7 +69,7 @@ class ScopedPolicies:
         return own.demote(difference(ALL_KEYS, granted.sure))
 
     def denied_keys(self, question: PolicyRequest, bucket: str, /) -> KeyRanges:
-        """Return the keys that the app's policies may deny. Keys outside the scopes have no Deny statement."""
+        """Return the keys that the app's policies may explicitly deny. The token's scopes do not affect the result."""
         return NO_KEYS if self.policies is None else self.policies.denied_keys(question, bucket)
 
     def needs_existing_tags(self, actions: Sequence[str]) -> bool:

@@ -98,7 +98,10 @@ class DefaultRetention:
     years: int = 0
 
     def starting(self, moment: datetime) -> Retention:
-        """Return the retention from `moment`, rounded up to a second so that clients can resend it unshortened."""
+        """Return the retention of a version created at `moment`.
+
+        The end is rounded up to a whole second, so that a client that sends it back does not shorten the retention.
+        """
         end = moment.replace(microsecond=0) + timedelta(days=self.days, seconds=1 if moment.microsecond else 0)
         if self.years:
             try:
@@ -110,7 +113,7 @@ class DefaultRetention:
 
 @dataclass(frozen=True, slots=True)
 class BucketState:
-    """A bucket's state in the regional database, which every committing statement joins."""
+    """A bucket's versioning, Object Lock and deletion state in the regional database. Every object commit reads it."""
 
     bucket_id: int
     versioning: Versioning = Versioning.UNVERSIONED

@@ -40,7 +40,10 @@ class RecordedPut:
 
 
 class PutBefore(Conflict):
-    """A put with this token has already succeeded. The client receives the recorded result instead of this error."""
+    """A put with the same idempotency token has already succeeded.
+
+    The client receives the recorded result instead of this error.
+    """
 
     def __init__(self, former: RecordedPut) -> None:
         super().__init__("this put is done already")
@@ -59,9 +62,9 @@ class ObservedVersion:
 
 @dataclass(frozen=True, slots=True)
 class ImportedVersion:
-    """A version from another store that keeps its id and time, and is replicated like one that was written here.
+    """A version imported from another object store, which keeps its version ID and creation time.
 
-    It never replaces or hides a version that the importer has not seen.
+    It is replicated like any other write. It never replaces or hides a version that the importer has not seen.
     """
 
     version_id: str

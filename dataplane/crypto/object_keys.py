@@ -97,10 +97,10 @@ class ObjectKeyRing:
         self._ring = ring
 
     def seal(self, kind: SealKind, holder: KeyRing, place: str, *, context: str = "", key: bytes = b"") -> ObjectSeal:
-        """Wrap a new object key, and return a seal that also contains the plaintext key.
+        """Wrap a new object key with `holder` and the server key, and return both its wrapped and plaintext forms.
 
         Pass `key` to wrap an existing key instead, as for a copy that shares data. `place` identifies the object, and
-        the seal cannot be opened for any other.
+        the key cannot be unwrapped for any other.
         """
         object_key = key or os.urandom(KEY_BYTES)
         inner = holder.wrap(object_key, _binding(place, context))

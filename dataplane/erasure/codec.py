@@ -30,7 +30,7 @@ Fragment = bytes | bytearray | memoryview
 
 
 class ErasureCodec:
-    """The encoder and decoder for one profile. Its only state is its driver. Obtain it with `codec_for`."""
+    """The codec for one erasure coding profile. Its only state is the pyeclib driver. Obtain it with `codec_for`."""
 
     def __init__(self, profile: ErasureProfile) -> None:
         if profile.k < 1 or profile.m < 0 or profile.shards > MAX_SHARDS:

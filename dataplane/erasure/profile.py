@@ -1,7 +1,8 @@
-"""Selects the erasure coding profile for a new blob from a ladder of defaults.
+"""Selects the erasure coding profile (the numbers of data and parity shards) for a new blob.
 
-More stores in distinct failure domains allow a better profile. The profile always has parity if two domains are
-available, and never falls below the region's configured floor.
+`LADDER` lists the default profiles, best first. More stores in distinct failure domains allow a better profile. The
+profile always has parity if two domains are available, and never has less than the region's configured minimum,
+`floor`.
 """
 
 from __future__ import annotations

@@ -485,9 +485,9 @@ class MetadataStore:
             self._waiting -= 1
 
     async def _cache_versioning(self, bucket: BucketRecord, outcome: object) -> None:
-        """After a batch rejected the bucket, cache whether it is versioned, so that later writes skip that batch.
+        """Cache that a bucket is versioned if the batch for unversioned buckets rejected a write for that reason.
 
-        A bucket never becomes unversioned again.
+        Later writes then skip that batch. A bucket never becomes unversioned again.
         """
         if outcome is not BatchFallback.BUCKET:
             return

@@ -195,7 +195,10 @@ def subject_message(subject: Subject) -> core.SubjectReference:
 def permissionship(
     answer: PermissionResult, kind: Any = messages.CheckPermissionResponse, name: str = "PERMISSIONSHIP"
 ) -> Any:
-    """Convert a check result to the enum value of `kind` whose name starts with `name`."""
+    """Convert a permission check result to a SpiceDB enum value, such as `PERMISSIONSHIP_HAS_PERMISSION`.
+
+    `kind` defines the enum values, and `name` is the prefix of their names.
+    """
     word = {True: "HAS_PERMISSION", False: "NO_PERMISSION", None: "CONDITIONAL_PERMISSION"}[answer.holds]
     return getattr(kind, f"{name}_{word}")
 

@@ -1,4 +1,7 @@
-"""Provides the change number of a write, with which a search can wait until the text index includes that write."""
+"""Provides the change number of a write, which is a position in the journal that follows the write.
+
+A client can pass it to a search, which then waits until the text index includes that write.
+"""
 
 from __future__ import annotations
 

@@ -33,7 +33,10 @@ def encode_zed_token(moment: ChangeLogPosition) -> ZedToken:
 
 
 def decode_zed_token(token: ZedToken) -> ChangeLogPosition:
-    """Decode a token, whose epoch is a prefix of the database's. Raises `InvalidArgument` if it is malformed."""
+    """Decode a ZedToken to a change log position. Raises `InvalidArgument` if it is malformed.
+
+    The position holds only a prefix of the database epoch, so compare it with `matches_epoch`.
+    """
     try:
         version, epoch, number, seconds = urlsafe_b64decode(token.token.encode()).decode("ascii").split("/")
         moment = ChangeLogPosition(epoch, int(number), _UNIX_EPOCH + timedelta(seconds=int(seconds)))
@@ -46,7 +49,7 @@ def decode_zed_token(token: ZedToken) -> ChangeLogPosition:
 
 
 def matches_epoch(moment: ChangeLogPosition, epoch: str) -> bool:
-    """Return whether a decoded token belongs to the given epoch of the database."""
+    """Return whether a decoded token belongs to the given database epoch, which a restore or a failover changes."""
     return moment.epoch == epoch[:_EPOCH_CHARACTERS]
 
 

@@ -26,7 +26,10 @@ _TAKES_PIECES = "takes_pieces"
 
 
 class ZeroCopyMessage(NamedTuple):
-    """A serialized message, split into its head and its data. `data` must not be modified afterwards."""
+    """A serialized message, split into its final field's value (`data`) and all preceding bytes (`head`).
+
+    `data` is not copied and must not be modified afterwards.
+    """
 
     head: bytes
     data: bytes | memoryview

@@ -59,7 +59,7 @@ def event_record(event: JournalEvent, bucket: BucketRecord, subscription_id: str
 
 
 def bucket_event_record(name: str, bucket: BucketRecord, moment: datetime) -> dict[str, Any]:
-    """Return the record of an event of the bucket itself, as MinIO has them: the object's key is empty."""
+    """Return the `Records` entry for a bucket-level event. As in MinIO, its object key is empty."""
     return _record(name, bucket, moment, "", {"key": "", "sequencer": ""}) | {"eventName": name}
 
 

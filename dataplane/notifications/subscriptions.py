@@ -113,10 +113,10 @@ def find_overlap(subscriptions: Sequence[Subscription]) -> tuple[Subscription, S
 
 
 def carry_over_start_times(former: Iterable[Subscription], fresh: Iterable[Subscription]) -> tuple[Subscription, ...]:
-    """Return `fresh`, with the earlier start time for each destination that `former` already had.
+    """Return the new subscriptions, `fresh`, keeping the start time of each destination that `former` already had.
 
-    Otherwise, an event that matches both configurations would be lost if it was still unprocessed at the time of the
-    change.
+    A subscription ignores events before its start time. Resetting that time would lose the events that match both
+    configurations and were still unprocessed when the configuration changed.
     """
     since: dict[NotificationDestination, datetime] = {}
     for each in former:
@@ -140,7 +140,10 @@ def _share_key(one: Subscription, other: Subscription) -> bool:
 
 @lru_cache(maxsize=1024)
 def _interpretations(value: str | None) -> tuple[str, ...]:
-    """Return what a filter value can mean: AWS expects it URL-encoded, and other stores take it literally."""
+    """Return the literal and URL-decoded forms of a prefix or suffix filter.
+
+    AWS expects the value to be URL-encoded, but other object stores take it literally.
+    """
     literal = value or ""
     try:
         return literal, unquote_plus(literal, errors="strict")

@@ -1,8 +1,9 @@
 """The interface through which background jobs read and write objects on behalf of a principal.
 
-Jobs have no access to the engine's writes. They present a mandate, and `s3gateway/delegation/` takes each operation
-through the steps of the matching S3 request: key checks, authorization, public access block, default encryption, object
-lock, quota and the bucket's access log. Every method raises the `DomainError` that the request would get.
+Jobs cannot write through the storage engine directly. They present a mandate, the stored identity of whoever requested
+the work, and `s3gateway/delegation/` takes each operation through the steps of the matching S3 request: key checks,
+authorization, public access block, default encryption, object lock, quota and the bucket's access log. Every method
+raises the `DomainError` that the request would get.
 """
 
 from __future__ import annotations
@@ -19,14 +20,14 @@ IsReplicated = Callable[[str, str | None], Awaitable[bool]]
 
 
 class Delegate(Protocol):
-    """Acts as one principal, with the rights that the principal had when the delegate was created."""
+    """Reads and writes objects as one principal, with the permissions that it had when the delegate was created."""
 
     async def require_read(self, bucket: BucketRecord, key: str) -> None:
         """Raise `AccessDenied` unless the principal may get `key`, whether or not an object has that key."""
         ...
 
     async def require_write(self, bucket: BucketRecord, key: str) -> None:
-        """Raise what `put` would raise because of the key itself or the principal's rights."""
+        """Check that `key` is valid and that the principal may write it, raising the same errors as `put`."""
         ...
 
     async def open(self, bucket: BucketRecord, key: str) -> ObjectVersion:
@@ -34,15 +35,18 @@ class Delegate(Protocol):
         ...
 
     async def open_original(self, bucket: BucketRecord, key: str, version_id: str) -> ObjectVersion:
-        """Return a version that is to be replicated, ready for `read`. It needs `s3:GetObjectVersionForReplication`.
+        """Open the source version of a replication for `read`. This requires `s3:GetObjectVersionForReplication`.
 
-        The version has the owner and the ACL that are in force, without grants that its bucket ignores.
-        An SSE-KMS object is unlocked. An SSE-C object raises `CustomerKeyNeeded`.
+        The result has the effective owner and ACL, without grants that its bucket ignores. The key of an SSE-KMS object
+        is unwrapped. An SSE-C object raises `CustomerKeyNeeded`.
         """
         ...
 
     async def require_original(self, bucket: BucketRecord, key: str) -> None:
-        """Raise `AccessDenied` unless the principal may read `key` for replication. A delete marker needs this."""
+        """Raise `AccessDenied` unless the principal may read `key` for replication.
+
+        Use this to authorize the replication of a delete marker, which cannot be opened.
+        """
         ...
 
     def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
@@ -86,9 +90,12 @@ class Delegate(Protocol):
 
 class DelegateFactory(Protocol):
     async def acting_for(self, mandate: Mandate) -> Delegate:
-        """Look up the mandate's identity. Raise `AccessDenied` if it or its tenant was deleted or disabled."""
+        """Return a delegate that acts as the identity in `mandate`.
+
+        Raises `AccessDenied` if the identity or its tenant was deleted or disabled.
+        """
         ...
 
     async def bucket(self, bucket_id: int) -> BucketRecord | None:
-        """Return the bucket of this region that has the id, bypassing every cache. None means that it was deleted."""
+        """Look up a bucket of this region by id, bypassing all caches. Return None if it was deleted."""
         ...

@@ -256,7 +256,10 @@ class MultipartService:
     async def _verified(
         self, upload: UploadRecord, parts: Sequence[PartRecord], declared: Checksum, seal: ObjectSeal | None
     ) -> Checksum:
-        """Read the parts of a replica to verify a checksum of all bytes, such as the one that a copy was given."""
+        """Read all parts of a replica or an import to verify the full-object checksum `declared`, and return it.
+
+        This is needed if its algorithm differs from the upload's, for example because CopyObject assigned it.
+        """
         size = sum(part.size for part in parts)
         version = ObjectVersion(
             upload.bucket_id, upload.key, "", size, "", upload.initiated_at, parts=tuple(parts), seal=seal

@@ -32,5 +32,8 @@ class ObjectSettings:
     """The erasure coding profiles of the storage classes that have their own (STORAGE_CLASS_PROFILES)."""
 
     def profile_for(self, bucket: BucketRecord, storage_class: str) -> ErasureProfile | None:
-        """Return the erasure coding profile for a new object, or None to use the default from the profile ladder."""
+        """Return the erasure coding profile of the storage class, or else of the bucket.
+
+        None selects the default from `dataplane.erasure.profile.LADDER`.
+        """
         return self.class_profiles.get(storage_class, bucket.profile)

@@ -69,9 +69,10 @@ class SealService:
     def make(
         self, holder: WrappingKey, bucket: BucketRecord, key: str, *, context: str = "", like: ObjectSeal | None = None
     ) -> ObjectSeal:
-        """Create the seal of a new object. `like` is the opened seal of an object whose data it will share.
+        """Create the seal (encryption metadata) of a new SSE-C or SSE-KMS object.
 
-        For a named key, the caller must set the remaining fields: `kind`, `holder_key` and `bucket_key`.
+        To share another object's data and key, pass its opened seal as `like`. For SSE-KMS, the caller must set the
+        remaining fields: `kind`, `holder_key` and `bucket_key`.
         """
         object_key = b"" if like is None else like.object_key
         kind = SealKind.CUSTOMER if isinstance(holder, CustomerKey) else SealKind.KMS

@@ -1,4 +1,4 @@
-"""Lists the stored policies that do not work as written."""
+"""Lists the stored policies that cannot be parsed or that use a condition key that cannot be evaluated."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""Services that create and delete buckets across both databases and manage their configuration documents."""
+"""Services that create and delete buckets in the global and regional databases and manage their configuration."""

@@ -1,4 +1,7 @@
-"""Completes the outbox entries left by crashed requests. It runs periodically in bounded, idempotent batches."""
+"""Completes the outbox entries left by crashed requests. It runs periodically in bounded, idempotent batches.
+
+An outbox entry records a bucket change in the global database that must still be applied to the regional database.
+"""
 
 from __future__ import annotations
 

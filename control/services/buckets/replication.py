@@ -41,7 +41,7 @@ def start(bucket: Bucket, *, again: bool, origin: AuditOrigin) -> None:
 
 
 def progress(bucket: Bucket) -> dict[str, Any]:
-    """Return the state of the bucket's rules and tasks."""
+    """Return a summary of the bucket's replication rules and of its queued and failed replication tasks."""
     _require_local_region(bucket)
     tasks = TaskRow.objects.filter(kind=TaskKind.REPLICATE_OBJECT, key__startswith=f"{bucket.pk}/")
     scan = TaskRow.objects.filter(kind=TaskKind.REPLICATE_BUCKET, key=str(bucket.pk), dead=False).first()
@@ -77,7 +77,7 @@ def status(bucket: Bucket) -> dict[str, Any]:
 
 
 def problems(bucket: Bucket) -> QuerySet[ObjectVersionRow]:
-    """Return the versions that have failed, or whose replicas lack an attribute, in the order of their keys."""
+    """Return the versions whose replication failed or omitted an attribute, in key order."""
     _require_local_region(bucket)
     # Current and noncurrent versions are in two partial indexes, which the planner uses only if both are named.
     versions = ObjectVersionRow.objects.filter(

@@ -1,8 +1,8 @@
 """Counts the objects that are missing shards, and those that have no redundancy left.
 
-When a store is lost, the figures are available immediately from each store's shard counts by parity. With several lost
-stores they are an upper bound until `held_shards` has examined each object again. Objects awaiting repair for other
-reasons are added.
+When a store (a node's data directory) is lost, the figures are available immediately from its saved shard counts, which
+are grouped by the objects' number of parity shards. With several lost stores they are an upper bound until
+`shard_counts.refresh` has examined each object again. Objects awaiting repair for other reasons are added.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def redundancy(lost: Collection[int], count: ShardCount | None) -> Redundancy:
 def refresh_metrics(region: str) -> None:
     """Refresh the shard count and redundancy metrics.
 
-    Each node's background process calls this every `held_shards.EVERY_SECONDS`.
+    Each node's background process calls this every `repair_rate.INTERVAL_SECONDS`, or less often while it is idle.
     """
     lost = lost_stores(region)
     short = redundancy(lost, shard_counts.refresh(lost)).short

@@ -36,7 +36,10 @@ class RepairTotals:
 
 
 def add(done: RepairTotals) -> None:
-    """Add the work that this process has done since its last call. The timestamps in `done` are ignored."""
+    """Add this process's repairs and moves since its last call to the region's totals.
+
+    The timestamps in `done` are ignored.
+    """
     if not (done.repaired or done.moved or done.written_bytes):
         return
     now = datetime.now(UTC)

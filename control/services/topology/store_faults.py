@@ -18,7 +18,7 @@ _DETACHED = StoreFault(FaultReason.DETACHED, "no path in its node's STORAGE_PATH
 def record(node_id: str, probed: Sequence[StoreRecord], faults: Mapping[int, StoreFault]) -> None:
     """Record the path and the fault, or its absence, for each store of the node.
 
-    A store that is registered to the node but was not `probed` is detached.
+    A store that is registered to the node but is missing from `probed` is recorded as detached.
     """
     paths = {store.number: store.path for store in probed}
     with transaction.atomic():

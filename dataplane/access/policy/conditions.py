@@ -67,7 +67,8 @@ class PolicyCondition:
     def holds(self, values: ConditionLookup, effect: Effect) -> bool:
         """Return whether the condition holds for a request, in a statement with the given effect.
 
-        An unknown value counts against the caller, and one settled in another step counts in the caller's favor.
+        If the key's value cannot be determined, the condition holds only in a Deny statement. If the key is checked in
+        another step, such as the start of a multipart upload, it holds only in an Allow statement.
         """
         found = values(self.key)
         if found is UnresolvedCondition.SETTLED:

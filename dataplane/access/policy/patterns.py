@@ -155,9 +155,9 @@ def _find(piece: PatternPiece, text: str, position: int) -> int:
 
 
 def _match(pieces: tuple[PatternPiece, ...], text: str) -> bool:
-    """Return whether the pieces match the text.
+    """Return whether the text matches a pattern, given as the pieces between its `*` wildcards.
 
-    Each takes its first occurrence without backtracking, so no pattern can be pathologically slow.
+    Each inner piece matches at its first occurrence without backtracking, so no pattern can be pathologically slow.
     """
     first, last = pieces[0], pieces[-1]
     if len(pieces) == 1:

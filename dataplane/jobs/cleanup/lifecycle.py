@@ -198,7 +198,10 @@ class LifecycleScan:
         return LifecycleChange(version, storage_class=storage_class)
 
     async def _without_unreplicated(self, changes: Sequence[LifecycleChange]) -> Sequence[LifecycleChange]:
-        """Leave out the changes of versions that a replication rule covers and that are pending or have failed."""
+        """Filter out changes to versions whose replication is pending or has failed.
+
+        A change is kept if no replication rule applies to its version any more.
+        """
         if not any(change.seen.is_unreplicated for change in changes):
             return changes
         replication = await self._deps.rules.replication(self._bucket.id)

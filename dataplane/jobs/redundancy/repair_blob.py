@@ -282,7 +282,10 @@ def _replace_stores(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[
 
 
 def _unwritten(shards: object) -> frozenset[int]:
-    """Return the shards that a write left out. Their absence says nothing about the other shards of the store."""
+    """Return the indexes of the reported shards that were not yet durable when the write was acknowledged.
+
+    Their absence does not indicate that their stores have lost other shards.
+    """
     if not isinstance(shards, Mapping):
         return frozenset()
     return frozenset(int(index) for index, reason in shards.items() if reason == RepairReason.OWED)

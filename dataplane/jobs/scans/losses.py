@@ -211,7 +211,10 @@ class LossSearch:
 
 
 def _changed(state: PassState, marks: Mapping[str, str]) -> bool:
-    """Return whether any of `marks` differs from the saved state, ignoring the markers of other nodes' stores."""
+    """Return whether a store was added, was recreated or changed availability since `state` was saved.
+
+    `marks` comes from `StorePasses.marks`. Saved markers of other nodes' stores are ignored.
+    """
     return any(state.about.get(store) != mark for store, mark in marks.items())
 
 

@@ -65,7 +65,7 @@ _ROLLED_BACK = "rolled_back"
 
 class OrphanRows(BlobRows, Protocol):
     async def bar(self, blob_ids: Sequence[UUID], *, keep_seconds: float) -> frozenset[UUID]:
-        """Prevent blobs without a row from being committed later, and return the IDs that were barred in time."""
+        """Prevent blobs that have no row from being committed later, and return the IDs for which that succeeded."""
         ...
 
 

@@ -132,10 +132,10 @@ class ReplicaReader(_ReplicaHealth):
     async def _query_replica(
         self, written: TupleRow, query: bytes, parameters: dict[str, Any], timed_as: Histogram
     ) -> list[TupleRow] | str:
-        """Return the rows once the replica has replayed up to `written`, or the reason why it cannot serve the read.
+        """Run the query once the replica has replayed up to `written`, the primary's WAL position.
 
-        The check is repeated for every read, because another connection may reach a different replica, or one that a
-        crash has set back.
+        Return the rows, or the reason why the replica cannot serve the read. The position is checked for every read,
+        because another connection may reach a different replica, or one that a crash has set back.
         """
         position = dict(zip(_POSITION_FIELDS, written, strict=True))
         for seconds in CATCH_UP_DELAYS:

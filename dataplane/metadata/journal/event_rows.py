@@ -38,7 +38,10 @@ class EventRows:
         self._reader = JournalReader(pool, name)
 
     async def stretch(self) -> JournalRange:
-        """Return the unread range. Configurations that are loaded after this call cover all of its events."""
+        """Return the range of the journal that this reader has not processed.
+
+        Bucket configurations that are loaded after this call are recent enough for every event in the range.
+        """
         return await self._reader.stretch()
 
     async def is_due(self) -> bool:

@@ -55,7 +55,10 @@ def epoch_of(table: str) -> str:
 
 
 def sample_query(table: str, sequence: str) -> str:
-    """Return the query that samples the server's state for a reader that follows `table` by sequence number."""
+    """Return the query that samples the transaction state for a reader that follows `table` by sequence number.
+
+    It selects the next transaction id, the horizon, the last value of `sequence`, the time and the epoch.
+    """
     # A snapshot's xmax follows the last completed transaction, so newer ones may already be running.
     return f"""
         SELECT greatest(next, max(xid) + 1), least(next, min(xid)),

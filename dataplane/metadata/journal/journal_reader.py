@@ -1,8 +1,8 @@
-"""Reads the journal in pages and stores the position of each named reader in the database.
+"""Reads the journal of object changes in pages and stores the position of each named reader in the database.
 
-Only rows below the horizon are read, so late commits are not skipped. The position advances in the same transaction as
-the reader's own writes, and only if it is still at the start of the page. Each row is therefore processed exactly once,
-even if several processes read under the same name.
+Only rows below the horizon (the oldest transaction that is still writing) are read, so late commits are not skipped.
+The position advances in the same transaction as the reader's own writes, and only if it is still at the start of the
+page. Each row is therefore processed exactly once, even if several processes read under the same name.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Reads the journal for watches, which have no stored position in the database."""
+"""Reads the journal for watches, which stream object changes to clients and store no position in the database."""
 
 from __future__ import annotations
 
@@ -75,7 +75,10 @@ class JournalTail:
         self._rows_per_page = rows_at_once
 
     async def look(self) -> tuple[TransactionSample, str]:
-        """Return a sample of the server's state, and the epoch. Positions are valid only within one epoch."""
+        """Return a sample of PostgreSQL's transaction state, and the database epoch.
+
+        The epoch changes after a restore or a failover, which invalidates earlier journal positions.
+        """
         [(next_xid, horizon_xid, number, now, epoch)] = await self._pool.read(SAMPLE, {})
         return TransactionSample(next_xid, horizon_xid, number, now), epoch
 
@@ -84,7 +87,8 @@ class JournalTail:
     ) -> AsyncIterator[tuple[int, list[JournalEvent]]]:
         """Yield the buckets' events in ordered pages, each with the sequence number up to which it is complete.
 
-        `last` must be settled. Raises `ChangesDropped` instead of skipping events that are no longer retained.
+        All transactions that could write a sequence number up to `last` must have ended. Raises `ChangesDropped`
+        instead of skipping events that are no longer retained.
         """
         for page in await self._pages(after, last):
             parameters = {

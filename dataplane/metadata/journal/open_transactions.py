@@ -22,7 +22,7 @@ LONG_SECONDS = 10.0
 
 
 class ChangeReaders(NamedTuple):
-    """The change readers of one database, as they appear in the warning and the metric."""
+    """The log text and the gauge for reporting that an open transaction blocks a database's change log readers."""
 
     database: str
     waiting: str

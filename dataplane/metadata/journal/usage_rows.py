@@ -73,7 +73,10 @@ CURRENT_USAGE = statement(
 
 @dataclass(frozen=True, slots=True)
 class BucketUsage:
-    """A bucket's usage at the last roll-up. Delete markers count as empty versions. Upload parts do not count."""
+    """A bucket's usage as of the last journal row that was added to the totals.
+
+    Delete markers count as empty versions. Upload parts do not count.
+    """
 
     bucket_id: int
     versions: int

@@ -22,7 +22,10 @@ def first_row_query(start: str, *, listed: str, relation: str, condition: str, o
 
 
 def _entry(row: str, listed: str) -> str:
-    """Extend the query `row` with `rolled`, its common prefix's length or 0, and `next`, the next start key."""
+    """Add two columns to the query `row`.
+
+    `rolled` is the length of the key's common prefix, or 0 if it has none. `next` is the key at which the scan resumes.
+    """
     return f"""
         SELECT {listed}, rolled,
             CASE WHEN rolled > 0
@@ -39,10 +42,11 @@ def _entry(row: str, listed: str) -> str:
 
 
 def skip_scan_query(*, listed: str, relation: str, condition: str, order: str = "key", sibling: str = "") -> str:
-    """Return the query for the entries of a page in order, with the columns `listed` and `rolled`.
+    """Return the query for the entries of a listing page, in order.
 
-    For relations with several rows per key, `sibling` is the query for the next row with the same key as the row
-    `walk`.
+    It selects the columns in `listed`, and `rolled`, the length of the entry's common prefix or 0. For relations with
+    several rows per key, `sibling` is the query for the next row with the same key as the previous entry, whose SQL
+    alias is `walk`.
     """
 
     def from_start(start: str) -> str:

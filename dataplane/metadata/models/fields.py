@@ -37,7 +37,7 @@ class SmallIntegerArrayField(models.Field):  # type: ignore[type-arg]
 
 
 class RealArrayField(models.Field):  # type: ignore[type-arg]
-    """A `real[]` column, whose numbers compress badly."""
+    """A `real[]` column: an array of single-precision floats. Such data compresses poorly."""
 
     def db_type(self, connection: Any) -> str:
         return "real[]"

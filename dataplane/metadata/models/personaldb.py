@@ -24,7 +24,10 @@ class PersonalDbKeyRow(models.Model):
 
 
 class PersonalDbGroupRow(models.Model):
-    """A group of devices that share a SQLite file. A deleted group has no bucket, and is removed after its entries."""
+    """A group of devices that share a SQLite file through a log of entries.
+
+    Deleting a group sets `bucket_id` to NULL. The row is removed once its entries have been deleted.
+    """
 
     id = models.BigAutoField(primary_key=True)
     bucket_id = models.BigIntegerField(null=True)

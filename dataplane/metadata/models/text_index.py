@@ -8,14 +8,14 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyArrayField, KeyF
 
 
 class TextIndexRow(models.Model):
-    """The text index of a bucket.
+    """The full-text index of a bucket. Each build of the index is a numbered generation.
 
     `active` is the generation that searches read, and `building` the newest one. While they differ, `building` is being
     built and has all keys before `progress`. Documents of all other generations are obsolete and will be deleted.
 
-    Nodes that only know format 1 use `generation` and `reached` instead of `active` and `progress`. Such a generation
-    serves searches until its successor is complete. Then `generation` is 0, so those nodes refuse searches, and they
-    find an unstarted build if they ever index again.
+    Older nodes that only know index format 1 use `generation` and `reached` instead of `active` and `progress`. A
+    format 1 generation serves searches until its successor is complete. Then `generation` is 0, so those nodes refuse
+    searches, and they find an unstarted build if they ever index again.
     """
 
     id = models.BigAutoField(primary_key=True)
@@ -85,7 +85,10 @@ class IndexDocumentRow(models.Model):
 
 
 class IndexPassageRow(models.Model):
-    """A part of a document that is too long for one vector. The last one holds the words of the key and has no body."""
+    """One passage of a document whose text is too long for a single `tsvector`.
+
+    A document's last passage holds the words of the object key and has no `body`.
+    """
 
     pk = models.CompositePrimaryKey("index_id", "generation", "key", "number")
     index_id = models.BigIntegerField()

@@ -23,7 +23,7 @@ class VectorBucketRow(models.Model):
 
 
 class VectorIndexRow(models.Model):
-    """A vector index. A deleted index has no bucket, and is removed after its vectors."""
+    """A vector index. Deleting it sets `bucket` to NULL, and the row is removed once its vectors have been deleted."""
 
     id = models.BigAutoField(primary_key=True)
     bucket = models.ForeignKey(VectorBucketRow, models.DO_NOTHING, null=True, db_index=False)

@@ -121,7 +121,10 @@ class ShardCounts:
 
 
 def count_shards(lost: Collection[int] = (), alias: str = "regional") -> ShardCounts:
-    """Return each store's holdings and the shortage that the `lost` stores cause. Raises `django.db.Error`."""
+    """Count the shards and bytes on each store, and the blobs that are degraded because of the `lost` stores.
+
+    Raises `django.db.Error`.
+    """
     stores: dict[int, ShardTotal] = {}
     parity: dict[int, dict[int, int]] = {}
     short = NONE_DEGRADED
@@ -149,7 +152,11 @@ def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") 
 
 
 def degraded_by_repairs(lost: Collection[int] = (), alias: str = "regional") -> DegradedCounts:
-    """Return the shortage that queued repairs add to that of the `lost` stores. Raises `django.db.Error`."""
+    """Count the blobs that are degraded by shards awaiting repair. Raises `django.db.Error`.
+
+    Each severity excludes the blobs that the `lost` stores alone put there, so the result can be added to the counts
+    from `count_shards`.
+    """
     with connections[alias].cursor() as cursor:
         cursor.execute(DEGRADED_BY_REPAIRS.decode(), {"lost": sorted(lost)})
         [row] = cursor.fetchall()

@@ -35,7 +35,7 @@ class PendingTraces(Protocol):
 
     @property
     def left_out(self) -> int:
-        """The number of additional requests that were dropped."""
+        """The number of requests that matched the watcher's filter but were dropped from the trace."""
         ...
 
 

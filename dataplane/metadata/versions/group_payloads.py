@@ -1,8 +1,9 @@
-"""Protects the objects that hold large PersonalDB entries, `GROUP/KIND-SHA256` for changesets, schemas and snapshots.
+"""Protects the objects that hold the payloads of large PersonalDB log entries.
 
-While an entry of the group refers to such a key, its current object can be replaced only by the same content and
-cannot be deleted. The check runs in the committing transaction under the key's lock, so it covers every API and job.
-Writes and deletes of these keys must therefore never take the batch paths.
+A PersonalDB group shares a SQLite database through a log, and stores large changesets, schemas and snapshots under the
+keys `GROUP/KIND-SHA256`. While an entry of the group refers to such a key, its current object can be replaced only by
+the same content and cannot be deleted. The check runs in the committing transaction under the key's lock, so it covers
+every API and job. Writes and deletes of these keys must therefore never be batched.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ IS_REFERENCED = statement(
 
 
 def is_payload_key(key: str) -> bool:
-    """Return whether the key has the form of a payload's key. Most keys are rejected without the pattern."""
+    """Return whether the key has the form `GROUP/KIND-SHA256`. A quick check avoids the regex for most keys."""
     return key[-65:-64] == "-" and _PAYLOAD_KEY.fullmatch(key) is not None
 
 
@@ -59,7 +60,7 @@ async def require_unreferenced(connection: Connection, held: LockedKey, replacem
 
 
 def _is_ordinary(new: NewVersion) -> bool:
-    """Return whether devices can read the version with a plain GetObject."""
+    """Return whether PersonalDB clients can read the version with a plain GetObject."""
     attributes = new.attributes
     needs_customer_key = attributes.seal is not None and attributes.seal.kind is SealKind.CUSTOMER
     return attributes.storage_class == "STANDARD" and not attributes.user_metadata and not needs_customer_key

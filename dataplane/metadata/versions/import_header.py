@@ -32,7 +32,7 @@ def format_import_header(imported: ImportedVersion) -> str:
 
 
 def parse_import_header(value: str) -> ImportedVersion:
-    """Parse the header. Raises ValueError with a sentence for the caller."""
+    """Parse an `x-anvil-import-of` value. If it is invalid, raise ValueError with a message for the client."""
     pairs = parse_qsl(value, keep_blank_values=True)
     fields = dict(pairs)
     if len(fields) < len(pairs) or not {"id", "created"} <= fields.keys() <= _FIELDS:

@@ -1,8 +1,8 @@
 """The fast path for versioned buckets, which commits a batch of unconditional puts in one transaction.
 
 It locks the keys, reads the existing state and then writes. Each statement takes its snapshot after the previous one
-has finished, and no other writer can change a locked key of a versioned bucket. Puts into buckets without versioning
-enabled are returned as refusals.
+has finished, and no other writer can change a locked key of a versioned bucket. A put into a bucket without versioning
+enabled is not written, and its outcome is `BatchFallback.BUCKET`.
 """
 
 from __future__ import annotations

@@ -48,7 +48,8 @@ def is_latest(held: LockedKey, version_id: str, created: datetime) -> bool:
 def admit_import(held: LockedKey, imported: ImportedVersion, *, is_marker: bool) -> tuple[LockedRow | None, bool]:
     """Return the row that an imported version replaces, and whether the version becomes current.
 
-    Raises `PreconditionFailed` if it would replace or hide anything but what the importer named, and `ObjectLocked`.
+    Raises `PreconditionFailed` if the import would replace a version other than `imported.replaces` or hide one other
+    than `imported.current`. Raises `ObjectLocked` if Object Lock protects the replaced version.
     """
     if held.versioning is Versioning.UNVERSIONED and (is_marker or imported.version_id != NULL_VERSION):
         raise PreconditionFailed("the bucket has versioning")

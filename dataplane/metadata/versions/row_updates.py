@@ -18,7 +18,10 @@ PENDING_AGAIN = f"""
 
 
 def update_statement(assignments: str, kind: JournalKind) -> Statement:
-    """Return the statement that changes the locked row `row_id`. A replicated version becomes pending again."""
+    """Return the statement that updates the locked version row `row_id` and records the change in the journal.
+
+    If this kind of change is replicated, the status of a replicated version is reset to pending.
+    """
     if kind in REPLICATED_CHANGES:
         assignments = f"{assignments}, {PENDING_AGAIN}"
     return statement(

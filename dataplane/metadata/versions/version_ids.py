@@ -52,23 +52,27 @@ def is_version_id(identifier: str) -> bool:
 
 
 def is_well_formed(identifier: str) -> bool:
-    """Return whether an id that names no version is taken for a deleted one rather than for a mistake.
+    """Return whether a version id has Anvil's or MinIO's format.
 
-    AWS's ids have no structure that could be checked, and clients expect an error for a made-up one.
+    A delete treats an unknown id in these formats as already deleted, and any other as an error. AWS's ids have no
+    structure that could be checked, and clients expect an error for a made-up one.
     """
     return id_timestamp(identifier) is not None or _UUID.fullmatch(identifier) is not None
 
 
 def can_preserve_id(identifier: str, created: datetime) -> bool:
-    """Return whether a version that was created at this time can keep this id.
+    """Return whether an imported version with the creation time `created` can keep its original id.
 
-    Listings resume at the time that an id carries, so an id that looks like ours must carry the right one.
+    Listings resume at the time encoded in an id, so an id in Anvil's format must encode `created`.
     """
     return is_version_id(identifier) and id_timestamp(identifier) in (None, created)
 
 
 def replica_id(identifier: str, created: datetime, name: str) -> str:
-    """Return the id of a version's replica, which must carry its time. `name` is `bucket/key` of the original."""
+    """Return the version id for a replica: the original's id if it encodes a time, or else one that encodes `created`.
+
+    `name` is `bucket/key` of the original.
+    """
     if id_timestamp(identifier) is not None:
         return identifier
     return derived_id(created, f"{name} {identifier}" if identifier else name)

@@ -36,10 +36,10 @@ class UserLeaseStore(Protocol):
 
 
 class LeaseServicer(leases_pb2_grpc.LeaseServiceServicer):
-    """Serves lease calls.
+    """Serves the calls that acquire, renew, release and list the leases of client applications.
 
-    Like watches, they check a permission without taking a request slot. They write no objects, so they do not appear in
-    the journal.
+    Like watch calls, they are authorized but do not count toward the limit on concurrent requests. They write no
+    objects, so they do not appear in the journal.
     """
 
     def __init__(self, callers: CallAuthenticator, authorizer: Authorizer, leases: UserLeaseStore) -> None:
