@@ -32,7 +32,7 @@ Parts = list[tuple[str, int, str]]
 
 
 class _DamagedHistoryError(NotShareable):
-    """The object of an accepted entry does not have the agreed content."""
+    """The object that stores the payload of an accepted entry no longer has the content that was signed."""
 
 
 def _run_task(task: dict[str, Any], data: bytes) -> bytes:

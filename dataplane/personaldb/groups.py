@@ -1,6 +1,7 @@
-"""Maintains the single chain of entries of each group that shares a SQLite file.
+"""Maintains the log of each PersonalDB group, which is a SQLite database that several devices share.
 
-Each change is validated in a separate process, signed, and appended if it is based on the group's current head.
+The log is a single chain of entries, and its last entry is the head. Each change is validated in a separate process,
+signed, and appended if it is based on the group's current head.
 """
 
 from __future__ import annotations
@@ -132,8 +133,8 @@ class PersonalDbStore:
     ) -> StoredEntry:
         """Validate, sign and append an entry. A retry of the same proposal returns the same entry.
 
-        `read` gives access to the payloads that are objects. Raises `PreconditionFailed` if the head has moved,
-        `InvalidArgument` or `ChangeDeniedError`.
+        `read` loads the payloads that are stored as objects instead of inline. Raises `PreconditionFailed` if the head
+        has moved, `InvalidArgument` or `ChangeDeniedError`.
         """
         if (group.head_index + 1, group.head_hash) != (wanted.index, wanted.previous):
             return await self._existing_entry(group, wanted)
@@ -151,7 +152,10 @@ class PersonalDbStore:
         return entry
 
     async def renewed(self, group: PersonalDbGroup) -> PersonalDbGroup:
-        """Append a renewal entry if the last entry's key has been revoked, and return the updated group."""
+        """Append a renewal entry if the key that signed the last entry has been revoked, and return the updated group.
+
+        A renewal entry is empty, and only gives the log a signature by the current key.
+        """
         revoked = {key.name for key in await self.keys.all() if key.revoked is not None}
         if not revoked:
             return group
@@ -166,10 +170,10 @@ class PersonalDbStore:
         return group
 
     async def _check_against_rows(self, group: PersonalDbGroup, proposal: ProposedEntry, read: ReadPayload) -> None:
-        """Rebuild the group's rows, and raise `InvalidArgument` unless the schema or snapshot fits them.
+        """Rebuild the group's rows, and raise `InvalidArgument` unless the proposed schema or snapshot fits them.
 
-        A group that is too large is not tried: its devices skip a schema that does not fit. A snapshot is also accepted
-        if the history is damaged, because that is how a damaged snapshot is replaced.
+        The check is omitted if the history exceeds `_MAX_TRIAL_BYTES`. Devices then skip a schema that does not fit. A
+        snapshot is also accepted if the history is damaged, because that is how a damaged snapshot is replaced.
         """
         history = await load_history(self.rows, group, _MAX_TRIAL_BYTES)
         if history.size > _MAX_TRIAL_BYTES:

@@ -1,4 +1,8 @@
-"""Determines from relationships which rows of a PersonalDB group each reader of its projections may read."""
+"""Determines from relationship-based permissions which rows of a PersonalDB group each reader may see.
+
+A projection is a file derived from the group's rows, and can be restricted to the rows that a named user, its reader,
+may read.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ class ReaderAccess:
 
     @property
     def fingerprint(self) -> str | None:
-        """A hash of the shared rows and the fault, or None if there are no readers."""
+        """A hash of the readers' access and the error message `fault`, or None if there are no readers."""
         return sha256(json.dumps([self.shared, self.fault])) if self.shared else None
 
 

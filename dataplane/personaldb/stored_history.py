@@ -27,7 +27,10 @@ class StoredHistory:
         return sum(statement.size for statement, _ in self.entries)
 
     async def pieces(self, read: ReadPayload) -> AsyncIterator[bytes | memoryview]:
-        """Yield all payloads in a row. A damaged object is cut or padded to its size, and fails the hash check."""
+        """Yield the bytes of all payloads in order.
+
+        A damaged payload object is truncated or padded to its recorded size, and later fails the hash check.
+        """
         for statement, payload in self.entries:
             if payload is not None:
                 yield payload

@@ -14,10 +14,10 @@ from dataplane.contracts.storage import StoreRecord
 
 
 def domain_count(stores: Iterable[StoreRecord]) -> int:
-    """Return the number of failure domains for the profile ladder: nodes if there are several, and otherwise stores.
+    """Return the number of failure domains, which determines the possible erasure coding profiles.
 
-    Cells are not counted, because there are usually fewer of them than a good profile has shards. `fullest_cell` gives
-    the cost of losing one.
+    The domains are nodes if there are several, and otherwise stores. Cells are not counted, because there are usually
+    fewer of them than a good profile has shards. `fullest_cell` gives the cost of losing one.
     """
     listed = list(stores)
     nodes = {store.node_id for store in listed}
@@ -25,7 +25,10 @@ def domain_count(stores: Iterable[StoreRecord]) -> int:
 
 
 def fullest_cell(stores: Iterable[StoreRecord], shards: int) -> int:
-    """Return the shard count of the fullest cell in the best spread with one per node, or 0 with a single cell."""
+    """Return the most shards of a blob that one cell (rack or zone) holds, or 0 if there is only one cell.
+
+    This assumes that the shards are spread as evenly as possible, with at most one per node.
+    """
     nodes = Counter(cell for cell, _ in {(store.cell, store.node_id) for store in stores})
     if len(nodes) < 2:
         return 0

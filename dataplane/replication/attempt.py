@@ -55,7 +55,7 @@ class ReplicaStateTracker:
         self.state = replace(self.state, replicas=replicas if replica is None else {**replicas, destination: replica})
 
     async def save(self) -> None:
-        """Store the state, if it has changed, and keep the status."""
+        """Store the state of the replicas if it has changed, without changing the version's replication status."""
         if self.state != self._saved:
             await self._rows.note(self._row, self._row.status, write_state(self.state))
             self._saved = self.state

@@ -230,9 +230,10 @@ class RemoteDestination:
             await self._update(attempt, wanted, [version])
 
     async def _keep_order(self, attempt: ReplicationAttempt) -> ReplicationVersion | None:
-        """Before an old version is written, have the newest replica sent again, so that it stays the current one.
+        """Before an old version is replicated, mark the newest replicated version to be sent again.
 
-        Return that version's row as it was before.
+        A remote that orders versions by arrival would otherwise keep the old version as the current one. Return the
+        marked version's row as it was before, or None if none was marked.
         """
         if attempt.row.is_current or self._name in self._shared.ordered:
             return None

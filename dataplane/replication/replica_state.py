@@ -86,7 +86,10 @@ def attributes_of(version: ObjectVersion, acl: str) -> ReplicaAttributes:
 
 
 def assumed_sent(wanted: ReplicaAttributes, seen: ReplicaAttributes) -> ReplicaAttributes:
-    """Return what to assume was sent to a replica that has no record. Such replicas were written without an ACL."""
+    """Estimate which attributes were sent to a replica for which they were not recorded.
+
+    `wanted` are the source's attributes, and `seen` those at the remote. Such replicas were written without an ACL.
+    """
     return ReplicaAttributes(seen.legal_hold if wanted.legal_hold is not None else None, None, "", seen.tags)
 
 
@@ -156,7 +159,10 @@ def write_state(state: ReplicaState) -> dict[str, Any] | None:
 
 
 def read_state(stored: Mapping[str, Any] | None, *, was_completed: bool) -> ReplicaState:
-    """Return the state of a version. `was_completed` says whether its status is COMPLETED, or PENDING again."""
+    """Parse the stored replication state of a version.
+
+    `was_completed` says whether its status is COMPLETED, or has returned from COMPLETED to PENDING.
+    """
     stored = stored or {}
     if stored.get("format", FORMAT) != FORMAT:
         raise ValueError(f"The replication state has format {stored['format']}. Upgrade this node.")

@@ -225,7 +225,10 @@ class KeyReplicationRows:
         ]
 
     async def note(self, version: ReplicationVersion, status: str | None, state: Mapping[str, Any] | None) -> bool:
-        """Store the status and the state. Return False if the version changed meanwhile and so is not COMPLETED."""
+        """Store a version's replication status and the state of its replicas.
+
+        Return False if the version could not be marked COMPLETED because it has changed since it was read.
+        """
         parameters = {
             **self._key,
             "version_id": version.version_id,

@@ -62,9 +62,10 @@ class ReplicationRule:
         return f"{self.remote}:{self.bucket}" if self.remote else self.bucket
 
     def is_destination(self, candidate: BucketRecord, source: BucketRecord) -> bool:
-        """Return whether `candidate`, the bucket that has the destination's name now, is the one the rule was put for.
+        """Return whether `candidate` is the rule's original destination, and not a later bucket with the same name.
 
-        A rule of format 1 has no id. It accepts a bucket of another tenant only if that is older than the rule.
+        A rule stored in the older format 1 has no destination ID. It accepts a bucket of another tenant only if that
+        bucket is older than the rule.
         """
         if self.destination_id is not None:
             return candidate.id == self.destination_id
@@ -115,7 +116,7 @@ def carry_over_start_times(former: ReplicationConfig | None, fresh: ReplicationC
 
 
 def adds_existing(former: ReplicationConfig | None, fresh: ReplicationConfig) -> bool:
-    """Return whether `fresh` asks for existing objects at a destination that `former` did not copy them to."""
+    """Return whether the new rules (`fresh`) replicate existing objects that the old rules (`former`) did not."""
 
     def backfill_targets(replication: ReplicationConfig | None) -> set[tuple[str, int | None, RuleFilter]]:
         rules = replication.rules if replication else ()

@@ -1,8 +1,8 @@
 """A shared memory budget with a bounded wait queue, for use on a single event loop.
 
-Requests are served in order, so small ones cannot starve a large one. Each party has its own queue and the parties take
-turns, so a light user does not wait behind another's whole backlog. Requests are rejected if the queue is too long or
-the wait times out.
+Requests are served in order, so small ones cannot starve a large one. Each party, such as a tenant, has its own queue
+and the parties take turns, so a light user does not wait behind another's whole backlog. Requests are rejected if the
+queue is too long or the wait times out.
 """
 
 from __future__ import annotations

@@ -31,7 +31,10 @@ class TextSearch(Protocol):
         ...
 
     async def search_unchecked(self, ranges: KeyRanges, mark: str = "") -> DocumentMatches:
-        """Return matches that each need an access check. With `mark`, search only the objects that have that mark."""
+        """Return matches that each need an access check.
+
+        `mark` restricts the search to objects with one of the flags in `document_labels.py`, such as `WITH_ACL`.
+        """
         ...
 
 
@@ -40,9 +43,9 @@ class SearchBackend(Protocol):
     """Whether `write` reads the `sequence` of a document instead of its `words`."""
 
     async def begin(self, indexes: Sequence[TextIndex]) -> Collection[int]:
-        """Prepare for writing, and return the IDs of the indexes that must be rebuilt because this store lacks them.
+        """Prepare for writing, and return the IDs of the indexes that must be rebuilt because this backend lacks them.
 
-        Call it before any write.
+        Call this method before any write.
         """
         ...
 

@@ -20,7 +20,11 @@ CACHE_SECONDS: Final = 1.0
 
 
 class IndexFence:
-    """Issues change numbers, and waits for the indexes to reach them. Each process has one instance."""
+    """Gives searches read-after-write consistency. Each process has one instance.
+
+    It issues change numbers, which are positions in the journal of object changes, and waits for the indexes to reach
+    them.
+    """
 
     def __init__(self, pool: MetadataPool) -> None:
         self._indexes = IndexRows(pool)

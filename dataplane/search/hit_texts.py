@@ -45,7 +45,7 @@ class HitTextReader:
     async def read_hit_texts(
         self, index: TextIndex, text: TextQuery, terms: Sequence[CompiledTerm], hits: Sequence[ObjectVersion]
     ) -> HitTexts:
-        """Return the texts of the hits. Snippets show the compiled `terms` of `text`."""
+        """Return each hit's snippet and any note on missing text. `terms` are the compiled terms of query `text`."""
         # Snippets are always cut with the current analysis.
         cutter = SnippetBuilder(compile_query(text.tree).terms if index.format == 1 else terms)
         texts = HitTexts({}, {}, set())

@@ -45,7 +45,10 @@ class IndexReporter:
     max_checked: int
 
     async def page(self, reason: str = "", after: str = "") -> FilePage:
-        """Return files with this reason, or by default with any reason that is a failure. Raises `InvalidArgument`."""
+        """Return a page of the files whose text is missing for `reason`, a `MissingTextReason` value.
+
+        By default, all reasons that count as failures are included. Raises `InvalidArgument`.
+        """
         if reason not in ("", *MissingTextReason):
             raise InvalidArgument("reason", reason[:64], f"it must be one of {', '.join(MissingTextReason)}")
         if "\0" in after:

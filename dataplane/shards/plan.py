@@ -65,10 +65,11 @@ class WritePlan:
 
 
 class ReadPlan:
-    """Selects the k shards for a read, and replacements for those that fail.
+    """Selects the k shards that are needed to decode a blob, and replacements for those that fail.
 
     `order` lists the existing shards, cheapest first. Data shards are preferred because they need no decoding, but
-    local parity is still cheaper than a remote (`remote`) data shard. Suspect (`suspect`) shards come last.
+    local parity is still cheaper than a data shard on another node (`remote`). Shards that may be slow or damaged
+    (`suspect`) come last.
     """
 
     def __init__(

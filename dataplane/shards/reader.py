@@ -159,7 +159,7 @@ class ShardReader:
         ranges: Sequence[SegmentRange],
         spans: SpanReader,
     ) -> AsyncGenerator[memoryview, None]:
-        """Read the ranges in spans and yield one piece per range, until `read` returns None."""
+        """Read the ranges in batches of `SPAN_SEGMENTS` and yield one piece per range, until `read` returns None."""
         grouped = [ranges[i : i + SPAN_SEGMENTS] for i in range(0, len(ranges), SPAN_SEGMENTS)]
         async with aclosing(self._read_ahead(read, grouped, spans.segment_bytes)) as found:
             async for span, plain in found:

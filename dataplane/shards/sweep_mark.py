@@ -1,6 +1,6 @@
-"""Records the time of the last sweep on the store itself, with blocking I/O.
+"""Records on the store itself when it was last swept for orphan shard files, with blocking I/O.
 
-A database that has no record of that sweep must be an outdated copy.
+This detects a database rollback, because a database that has no record of that sweep must be an outdated copy.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""One attempt at writing a blob, with its id, stores and key and the outcome of each shard.
+"""One attempt at writing a blob, with its id, stores and encryption key and the outcome of each shard.
 
-Each segment is encrypted and erasure coded on the event loop (0.25 ms per MiB). The frames are sent to all write groups
-concurrently, and the write quorum is tracked.
+Each segment is encrypted and erasure coded on the event loop (0.25 ms per MiB). The frames (fragments with checksums)
+are sent to all write groups concurrently, and the write quorum is tracked. A write group is the set of shards that go
+to one drive or peer.
 """
 
 from __future__ import annotations

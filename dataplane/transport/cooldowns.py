@@ -13,7 +13,10 @@ _BACKOFF = Backoff(first_seconds=INITIAL_SECONDS, factor=2.0, max_seconds=MAX_SE
 
 
 class Cooldowns:
-    """The cooldowns of the names that have failed and not succeeded since. The caller must bound their number."""
+    """Tracks how long to avoid each resource that has failed and not succeeded since.
+
+    A resource is identified by any hashable name. The caller must bound the number of names.
+    """
 
     def __init__(self) -> None:
         self._failed: dict[Hashable, tuple[float, float]] = {}

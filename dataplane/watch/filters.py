@@ -32,9 +32,10 @@ class WatchQuery(NamedTuple):
 
 
 def require_events(names: Sequence[str], *more: str) -> None:
-    """Raise `InvalidArgument` for a malformed name, or if no name matches an object event or one of `more`.
+    """Raise `InvalidArgument` for a malformed event name, or if no name matches an object event or one of `more`.
 
-    Unknown names beside known ones are accepted, because MinIO's clients ask for reads by default.
+    Unknown names are accepted together with known ones, because MinIO's clients subscribe by default to read events,
+    which Anvil never sends.
     """
     for name in names:
         if not name.startswith(_EVENT_PREFIX):

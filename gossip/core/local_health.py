@@ -27,5 +27,8 @@ class LocalHealth:
 
 
 def has_enough_nacks(helpers: int, nacks: int) -> bool:
-    """Return whether a failed probe is the target's fault, because at least half of the helpers sent a nack."""
+    """Return whether a failed probe is the target's fault, because at least half of the helpers sent a nack.
+
+    Helpers are the members that were asked to ping the target, and their nacks show that this node's network works.
+    """
     return helpers > 0 and 2 * nacks >= helpers

@@ -87,9 +87,10 @@ class MembershipState:
             self._on_accusation(Accusation(MemberStatus.SUSPECT, node, known.incarnation, self.me.id), now)
 
     def learn(self, entry: MemberState, sender: NodeId, now: float) -> None:
-        """Merge one entry of another node's state.
+        """Merge one entry of another node's member table into this node's table.
 
-        A present member that the sender considers dead is only suspected, because the sender may have been partitioned.
+        If the sender reports a member as dead that is alive or suspected here, the member is only marked as suspected,
+        because the sender may have been partitioned.
         """
         known = self._members.get(entry.member)
         if entry.member == self.me.id:

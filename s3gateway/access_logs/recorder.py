@@ -131,7 +131,8 @@ class AccessLogRecorder:
     ) -> None:
         """Log the subrequests of a request that is still running. Raises S3Error as `write_change` does.
 
-        One request can have more subrequests than the buffer holds, so it waits for the buffer to be written.
+        A subrequest reads or writes an object that the URL does not name. One request can have more subrequests than
+        the buffer holds, so it waits for the buffer to be written.
         """
         if not subrequests:
             return
@@ -145,7 +146,7 @@ class AccessLogRecorder:
             await self._write_entries(logged, entries)
 
     async def _write_entries(self, logged: LoggedRequest, entries: Sequence[Subrequest]) -> None:
-        """Write the entries that were stored to the bucket's journal, if it keeps one."""
+        """Log the archive entries that were stored as objects, if the bucket's access log is in journal mode."""
         try:
             rule = await rule_of(self._directory, logged.bucket)
             if rule is None or not rule.journal:

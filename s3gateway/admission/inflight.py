@@ -135,7 +135,7 @@ class InflightRequest:
             self.stream.pace = self.throttle_upload
 
     def set_aside(self) -> None:
-        """Release the request's worker and tenant slots. This is for watches, which have their own limit."""
+        """Release the request's worker and tenant slots. Streams of bucket events use this, having their own limit."""
         self._registry.release_slot(self)
         if self.traffic is not None:
             self.traffic.in_flight -= 1

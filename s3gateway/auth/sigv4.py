@@ -64,8 +64,8 @@ class SignatureClaim:
 def canonical_query(raw: bytes, *, reencode: bool = False, by_name: bool = False) -> bytes:
     """Return the query with its parameters sorted by name and then by value.
 
-    With `reencode`, they are first decoded and encoded again by S3's rules. With `lineage_by_name`, the values of a
-    repeated name keep their order, which matches Go's `url.Values.Encode` and minio-go's signatures.
+    With `reencode`, they are first decoded and encoded again by S3's rules. With `by_name`, the values of a repeated
+    name keep their order, which matches Go's `url.Values.Encode` and minio-go's signatures.
     """
     if not raw:
         return b""

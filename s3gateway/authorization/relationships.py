@@ -65,7 +65,10 @@ def relationships_apply(bucket: BucketRecord | None, principal: Principal | None
 
 
 def granting_objects(action: str, bucket: str, key: str) -> list[ObjectRef]:
-    """Return the schema objects of which any one can allow the action, or none if it has no schema permission."""
+    """Return the resources (bucket, folders and object) on any one of which a permission would allow the action.
+
+    The result is empty if the action does not map to a permission of the relationship schema.
+    """
     name = PERMISSIONS.get(action)
     if name is None:
         return []

@@ -305,7 +305,10 @@ def open_body(
 def open_file(
     source: PieceSource, headers: Mapping[bytes, bytes], settings: GatewaySettings, *, length: int | None = None
 ) -> RequestBody:
-    """Return the unread file of an upload form or an archive. `headers` are its fields or records, as headers."""
+    """Return an unread `RequestBody` for one file in an upload form or a tar archive.
+
+    `headers` holds the form's fields or the entry's pax records, converted to HTTP headers.
+    """
     return RequestBody(
         source,
         length=length,

@@ -1,4 +1,8 @@
-"""The gateway's implementation of `dataplane.objects.delegation`."""
+"""Lets background jobs read and write objects on behalf of a principal, with the checks of an S3 request.
+
+This module implements `dataplane.objects.delegation`. A mandate is the stored record of the identity that a job acts
+as.
+"""
 
 from __future__ import annotations
 

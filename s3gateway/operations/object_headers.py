@@ -111,7 +111,10 @@ def checksum_headers(checksum: Checksum) -> list[Header]:
 
 
 def includes_version_id(version: ObjectVersion, *, named: bool) -> bool:
-    """Return whether a response includes the version ID. In a never-versioned bucket, only if the request did."""
+    """Return whether a response includes the version ID.
+
+    In a bucket that was never versioned, it does so only if the request specified a version (`named`).
+    """
     return named or bool(version.version_id) or version.in_versioned_bucket
 
 

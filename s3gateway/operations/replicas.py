@@ -32,7 +32,10 @@ A future version would stay current despite later local writes.
 
 
 async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions:
-    """Return `conditions`, or the guards that a replica or import header asks for. Raises AccessDenied."""
+    """Authorize a replica or import write, and return write conditions that carry its original version.
+
+    Return `conditions` unchanged if the request has neither a replica header nor an import header. Raises AccessDenied.
+    """
     if (version_id := call.request.header(REPLICA)) is not None:
         _validate_version_id(REPLICA_OF, version_id, conditions)
         await _authorize_replica(call)
@@ -50,10 +53,10 @@ async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions
 
 
 async def _authorize_replica(call: Call) -> None:
-    """Raise AccessDenied for an ordinary writer.
+    """Raise AccessDenied unless the caller may write replicas, which requires more than write permission.
 
-    A replica has the date that its writer chooses. An old date lets lifecycle rules expire the key's other versions
-    at once, so the writer needs the right to import, or must be allowed to delete those versions anyway.
+    A replica has the date that its writer chooses. An old date lets lifecycle rules expire the key's other versions at
+    once, so the writer needs the right to import, or must be allowed to delete those versions anyway.
     """
     authorization, bucket, key = call.authorization, call.bucket, call.key
     await authorization.require(ResourceAccess(OBJECT_WRITE, ("s3:ReplicateObject",), bucket, key))

@@ -18,7 +18,7 @@ __all__ = ["Subrequest", "SubrequestKind", "failed_subrequest", "log_subrequests
 async def log_subrequests(call: Call, bucket: BucketRecord, subrequests: Sequence[Subrequest]) -> None:
     """Add one line for each subrequest to the access log of `bucket`, if it has one.
 
-    Raises S3Error if the bucket keeps a journal and a change cannot be written to it.
+    Raises S3Error if a change cannot be logged in journal mode, which records changes before the response is sent.
     """
     logs = call.services.access_logs
     if logs is not None and DocumentKind.LOGGING in bucket.documents:

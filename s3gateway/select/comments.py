@@ -15,7 +15,7 @@ from s3gateway.select.selection import CsvInput
 
 
 def without_comments(pieces: Iterable[bytes], source: CsvInput, max_record_bytes: int) -> Iterator[bytes]:
-    """Yield `pieces` with comments blanked out. They begin at the start of a row, and line feeds end rows."""
+    """Yield `pieces` with comments blanked out. The input must start at a row boundary and end rows with line feeds."""
     comment, quote = source.comment.encode(), source.quote.encode()
     data_rows = _data_rows(source)
     pending = b""

@@ -137,7 +137,7 @@ class ObjectInput:
         return b"".join(pieces)
 
     def into_file(self, pieces: Iterator[bytes], skipped: int) -> None:
-        """Expose `pieces` to DuckDB as a file. It frees data that it has read from a file, but not from a pipe.
+        """Expose `pieces` to DuckDB as a file, because DuckDB frees data that it has read from a file but not a pipe.
 
         DuckDB needs the size in advance, so compressed data or a scan range is first read once to measure it. `skipped`
         is the number of bytes that were left out of `pieces`.

@@ -121,7 +121,7 @@ class StoredEntry:
 
 @dataclass(frozen=True, slots=True)
 class PayloadObject:
-    """The object whose content was verified for an entry."""
+    """The object version that holds an entry's payload, and whose content has been verified."""
 
     bucket: BucketRecord
     version: ObjectVersion

@@ -103,11 +103,11 @@ class ProjectionRows:
         await self._pool.execute(SAVE_PROGRESS, {**_unchanged(group_id, projected), **given})
 
     async def postpone(self, group_id: int, projected: ProjectionState, fault: str, seconds: float) -> None:
-        """Record why the files were refused, and leave them behind the group until they are tried again."""
+        """Record why the projection files could not be written. They stay out of date until a retry after `seconds`."""
         await self._pool.execute(POSTPONE, {**_unchanged(group_id, projected), "fault": fault, "seconds": seconds})
 
     async def first_missing(self, group_id: int, index: int) -> str | None:
-        """Return the statement of the entry that follows `index`, or None if there is none."""
+        """Return the statement (the signed description) of the entry after `index`, or None if there is none."""
         rows = await self._pool.read(FIRST_MISSING, {"group_id": group_id, "index": index})
         return str(rows[0][0]) if rows else None
 

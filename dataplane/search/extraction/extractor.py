@@ -87,7 +87,10 @@ def _bytes_needed(kind: FileKind, head: bytes, size: int) -> int:
 
 
 def encode_response(extracted: ExtractionResult) -> bytes:
-    """Return a line of JSON, the text and a NUL. No text contains a NUL, so it shows that the answer is complete."""
+    """Encode an extraction process's result as a JSON line that explains any missing text, the text, and a NUL.
+
+    No text contains a NUL, so the final NUL shows that the response is complete.
+    """
     return b"%b\n%b\0" % (json.dumps([extracted.reason, extracted.detail]).encode(), extracted.text.encode())
 
 

@@ -1,4 +1,4 @@
-"""The process that loads the readers once and forks an extraction process for each file."""
+"""The process that loads the file format parsers once, and forks a child to extract the text of each file."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ def read_file(data: bytes, label: FileLabel, *, whole: bool = True, depth: int =
 
 
 def _read_attachment(data: bytes, label: FileLabel, *, depth: int) -> TextPieces:
-    """Yield the text of an attachment. One that normally has none, such as a logo, leaves no gap."""
+    """Yield the text of an attachment. A file that normally has no text, such as a logo, yields no `ExtractionGap`."""
     name = f"attachment {(label.name or label.media_type)[:100]!r}"
     if depth > MAX_NESTING:
         yield ExtractionGap(

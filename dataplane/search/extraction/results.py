@@ -1,7 +1,7 @@
-"""What the readers of file formats produce, and how it is collected into one bounded text.
+"""Defines the output of the file format readers, and collects it into one text of bounded size.
 
-A reader yields pieces of text, and a `ExtractionGap` for anything that it leaves out. It raises `ExtractionError` if it
-cannot go on.
+A reader yields pieces of text, and an `ExtractionGap` for anything that it leaves out. It raises `ExtractionError` if
+it cannot continue.
 """
 
 from __future__ import annotations

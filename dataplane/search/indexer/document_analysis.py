@@ -1,6 +1,7 @@
-"""Turns the texts of objects into the documents and passages of one index generation.
+"""Turns the texts of objects into the documents and passages of one generation (build) of an index.
 
-Texts are analysed a few passages at a time, so memory does not grow with the length of a text.
+A document is the index's record of one object, and passages are the overlapping parts of a long text. Texts are
+analysed a few passages at a time, so memory does not grow with the length of a text.
 """
 
 from __future__ import annotations
@@ -85,7 +86,7 @@ class _Builder:
         return passages(self._text.text)
 
     def add(self, passage: Passage, stems: Stems) -> list[StoredPassage]:
-        """Return the rows to store. A text of one passage needs none."""
+        """Add the text's next passage and return the passage rows to store. A text with only one passage needs none."""
         text, lexemes = self._text, lexemes_of(passage.words, stems)
         if self._with_sequence:
             self._extend_sequence(passage.new_words, stems)
@@ -128,7 +129,7 @@ class _Step(NamedTuple):
 
 
 def _next_batch(waiting: Iterator[_Step]) -> tuple[list[_Step], set[str]]:
-    """Return the next passages and their distinct unfolded words."""
+    """Return the next passages, about `BATCH_WORDS` words in all, and the distinct words whose stems they need."""
     steps: list[_Step] = []
     words: set[str] = set()
     count = 0

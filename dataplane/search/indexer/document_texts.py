@@ -78,9 +78,10 @@ class DocumentTextReader:
             yield batch.texts
 
     async def _fill_on_loop(self, batch: _Batch, waiting: deque[ObjectVersion], deferred: deque[ObjectVersion]) -> None:
-        """Read the smallest objects without a thread, which would delay each answer of the database by 5 ms.
+        """Extract the text of the smallest objects on the event loop, and move those that need more work to `deferred`.
 
-        Callers take turns, so that the database stores the documents of one while the next reads its own.
+        A thread would delay each database response by 5 ms. Callers take turns, so that the database stores one
+        caller's documents while the next caller extracts text.
         """
         size = 0
         async with self._lock:

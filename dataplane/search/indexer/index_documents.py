@@ -1,7 +1,8 @@
-"""Updates the text indexes of buckets from the journal, and builds new ones by scanning the whole bucket.
+"""Updates the text indexes of buckets from the journal of object changes, and builds new ones by scanning the bucket.
 
-The current state of each changed key is looked up, so events may be repeated or arrive in any order. Documents are
-written in the same transaction as the journal cursor.
+Each build of an index is a numbered generation, with one document per indexed object. The current state of each changed
+key is looked up, so events may be repeated or arrive in any order. Documents are written in the same transaction as the
+journal cursor.
 """
 
 from __future__ import annotations
@@ -85,7 +86,7 @@ class DocumentIndexer:
     def __init__(
         self, pool: MetadataPool, objects: ObjectReader, words: SearchBackend | None = None, *, embeds: bool = False
     ) -> None:
-        """Set up the indexer. `words` defaults to the database, and `embeds` enables embedding tasks."""
+        """Set up the indexer. The search backend `words` defaults to PostgreSQL. `embeds` enables embedding tasks."""
         self._pool = pool
         self._words = words or PostgresSearchBackend(pool)
         self._has_run = False
@@ -206,9 +207,10 @@ class DocumentIndexer:
         return await self._add(lease, index, page, deadline)
 
     async def _add(self, lease: HeldLease, index: TextIndex, page: IndexScanPage, deadline: float) -> None:
-        """Add portions to the new generation until the deadline, and at least one.
+        """Add batches of the page's objects to the new generation until the deadline, and at least one batch.
 
-        At the end one transaction writes alone, so that the lease can be renewed after it.
+        A final transaction records the progress. It runs without concurrent writers, so that the lease can be renewed
+        after it.
         """
         generation = index.building
         assert generation is not None, "only what is being built is walked"
@@ -224,7 +226,7 @@ class DocumentIndexer:
         await write_under_lease(self._pool, lease, checkpoint, what="a text index")
 
     async def _build(self, lease: HeldLease, index: TextIndex, waiting: Iterator[Sequence[ObjectVersion]]) -> None:
-        """Add documents to the new generation, one portion at a time."""
+        """Index each batch of objects in `waiting`, and add the documents to the generation that is being built."""
         assert index.building is not None, "only what is being built is walked"
         for versions in waiting:
             small = [version for version in versions if version.inline is not None]
@@ -288,7 +290,7 @@ class DocumentIndexer:
     async def _analyze(
         self, lease: HeldLease, index: TextIndex, generation: int, texts: Sequence[ObjectText]
     ) -> list[IndexedDocument]:
-        """Return the documents in the format and language of the generation. Their passages are written by then."""
+        """Build index documents in the generation's format and language, and store the passages of long texts."""
         if generation == index.generation and index.format == 1:
             return await self._analysis.documents_in_format_1(texts)
 
@@ -316,7 +318,7 @@ async def _run_concurrently(*works: Coroutine[Any, Any, None]) -> None:
 
 
 def _portions(waiting: deque[ObjectVersion], deadline: float) -> Iterator[Sequence[ObjectVersion]]:
-    """Take portions from the front of `waiting` until the deadline has passed."""
+    """Remove and yield batches of objects, bounded in count and size, from `waiting` until the deadline has passed."""
     while waiting:
         portion: list[ObjectVersion] = []
         size = 0

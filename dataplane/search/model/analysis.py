@@ -88,8 +88,9 @@ def tokens(text: str) -> Iterator[Token]:
 def key_tokens(key: str) -> list[Token]:
     """Return the tokens of an object key.
 
-    If a word has parts, as `QuarterlyBudget2026` does, the key follows a second time, split into those parts. Adjacent
-    parts are also joined, at the position of the first. A gap keeps phrases from spanning the two sequences.
+    If a word has parts, as `QuarterlyBudget2026` does, a second sequence of tokens follows, in which the key is split
+    into those parts. Adjacent parts are also joined, at the position of the first. An unused position keeps phrases
+    from spanning the two sequences.
     """
     whole = [*tokens(key)]
     parts = [[token] if token.dense else _parts(key, token) for token in whole]

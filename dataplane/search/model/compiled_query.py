@@ -28,17 +28,17 @@ class CompiledTerm:
 
     @property
     def is_positional(self) -> bool:
-        """Whether a match depends on positions or their weights, which the vocabulary of a long document lacks."""
+        """Whether a match depends on word positions or weights, which a long document's `Vocabulary` does not keep."""
         return len(self.words) > 1 or self.as_written
 
     @property
     def exact(self) -> str:
-        """The tsquery for a vector that has all positions."""
+        """The tsquery that matches this term in a tsvector with complete word positions."""
         return self._phrase(self.words) if self.is_positional else self.anywhere
 
     @property
     def anywhere(self) -> str:
-        """The tsquery for the same words at any positions."""
+        """The tsquery that matches this term's words regardless of their positions."""
         return all_of(self.lexemes) if len(self.words) > 1 else any_of(self.lexemes)
 
     @property
@@ -60,7 +60,7 @@ class CompiledTerm:
 
     @property
     def in_passages(self) -> list[str]:
-        """The tsquery of each piece."""
+        """The tsqueries that match this term in the passages of a long document, one for each item of `pieces`."""
         return [self._phrase(piece) for piece in self.pieces] if len(self.words) > 1 else [self.exact]
 
     def _phrase(self, words: Sequence[QueryWord]) -> str:
@@ -85,7 +85,7 @@ class CompiledQuery:
 
     @property
     def exact(self) -> str:
-        """The tsquery for a vector that has all positions of a document."""
+        """The tsquery that evaluates the whole query on a tsvector with all word positions of a document."""
         groups = (any_of(term.exact for term in group) for group in self.required)
         return " & ".join([*groups, *(f"!{term.exact}" for term in self.excluded)])
 

@@ -80,7 +80,8 @@ def key_vector(words: Sequence[Token], stems: Stems) -> str:
 class Vocabulary:
     """The distinct lexemes of a document that has several passages, as far as they fit into one tsvector.
 
-    It selects and ranks documents. Its positions are too few for phrases, and they wrap around.
+    Searches use this tsvector to select and rank documents. It cannot match phrases, because it keeps only a few
+    positions per lexeme, and large positions wrap around.
     """
 
     def __init__(self) -> None:
@@ -109,7 +110,7 @@ class Vocabulary:
 
 
 def word_sequence(words: Iterable[Token]) -> str:
-    """Join words by spaces, with a gap between those that do not follow each other."""
+    """Join words with spaces, inserting `GAP` between non-adjacent ones so that they cannot match as a phrase."""
     ordered: list[str] = []
     stacked: list[str] = []
     before = None

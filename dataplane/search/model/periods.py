@@ -11,7 +11,7 @@ _YEAR_OR_MONTH: Final = re.compile(r"(?P<year>[0-9]{4})(-(?P<month>[0-9]{2}))?")
 
 
 class Period(NamedTuple):
-    """Both ends are included."""
+    """A time interval that includes both `first` and `last`."""
 
     first: datetime
     last: datetime

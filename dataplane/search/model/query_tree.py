@@ -151,11 +151,11 @@ def _groups(text: str, pieces: Sequence[_Piece]) -> list[list[QueryTerm]]:
 
 
 def _is_conjunction(piece: _Piece, following: _Piece) -> bool:
-    """Return whether the piece is an `AND` between two terms, which only says what holds anyway."""
+    """Return whether `piece` is an `AND` between two terms, which is redundant because it is the default operator."""
     return piece.is_operator("AND") and not following.is_operator("OR")
 
 
 def _splits_parentheses(group: Sequence[QueryTerm]) -> bool:
-    """Return whether an `OR` faces the outside of parentheses around several words, as in `(a b) OR c`."""
+    """Return whether an operand of `OR` is a parenthesized group of several words, as in `(a b) OR c`."""
     depths = [0 if term.quoted else term.typed.count("(") - term.typed.count(")") for term in group]
     return depths[0] < 0 or depths[-1] > 0

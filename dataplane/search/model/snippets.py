@@ -1,6 +1,6 @@
-"""Snippets: the place of a text where most terms of a query occur close together.
+"""Builds the snippet of a search hit, which is the excerpt in which the most query terms occur close together.
 
-A text is scanned first, the caller then looks up the stems of `SnippetScan.words_to_stem`, and the snippet is cut last.
+The caller first scans the text, then looks up the stems of `SnippetScan.words_to_stem`, and finally calls `cut`.
 """
 
 from __future__ import annotations

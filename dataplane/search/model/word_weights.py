@@ -44,7 +44,7 @@ def _step_of(count: int, sampled: int) -> int:
 
 
 def group_by_weight(terms: Sequence[str], counts: Sequence[int], sampled: int) -> list[WeightGroup]:
-    """Group the terms by the steps of `WEIGHTS`. `counts` has the number of sampled documents with each term."""
+    """Group the terms by the frequency bands in `WEIGHTS`. `counts` has the number of sampled documents per term."""
     found: list[list[str]] = [[] for _ in WEIGHTS]
     for term, count in zip(terms, counts, strict=True):
         found[_step_of(count, sampled)].append(term)

@@ -68,7 +68,10 @@ information about documents that the caller may not read. A separate query compu
 
 
 def label_of(index_id: int, generation: int) -> str:
-    """Return the label of a generation's documents. It also prefixes their keys, so a key range stays in one index."""
+    """Return the label, such as `§7.2`, that identifies the documents of one generation (build) of a text index.
+
+    The label also prefixes their keys, so that a key range cannot include documents of another text index.
+    """
     return next(labels_of(index_id, generation, ""))
 
 

@@ -132,7 +132,7 @@ async def add_documents(
 
 
 def marks_of(index: TextIndex, rows: Sequence[Sequence[Any]]) -> dict[str, str]:
-    """Convert the result rows of `MARKED` to label marks by key."""
+    """Map each key in the result of the `MARKED` query to its access flags, `FOREIGN` and `WITH_ACL`."""
     return {
         key: f"{FOREIGN if is_foreign and index.owner else ''}{WITH_ACL if has_acl else ''}"
         for key, is_foreign, has_acl in rows

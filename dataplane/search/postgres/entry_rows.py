@@ -1,4 +1,7 @@
-"""Writes the sortable field values of indexed objects, in the transactions that write their documents."""
+"""Writes the sortable field values of indexed objects, in the transactions that write their documents.
+
+An entry is the row that holds these values for one object.
+"""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ async def nth_newest_time(
 ) -> datetime | None:
     """Return the write time of the newest document after skipping `count`, or None if there is none.
 
-    With `mark`, only documents with that mark are considered.
+    `mark` restricts the query to documents with one of the flags in `document_labels.py`, such as `WITH_ACL`.
     """
     parameters = {
         "index_id": index.id,

@@ -1,8 +1,8 @@
-"""Keeps the indexers of nodes that only know format 1 from running.
+"""Prevents nodes of older releases, which support only text index format 1, from running their indexers.
 
-Those nodes index under the lease `FORMAT_1_LEASE`. Current nodes use another lease, and keep that one taken under a
-fixed holder name. If the holder is any other, an older indexer has run: it may have skipped changes or deleted
-documents of format 2, so those generations are invalid.
+Those nodes index under the lease `FORMAT_1_LEASE`. Current nodes index under another lease, and hold `FORMAT_1_LEASE`
+under a fixed holder name, which is called the fence. Any other holder means that an older indexer has run. It may have
+skipped changes or deleted documents of format 2, so the index generations in that format are invalid.
 """
 
 from __future__ import annotations
@@ -49,11 +49,14 @@ class FormatFence:
         self._pool = pool
 
     async def is_fresh(self) -> bool:
-        """Return whether the fence stands and needs no renewal yet."""
+        """Return whether current nodes hold `FORMAT_1_LEASE` and it needs no renewal yet."""
         return bool(await self._pool.read(IS_FRESH, {}))
 
     async def take(self, lease: Lease) -> bool:
-        """Renew the fence, or put it up and start to rebuild all indexes. Return False while an older indexer runs."""
+        """Renew `FORMAT_1_LEASE`, or acquire it and start to rebuild all indexes.
+
+        Return False while an older indexer holds that lease.
+        """
 
         async def renew_or_take(connection: Connection) -> bool:
             if (await connection.execute(RENEW)).rowcount:

@@ -1,4 +1,7 @@
-"""Stores the definitions and the build progress of text indexes."""
+"""Stores the definitions and the build progress of text indexes.
+
+Each build of an index is a numbered generation, and the active generation serves searches while the next is built.
+"""
 
 from __future__ import annotations
 
@@ -199,7 +202,7 @@ class TextIndex:
 
     @property
     def generations(self) -> list[int]:
-        """The generations that follow the changes of the bucket."""
+        """The generations that must be updated when objects change: the active one and the one being built, if any."""
         return [each for each in (self.generation, self.building) if each]
 
     @property

@@ -1,4 +1,4 @@
-"""The documents of an index whose text is missing or incomplete, in the order of their keys."""
+"""Reads the notes of a text index in key order. A note says why an object's text is missing or incomplete."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class FileNote(NamedTuple):
 async def read_notes(
     reads: DatabaseReader, index: TextIndex, reason: MissingTextReason | None, *, after: str, limit: int
 ) -> list[FileNote]:
-    """Return the notes with this reason, or with any reason that is a failure."""
+    """Return a page of the notes with `reason`. If it is None, include all reasons that count as failures."""
     query = FAILED if reason is None or reason.is_failure else EXPECTED
     rows = await reads.read(query, {**_page(index, after, limit), "reason": str(reason or "")})
     return [FileNote(key, written, MissingTextReason(found), detail) for key, written, found, detail in rows]

@@ -29,10 +29,10 @@ STEMS = statement(
 
 
 class Stemmer:
-    """Looks up stems and caches them.
+    """Looks up the stems of words in PostgreSQL and caches them.
 
-    A word with accents can have two stems: that of its folded form, which a query without accents has too, and that of
-    the word as it is spelled, which its other inflections share.
+    A word with accents can have two stems. The stem of its folded (unaccented) form matches queries typed without
+    accents, and the stem of its original spelling matches its other inflections.
     """
 
     def __init__(self, reads: DatabaseReader) -> None:

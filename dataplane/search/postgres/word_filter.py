@@ -1,8 +1,9 @@
-"""The SQL that decides whether a document matches a text query.
+"""Builds the SQL that decides whether a document matches a text query.
 
-The vector of a short document has all positions, so one tsquery decides. The vector of a long document is its
-vocabulary: it decides for single words, and selects the documents whose passages are then read for phrases. If the
-vocabulary has overflowed, the passages decide for all terms.
+The tsvector of a short document has all word positions, so one tsquery is enough. The tsvector of a long document holds
+only its vocabulary (its distinct words). That is enough to match single words, and selects the documents whose passages
+(separately stored parts of the text) are then checked for phrases. If the vocabulary did not fit into the tsvector, all
+terms are checked against the passages.
 """
 
 from __future__ import annotations

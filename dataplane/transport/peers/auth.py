@@ -73,7 +73,10 @@ class PeerKeys:
         return len(self._keys)
 
     def sign(self, call: SignedFields, which: int = 0) -> tuple[str, bytes]:
-        """Sign a request with secret number `which`. Return the `Authorization` header value and the message key."""
+        """Sign a request, and return the `Authorization` header value and the key that authenticates its messages.
+
+        `which` is 0 for the current cluster secret and 1 for the previous one.
+        """
         text, keys = call.text(), self._keys[which]
         signature = hmac.digest(keys.proof, text, "sha256").hex()
         value = f"{SCHEME} {call.sender} {call.target} {call.milliseconds} {call.nonce} {signature}"

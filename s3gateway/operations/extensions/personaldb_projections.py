@@ -20,7 +20,7 @@ from s3gateway.routing.addressing import check_key
 
 
 async def put_personal_db_projections(call: Call) -> Response:
-    """Replace the group's projections. `{}` ends them and leaves the files.
+    """Replace the group's projection definitions. The body `{}` removes them all, but keeps their existing files.
 
     The caller must be allowed to read the group and to write the files, now and each time that the files are written.
     """
@@ -47,7 +47,7 @@ async def get_personal_db_projections(call: Call) -> Response:
 
 
 async def _require_free(call: Call, key: str) -> None:
-    """Refuse a key that holds anything but the file of an earlier projection, which the node would overwrite."""
+    """Raise InvalidArgument if writing to `key` would overwrite an object that is not an earlier projection file."""
     try:
         found = await call.objects.head(call.bucket, key)
     except NoSuchKey:
