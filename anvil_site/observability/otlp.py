@@ -95,7 +95,7 @@ class OtlpTracer(Tracer):
         with self._tracer.start_as_current_span(name, kind=kind, attributes=where):
             yield
 
-    def await_result(self, name: str, future: asyncio.Future[Any]) -> None:
+    def trace_future(self, name: str, future: asyncio.Future[Any]) -> None:
         if self.is_traced():
             span = self._tracer.start_span(name)
             future.add_done_callback(lambda _: span.end())

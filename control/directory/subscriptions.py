@@ -43,7 +43,7 @@ def remote_ids(tenant_id: int) -> dict[str, int]:
     return dict(Remote.objects.filter(tenant_id=tenant_id).values_list("name", "pk"))
 
 
-def open_remote(
+def load_remote(
     tenant_id: int, name: str, key_ring: KeyRing, remote_id: int | None = None
 ) -> tuple[str, str, str, str] | None:
     """Return the URL, region, access key and secret key of a remote S3 endpoint, or None if it does not exist.

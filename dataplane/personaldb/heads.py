@@ -21,7 +21,7 @@ class _Waiter:
 
 
 class HeadSource(Protocol):
-    async def places(self, group_ids: Collection[int]) -> Mapping[int, HeadPosition]: ...
+    async def heads(self, group_ids: Collection[int]) -> Mapping[int, HeadPosition]: ...
 
 
 class HeadPoller:
@@ -60,7 +60,7 @@ class HeadPoller:
                 await asyncio.sleep(self._poll_seconds)
                 waiting = dict(self._waiting)  # The result says nothing about callers that arrive during the query.
                 try:
-                    found = await self._source.places({waiter.group_id for waiter in waiting.values()})
+                    found = await self._source.heads({waiter.group_id for waiter in waiting.values()})
                 except MetadataUnavailable:
                     continue
                 for moved, waiter in waiting.items():

@@ -17,14 +17,14 @@ def domain_count(stores: Iterable[StoreRecord]) -> int:
     """Return the number of failure domains, which determines the possible erasure coding profiles.
 
     The domains are nodes if there are several, and otherwise stores. Cells are not counted, because there are usually
-    fewer of them than a good profile has shards. `fullest_cell` gives the cost of losing one.
+    fewer of them than a good profile has shards. `max_shards_per_cell` gives the cost of losing one.
     """
     listed = list(stores)
     nodes = {store.node_id for store in listed}
     return len(nodes) if len(nodes) > 1 else len({store.id for store in listed})
 
 
-def fullest_cell(stores: Iterable[StoreRecord], shards: int) -> int:
+def max_shards_per_cell(stores: Iterable[StoreRecord], shards: int) -> int:
     """Return the most shards of a blob that one cell (rack or zone) holds, or 0 if there is only one cell.
 
     This assumes that the shards are spread as evenly as possible, with at most one per node.

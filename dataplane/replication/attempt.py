@@ -57,7 +57,7 @@ class ReplicaStateTracker:
     async def save(self) -> None:
         """Store the state of the replicas if it has changed, without changing the version's replication status."""
         if self.state != self._saved:
-            await self._rows.note(self._row, self._row.status, write_state(self.state))
+            await self._rows.save_status(self._row, self._row.status, write_state(self.state))
             self._saved = self.state
 
 

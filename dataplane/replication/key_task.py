@@ -135,7 +135,7 @@ class KeyReplication:
         if errors:
             metrics.REPLICATED.labels("failed").inc()
             failed = replace(record.state, failure=str(errors[0]))
-            await self._rows.note(row, ReplicationStatus.FAILED, write_state(failed))
+            await self._rows.save_status(row, ReplicationStatus.FAILED, write_state(failed))
             if retried := [error for error in errors if not isinstance(error, PermanentReplicationError)]:
                 self._failure = self._failure or f"A version in the bucket {self._bucket.name!r} failed: {retried[0]}"
         elif any(rule.destination in self._unavailable for rule in rules):
@@ -143,7 +143,7 @@ class KeyReplication:
         elif any(rule.destination in record.state.replicas for rule in rules):
             await self._complete(row, record.state)
         elif row.status is not None:  # No rule covers it any more.
-            await self._rows.note(row, None, write_state(replace(record.state, failure="")))
+            await self._rows.save_status(row, None, write_state(replace(record.state, failure="")))
 
     def _rules_with_replicas(self, state: ReplicaState, due: Sequence[ReplicationRule]) -> list[ReplicationRule]:
         """Return the rules whose replica still follows the version, although they would no longer copy it."""
@@ -160,7 +160,9 @@ class KeyReplication:
 
     async def _complete(self, row: ReplicationVersion, state: ReplicaState) -> None:
         metrics.REPLICATED.labels("replicated").inc()
-        if not await self._rows.note(row, ReplicationStatus.COMPLETED, write_state(ReplicaState(state.replicas))):
+        if not await self._rows.save_status(
+            row, ReplicationStatus.COMPLETED, write_state(ReplicaState(state.replicas))
+        ):
             changed = TaskPostponed("A version changed while it was being replicated.", CHANGED_SECONDS)
             self._postponed = self._postponed or changed
 

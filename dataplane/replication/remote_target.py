@@ -205,7 +205,7 @@ class RemoteDestination:
             written = await self._remote.put(attempt, rule.storage_class)
         except (DomainError, ReplicationError) as error:
             if overtaken is not None and not isinstance(error, DestinationDownError):  # Nothing was written.
-                await self._shared.rows.note(overtaken, overtaken.status, overtaken.state)
+                await self._shared.rows.save_status(overtaken, overtaken.status, overtaken.state)
                 self._shared.ordered.discard(self._name)
             raise
         version_id = written.version_id or attempt.replica_id
@@ -245,7 +245,7 @@ class RemoteDestination:
         replica = replace(state.replicas.get(self._name, Replica()), overtaken=True)
         status = ReplicationStatus.PENDING if newest.was_completed else newest.status
         marked = replace(state, replicas={**state.replicas, self._name: replica})
-        await self._shared.rows.note(newest, status, write_state(marked))
+        await self._shared.rows.save_status(newest, status, write_state(marked))
         self._shared.rows_changed = True
         return newest
 

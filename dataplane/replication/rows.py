@@ -224,7 +224,9 @@ class KeyReplicationRows:
             for row in await self._pool.read(IDENTICAL_VERSIONS, {**self._key, **alike, "row_id": version.row_id})
         ]
 
-    async def note(self, version: ReplicationVersion, status: str | None, state: Mapping[str, Any] | None) -> bool:
+    async def save_status(
+        self, version: ReplicationVersion, status: str | None, state: Mapping[str, Any] | None
+    ) -> bool:
         """Store a version's replication status and the state of its replicas.
 
         Return False if the version could not be marked COMPLETED because it has changed since it was read.

@@ -57,7 +57,7 @@ class IndexFence:
             lag = await self._journal.lag_seconds()
             raise IndexNotReady(f"The index is {lag:.0f} s behind. Try again, or search without `fresh` and `after`.")
 
-    async def whole(self, index: TextIndex) -> TextIndex:
+    async def wait_for_rebuild(self, index: TextIndex) -> TextIndex:
         """Wait until an index that has missed changes is rebuilt, and return it. Raises `IndexNotReady` on timeout."""
         end = time.monotonic() + WAIT_SECONDS
         while index.generation < index.whole_since:

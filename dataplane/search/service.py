@@ -188,7 +188,7 @@ class SearchService:
             await self.fence.wait(None if query.fresh else query.after)
         index = await (self.index if query.text is None else self.text_index)(bucket)
         if is_fresh:
-            index = await self.fence.whole(index)
+            index = await self.fence.wait_for_rebuild(index)
         if not index.generation:
             raise IndexNotReady(f"The text index of {bucket.name!r} is still being built. Try again later.")
         return index

@@ -9,7 +9,7 @@ from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.erasure.profile import candidate_profiles
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
-from dataplane.placement.domains import domain_count, fullest_cell
+from dataplane.placement.domains import domain_count, max_shards_per_cell
 from dataplane.transport.base import ShardTransport
 
 
@@ -62,7 +62,9 @@ def supported_profiles(
         for profile in candidate_profiles(floor=floor, wanted=wanted)
         if profile.shards <= domains and (profile.m > 0 or domains == 1 or profile == wanted)
     ]
-    return sorted(fitting, key=lambda profile: profile != wanted and fullest_cell(stores, profile.shards) > profile.m)
+    return sorted(
+        fitting, key=lambda profile: profile != wanted and max_shards_per_cell(stores, profile.shards) > profile.m
+    )
 
 
 def better_profiles(present: ErasureProfile, fitting: Sequence[ErasureProfile], domains: int) -> list[ErasureProfile]:

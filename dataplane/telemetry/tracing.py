@@ -42,7 +42,7 @@ class Tracer:
         """Open a child span for work on a local drive, or on the peer with the given id."""
         return _NO_SPAN
 
-    def await_result(self, name: str, future: asyncio.Future[Any]) -> None:
+    def trace_future(self, name: str, future: asyncio.Future[Any]) -> None:
         """Start a child span that ends when `future` completes."""
 
     def past(self, name: str, seconds: float, attributes: SpanAttributes) -> None:

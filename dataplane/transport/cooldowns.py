@@ -29,7 +29,7 @@ class Cooldowns:
             duration = _BACKOFF.next_seconds(previous)
             self._failed[name] = (now + duration, duration)
 
-    def work(self, name: Hashable) -> None:
+    def record_success(self, name: Hashable) -> None:
         self._failed.pop(name, None)
 
     def is_cooling(self, name: Hashable, now: float) -> bool:

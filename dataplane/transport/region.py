@@ -90,7 +90,7 @@ class RegionTransport:
             if node_id in self._links:
                 self._links[node_id].peer = peer
             else:
-                self._cooldowns.work(node_id)
+                self._cooldowns.record_success(node_id)
                 self._links[node_id] = PeerLink(self._session, peer, partial(self._record_health, node_id))
         self._membership_known.set()
         self._update_writable_remote()
@@ -121,7 +121,7 @@ class RegionTransport:
         """Record a success or failure of a store, or of the peer itself if `store` is None."""
         name: Hashable = node_id if store is None else store
         if worked:
-            self._cooldowns.work(name)
+            self._cooldowns.record_success(name)
         else:
             self._cooldowns.fail(name, self._clock.monotonic())
 

@@ -86,7 +86,7 @@ class RelationshipRights:
         self._allowed: set[tuple[str, str]] = set()
         self._buckets: frozenset[str] | None = None
 
-    def allow(self, action: str, resource: str) -> bool:
+    def is_allowed(self, action: str, resource: str) -> bool:
         """Return whether an earlier query found this right. `resource` has the form used in grants."""
         return (action, resource) in self._allowed
 

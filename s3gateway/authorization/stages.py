@@ -362,7 +362,7 @@ class Authorization:
         It counts like any other grant.
         """
         principal = self._context.principal
-        if principal is None or self._related is None or not self._related.allow(action, resource):
+        if principal is None or self._related is None or not self._related.is_allowed(action, resource):
             return principal
         return replace(principal, grants=(*principal.grants, Grant(action, resource)))
 
@@ -513,5 +513,5 @@ class Authorization:
             return self.visible is not None
         if operation.name in _BUCKET_PROBES:
             await related.load_buckets([bucket])
-            return related.allow(actions.BUCKET_LIST, bucket.name)
+            return related.is_allowed(actions.BUCKET_LIST, bucket.name)
         return False

@@ -120,7 +120,7 @@ class RegionRelay:
             except (aiohttp.ClientError, UnicodeEncodeError, ValueError) as error:
                 logger.warning("Forwarding to another region failed", extra={"region": region, "why": str(error)})
                 break
-            self._cooldowns.work(endpoint)
+            self._cooldowns.record_success(endpoint)
             return response
         raise S3Error(
             "ServiceUnavailable", f"The region {region!r}, where the bucket is, is unreachable. Please try again."

@@ -10,7 +10,7 @@ from anvil.s3.request_signing import Credential
 from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.features.remote_bucket import RemoteS3Bucket
 from control.deployment import get_deployment
-from control.directory.subscriptions import open_remote
+from control.directory.subscriptions import load_remote
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.replication.attempt import DestinationDownError
 from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client
@@ -39,7 +39,7 @@ class RemoteDestinations:
     async def open(self, bucket: BucketRecord, rule: ReplicationRule) -> RemoteS3Bucket:
         name = f"{bucket.tenant_name}/{rule.remote}"
         found = await in_thread(
-            open_remote, bucket.tenant_id, rule.remote, get_deployment().key_ring, rule.destination_id
+            load_remote, bucket.tenant_id, rule.remote, get_deployment().key_ring, rule.destination_id
         )
         if found is None:
             raise DestinationDownError(

@@ -42,7 +42,7 @@ class Redundancy:
 
 def redundancy(lost: Collection[int], count: ShardCount | None) -> Redundancy:
     """Return the current redundancy, given the numbers of the unreachable stores. Raises django.db.Error."""
-    waiting = counting.degraded_by_repairs(lost)
+    waiting = counting.degraded_awaiting_repair(lost)
     if not lost or count is None:
         return Redundancy(waiting, is_exact=not lost)
     if count.lost == frozenset(lost):

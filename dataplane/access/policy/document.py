@@ -59,7 +59,7 @@ class PolicyStatement:
             return not self.principals.include(principal)
         if self.effect is Effect.ALLOW and question.own_tenant:
             # Naming the owning tenant only delegates to that tenant, so its apps still need their own grants.
-            return self.principals.name(principal, session_only=question.session_only)
+            return self.principals.matches_directly(principal, session_only=question.session_only)
         return self.principals.include(principal)
 
     def matches_action(self, action: str) -> bool:

@@ -98,13 +98,13 @@ class PrincipalSet:
         return "" in self.tenants or any(name.startswith(":") for name in self.named)
 
     def include(self, principal: Principal | None) -> bool:
-        return self.name(principal) or (
+        return self.matches_directly(principal) or (
             principal is not None
             and principal.kind is not PrincipalKind.WEB_IDENTITY
             and (principal.tenant_name in self.tenants or principal.account in self.tenants)
         )
 
-    def name(self, principal: Principal | None, *, session_only: bool = False) -> bool:
+    def matches_directly(self, principal: Principal | None, *, session_only: bool = False) -> bool:
         """Return whether the caller matches directly, rather than only through its tenant.
 
         With `session_only`, matching through its role or the wildcard is not sufficient either.

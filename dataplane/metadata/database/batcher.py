@@ -74,7 +74,7 @@ class Batcher(Generic[Item, Outcome]):
         future: asyncio.Future[Outcome] = loop.create_future()
         self._queue.append((item, weight, future, loop.time()))
         self._queued_bytes += weight
-        tracing.tracer.await_result(self._title, future)
+        tracing.tracer.trace_future(self._title, future)
         if len(self._senders) < limits.flights:
             sender = loop.create_task(self._send_batches(), name=self._title)
             self._senders.add(sender)

@@ -151,7 +151,7 @@ def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") 
         }
 
 
-def degraded_by_repairs(lost: Collection[int] = (), alias: str = "regional") -> DegradedCounts:
+def degraded_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") -> DegradedCounts:
     """Count the blobs that are degraded by shards awaiting repair. Raises `django.db.Error`.
 
     Each severity excludes the blobs that the `lost` stores alone put there, so the result can be added to the counts

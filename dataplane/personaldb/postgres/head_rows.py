@@ -28,7 +28,7 @@ class HeadRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def places(self, group_ids: Collection[int]) -> Mapping[int, HeadPosition]:
+    async def heads(self, group_ids: Collection[int]) -> Mapping[int, HeadPosition]:
         """Return the head of each group by ID. Deleted groups are omitted."""
         rows = await self._pool.read(HEADS, {"ids": list(group_ids)})
         return {group_id: HeadPosition(index, head_hash) for group_id, index, head_hash in rows}

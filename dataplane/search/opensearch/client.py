@@ -48,7 +48,7 @@ class OpenSearchClient:
         limited = {**request, "timeout": f"{SEARCH_SECONDS}s", "track_total_hits": False}
         return await self.call("POST", "/_search?allow_partial_search_results=false", limited, SEARCH_SECONDS)
 
-    async def there(self, ids: Sequence[str]) -> set[str] | None:
+    async def existing_ids(self, ids: Sequence[str]) -> set[str] | None:
         """Return the IDs that exist, or None if the index does not. Raises `OpenSearchFailed`."""
         found = (await self.call("POST", "/_mget?_source=false", {"ids": [*ids, "none"]}, SEARCH_SECONDS))["docs"]
         errors = {document["error"]["type"] for document in found if "error" in document}

@@ -45,7 +45,7 @@ class OpenSearchBackend:
     async def begin(self, indexes: Sequence[TextIndex]) -> Collection[int]:
         self._version = await database_time_ms(self._pool)
         begun = {start_marker(index.id, generation): index.id for index in indexes for generation in index.begun}
-        existing = await self._cluster.there([*(begun.keys() - self._present)])
+        existing = await self._cluster.existing_ids([*(begun.keys() - self._present)])
         if existing is None:
             self._present = set()
             await self._cluster.call("PUT", "-1", {**DEFINITION, "aliases": {self._cluster.name: {}}})

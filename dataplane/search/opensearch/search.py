@@ -63,7 +63,7 @@ class OpenSearchSearch:
     async def search_readable(self, ranges: KeyRanges) -> DocumentMatches:
         """Return the matches in key ranges that the caller may read. Raises `IndexNotReady`."""
         try:
-            existing = await self._cluster.there([start_marker(self._index.id, self._index.generation)])
+            existing = await self._cluster.existing_ids([start_marker(self._index.id, self._index.generation)])
         except OpenSearchFailed as error:
             raise _unavailable(error) from None
         if not existing:

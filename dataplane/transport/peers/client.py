@@ -63,13 +63,13 @@ class PeerWriteGroup:
         if headers is None:
             return await self._step(frames, {}, last=False)
         # This continues if the caller is canceled, because a discard must wait for the response.
-        self._publishing = self._link.session.leave(self._step(frames, headers, last=True))
+        self._publishing = self._link.session.run_in_background(self._step(frames, headers, last=True))
         return await asyncio.shield(self._publishing)
 
     async def discard(self) -> None:
         if not self._discarded:
             self._discarded = True
-            self._link.session.leave(self._undo())
+            self._link.session.run_in_background(self._undo())
 
     async def _undo(self) -> None:
         if self._publishing is not None:

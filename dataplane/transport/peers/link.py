@@ -105,7 +105,7 @@ class PeerSession:
             connect_seconds=CONNECT_SECONDS,
         )
 
-    def leave(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
+    def run_in_background(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
         """Run `work` in a task that survives the cancellation of its caller. The work must have its own timeout."""
         task = asyncio.create_task(work)
         self._background_tasks.add(task)
@@ -207,7 +207,7 @@ class PeerLink:
 
     def _drain_in_background(self, stream: PeerStream) -> None:
         """Drain an abandoned response in the background, which is cheaper than opening a new connection."""
-        self.session.leave(self._drain_response(stream))
+        self.session.run_in_background(self._drain_response(stream))
 
     async def _drain_response(self, stream: PeerStream) -> None:
         stream.reschedule(stream.loop.time() + DRAIN_SECONDS)

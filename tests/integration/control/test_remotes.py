@@ -15,7 +15,7 @@ from django.utils import timezone
 
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.directory.subscriptions import open_remote, remote_ids
+from control.directory.subscriptions import load_remote, remote_ids
 from control.models import AuditEntry, Remote, Tenant
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import TaskRow
@@ -41,17 +41,17 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing, tenant: Tenant, tm
     keys = ("--access-key", "AK", "--secret-key-file", str(secret))
     made = run("create", *named, "--url", "https://s3.example.com/", *keys)
     assert (made["url"], made["region"]) == ("https://s3.example.com", "us-east-1")
-    assert open_remote(tenant.pk, "offsite", key_ring) == ("https://s3.example.com", "us-east-1", "AK", "s3cr3t")
+    assert load_remote(tenant.pk, "offsite", key_ring) == ("https://s3.example.com", "us-east-1", "AK", "s3cr3t")
     assert b"s3cr3t" not in bytes(Remote.objects.get().sealed_secret)
     secret.write_text("other")
     run("update", *named, "--secret-key-file", str(secret), "--url", "http://10.0.0.1:9000")
-    assert open_remote(tenant.pk, "offsite", key_ring) == ("http://10.0.0.1:9000", "us-east-1", "AK", "other")
+    assert load_remote(tenant.pk, "offsite", key_ring) == ("http://10.0.0.1:9000", "us-east-1", "AK", "other")
     assert [each["name"] for each in run("list", "--tenant-name", "acme")] == list(remote_ids(tenant.pk)) == ["offsite"]
     for wrong in (("--url", "ftp://x", *keys), ("--url", "http://x/?a=b", *keys), ("--url", "http://x:1", *keys)):
         with pytest.raises(CommandError):  # the last one has a name that is taken
             run("create", *named, *wrong)
     assert run("delete", *named) == {"deleted": "acme/offsite"}
-    assert open_remote(tenant.pk, "offsite", key_ring) is None
+    assert load_remote(tenant.pk, "offsite", key_ring) is None
     audited = AuditEntry.objects.filter(target="acme/offsite").order_by("pk")
     assert [entry.action for entry in audited] == ["remote.create", "remote.update", "remote.delete"]
     assert not any("s3cr3t" in json.dumps([entry.before, entry.after]) for entry in audited)
@@ -63,11 +63,11 @@ def test_a_paused_remote_holds_its_tasks_until_it_is_resumed(key_ring: KeyRing, 
     run("create", *named, "--url", "https://s3.example.com", "--access-key", "AK", "--secret-key-file", str(secret))
     assert run("pause", *named)["paused"] is True
     with pytest.raises(TaskPostponed, match="anvil admin remotes resume offsite --tenant-name acme") as postponed:
-        open_remote(tenant.pk, "offsite", key_ring)
+        load_remote(tenant.pk, "offsite", key_ring)
     later = timezone.now() + timedelta(hours=1)
     for reason in (str(postponed.value), "another reason"):
         TaskRow.objects.create(kind="ReplicateObject", payload={}, due=later, last_error=reason)
 
     assert run("resume", *named)["paused"] is False
-    assert open_remote(tenant.pk, "offsite", key_ring) is not None
+    assert load_remote(tenant.pk, "offsite", key_ring) is not None
     assert [task.last_error for task in TaskRow.objects.filter(due=later)] == ["another reason"]

@@ -13,7 +13,7 @@ async def test_a_watch_that_starts_during_a_query_is_not_told_that_its_group_is_
     querying, joined, head = asyncio.Event(), asyncio.Event(), HeadPosition(2, "hash")
 
     class SlowPlaces:
-        async def places(self, group_ids: Collection[int]) -> dict[int, HeadPosition]:
+        async def heads(self, group_ids: Collection[int]) -> dict[int, HeadPosition]:
             querying.set()
             await joined.wait()
             return dict.fromkeys(group_ids, head)

@@ -10,7 +10,7 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreRecord
 from dataplane.placement.balance import rebalance_targets
-from dataplane.placement.domains import domain_count, fullest_cell, spread
+from dataplane.placement.domains import domain_count, max_shards_per_cell, spread
 from dataplane.placement.rendezvous import rank_stores
 
 BLOBS = [random.Random(seed).randbytes(16) for seed in range(2000)]
@@ -142,7 +142,7 @@ def in_cells(*sizes: int, stores_each: int = 1) -> list[StoreRecord]:
 )
 def test_the_fullest_cell_is_as_empty_as_can_be(sizes: tuple[int, ...], shards: int, most: int) -> None:
     stores = in_cells(*sizes, stores_each=2)
-    assert fullest_cell(stores, shards) == most
+    assert max_shards_per_cell(stores, shards) == most
     if most and shards <= sum(sizes):
         for blob in BLOBS[:50]:
             chosen = spread(rank_stores(blob, stores), shards)

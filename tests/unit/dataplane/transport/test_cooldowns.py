@@ -29,7 +29,7 @@ def test_what_works_is_used_again_at_once() -> None:
     cooldowns = Cooldowns()
     for now in (0.0, MAX_SECONDS, 2 * MAX_SECONDS):
         cooldowns.fail("a", now)
-    cooldowns.work("a")
+    cooldowns.record_success("a")
     assert not cooldowns.is_cooling("a", 2 * MAX_SECONDS)
     assert cooling_seconds(cooldowns, 100.0) == INITIAL_SECONDS
     assert not cooldowns.is_cooling("b", 100.0)
