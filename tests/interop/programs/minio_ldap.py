@@ -1,5 +1,7 @@
 """Stores an object with minio-py's LDAP credentials and prints it. Arguments: HOST:PORT CA_FILE USER PASSWORD KEY."""
 
+from __future__ import annotations
+
 import io
 import sys
 
