@@ -56,7 +56,7 @@ def main() -> None:
         with running_node(keys.storage, workers=1) as node:
             target = target_of(node, keys.name, disposable=True)
             add_buckets(node, given.buckets - 1)
-            fill(node, target, keys)
+            fill(node.storage[0], target, keys)
             person = ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
             objects, key = f"control/bucket/objects/{target.bucket}/", keys.key(FOLDERS // 2)
             folder, _, name = key.partition("/")
