@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from anvil.s3.path_ranges import PATH_RANGE
-from anvil_site.configuration.option_sources import option_file_warnings
+from anvil_site.configuration.option_sources import option_file_warnings, option_text
 
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
@@ -26,6 +26,9 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
         for name in ("MINIO_VOLUMES", "STORAGE_PATHS", "storage_path")
         if environ.get(name)
     ]
+    has_roles = options.sign_in_roles or options.ldap_sts_roles
+    if not has_roles and any(option_text(name, environ) for name in ("OIDC_ISSUER", "LDAP_URL")):
+        found.append("The MINIO_IDENTITY settings are ignored until SIGN_IN_ROLES gives the provider's groups a role")
     if environ.get("DATABASE_URL"):
         used = "runs its own PostgreSQL" if embedded else "uses the databases of its own options"
         found.append(

@@ -150,6 +150,14 @@ def sign_in_problems(options: Options) -> list[str]:
     return [*_oidc_problems(options), *_ldap_problems(options)]
 
 
+def without_unused_minio_variables(sources: list[dict[str, str]]) -> list[dict[str, str]]:
+    """Drop MinIO's provider settings unless a group has a role, so that a file kept from MinIO still starts a node."""
+    names = [f"{name}{suffix}" for name in ("SIGN_IN_ROLES", "LDAP_STS_ROLES") for suffix in ("", "_FILE")]
+    if any(source.get(name, "").strip() for source in sources for name in names):
+        return sources
+    return [{name: text for name, text in each.items() if not name.startswith("MINIO_IDENTITY_")} for each in sources]
+
+
 def _oidc_config(options: Options) -> OidcConfig | None:
     if options.oidc_issuer is None:
         return None

@@ -9,6 +9,7 @@ import re
 import pytest
 from django.core.management import call_command
 
+from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options
 from anvil_site.configuration.sign_in_kinds import NEEDS_TENANT
@@ -99,3 +100,17 @@ def test_anvil_config_shows_the_redirect_uri_but_not_the_secret(monkeypatch: pyt
     call_command("config", stdout=output)
     assert "https://s3.example.com/admin/login/oidc/callback/" in output.getvalue()
     assert "hidden" not in output.getvalue()
+
+
+@pytest.mark.parametrize(
+    "environ",
+    [
+        {"MINIO_IDENTITY_OPENID_CONFIG_URL": "https://id.example"},
+        {"MINIO_IDENTITY_LDAP_SERVER_ADDR": "ldap.example:636"},
+    ],
+)
+def test_settings_left_from_minio_cause_only_a_warning(environ: dict[str, str]) -> None:
+    options = load_options(environ)
+    assert (options.oidc_issuer, options.ldap_urls) == (None, ())
+    (warning,) = ignored_option_warnings(environ, options, embedded=True)
+    assert "SIGN_IN_ROLES" in warning

@@ -101,9 +101,9 @@ def test_stores_are_registered_with_numbers_that_stay(tmp_path: Path) -> None:
 
 def test_secrets_are_made_once(tmp_path: Path) -> None:
     layout = StorageLayout(tmp_path)
-    files = ensure_secrets(layout)
+    files = ensure_secrets(layout, None)
     before = {name: Path(path).read_bytes() for name, path in files.items()}
-    assert ensure_secrets(layout) == files
+    assert ensure_secrets(layout, None) == files
     assert {name: Path(path).read_bytes() for name, path in files.items()} == before
     assert len(bytes.fromhex(before["ANVIL_SECRET_ENCRYPTION_KEY_FILE"].decode())) == 32
 
