@@ -141,7 +141,7 @@ class Copier:
             Path(path).unlink()
 
     def _from_object(self, source: RemoteLocation, entry: TreeEntry, target: Location) -> int:
-        """Return the size of the copy."""
+        """Copy or move an object to a local or remote target, and return its size in bytes."""
         found, description = StoredObject(source.place.key, entry.size, entry.modified, entry.etag), None
         if self.moves or entry.may_be_link:
             current, description = self._describe(source)
@@ -193,7 +193,10 @@ class Copier:
             sync_to_disk(path)
 
     def _verify(self, target: RemoteLocation, written: UploadResult) -> None:
-        """Check that the target is the object that was written. Without read permission, the reply must suffice."""
+        """Raise `CommandFailed` unless the target has the size and ETag that were just written.
+
+        If reading the target is denied, an ETag in the response to the write counts as proof.
+        """
         try:
             found = self.session.store(target).find(target.place)
         except S3ResponseError as error:

@@ -86,7 +86,10 @@ def _keys_below(
 def _exact_key(
     session: CommandSession, requested: RemoteLocation, name_filter: NameFilter
 ) -> Iterator[tuple[str, str]]:
-    """Return the named key without a condition. Unlike a read, a deletion never takes a similar name instead."""
+    """Return an iterator over the one key to delete, with an empty ETag that makes the deletion unconditional.
+
+    Unlike a read, a deletion never falls back to another Unicode normalization of the key.
+    """
     store, key = session.store(requested), requested.place.key
     if not name_filter(key):
         session.output.notice(f"{escape_unprintable(str(requested))} is excluded")

@@ -129,7 +129,7 @@ class AccessSync:
         return {flag for flag in _FLAGS if root is not None and root.findtext(flag, "").lower() == "true"}
 
     def _tighten(self, flags: set[str]) -> set[str]:
-        """Turn these flags on at the target, and return all that are on."""
+        """Enable these flags in the target's public access block, and return all flags that are now enabled."""
         present = self._flags(self._context.target)
         if not flags <= present:
             values = {flag: str(flag in flags | present).lower() for flag in _FLAGS}

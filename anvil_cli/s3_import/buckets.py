@@ -148,7 +148,10 @@ def _creation_time(context: ImportContext) -> datetime | None:
 
 
 def _require_anvil(context: ImportContext) -> None:
-    """Refuse a target that would ignore the import header, and with it the conditions of every write."""
+    """Raise `FatalError` if the target is not Anvil, or runs a release that is too old.
+
+    Another store would ignore the `IMPORT_OF` header, which carries the preconditions of every write.
+    """
 
     def probe(header: str) -> S3ResponseError | None:
         try:

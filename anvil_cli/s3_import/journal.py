@@ -193,7 +193,7 @@ class ImportJournal:
             after = (rows[-1][8], rows[-1][1])
 
     def source_of_target(self, version: ImportListingEntry) -> SourceVersion | None:
-        """Return the version at the source whose copy would have this version's id."""
+        """Return the source version whose copy would get the ID of the given target version, or None."""
         query = """
             SELECT * FROM source WHERE key = ?1 AND id = ?2
             UNION ALL SELECT * FROM source WHERE key = ?1 AND derived_id = ?2
@@ -202,7 +202,7 @@ class ImportJournal:
         return self._source_version(rows[0]) if rows else None
 
     def newest_time(self, key: str, excluded_id: str) -> datetime | None:
-        """Return the latest time at the target of the key's other versions, imported or not yet."""
+        """Return the latest creation time among the key's source versions and recorded copies, except `excluded_id`."""
         query = """
             SELECT max(created) FROM (
                 SELECT created FROM source WHERE key = ?1 AND id <> ?2

@@ -256,7 +256,10 @@ class KeySync:
             report.add(ImportOutcome.LEFT_OUT, listed, detail)
 
     def _hidden_by(self, version: SourceVersion, replaced: ImportListingEntry | None) -> ImportListingEntry | None:
-        """Return the target's current version if the copy may take over from it."""
+        """Return the target's current version if the copy of `version` may supersede it, or else None.
+
+        Raises `ImportConflict` if that would hide a version that no import wrote, unless `--replace-older` is given.
+        """
         current = self.context.journal.current_target(version.listed.place.key) if version.listed.is_latest else None
         if current is None or current == replaced or self._is_import(current):
             return current
@@ -296,7 +299,10 @@ class KeySync:
         return original is not None and (copy.version_id != NULL or original.listed.observed == copy.observed)
 
     def _is_older(self, copy: ImportListingEntry, version: SourceVersion) -> bool:
-        """Return whether the copy may be older. The target, which knows the exact time of a null version, decides."""
+        """Return whether the target's version `copy` may be older than the source's `version`.
+
+        The target makes the final decision, because only it knows the exact time of a null version.
+        """
         return (id_timestamp(copy.version_id) or copy.modified) <= version.created
 
     def _can_be_overwritten(self, copy: ImportListingEntry) -> bool:

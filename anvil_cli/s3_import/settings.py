@@ -58,7 +58,7 @@ class SettingsSync:
         time.sleep(max(0.0, self._effective_at - time.monotonic()))
 
     def copy(self, name: str, read: Callable[[], str | None] | None = None) -> None:
-        """Sync a setting that the copying of objects does not depend on, and report a failure."""
+        """Copy a bucket setting that the objects do not depend on, and record a failure in the import report."""
         context = self._context
         if name not in context.options.skip:
             with context.report.attempt(context.setting_name(name)):
@@ -86,9 +86,10 @@ class SettingsSync:
                 )
 
     def sync(self, name: str, wanted: str | None, apply: Callable[[], Sequence[str]] | None = None) -> bool:
-        """Make the target's setting `wanted`. Return False if only the target changed it, whose setting then stays.
+        """Change a target bucket's setting to `wanted`. If it changed only at the target, keep it and return False.
 
-        `apply` writes the setting and describes the parts that the target refused. Raises `ImportConflict`.
+        `apply` writes the setting and describes the parts that the target refused. Raises `ImportConflict` if both
+        sides have changed the setting differently.
         """
         context, label = self._context, self._context.setting_name(name)
         present, record = self.read(context.target, name), context.journal.setting(name)
@@ -120,7 +121,10 @@ class SettingsSync:
         text: Callable[[list[Part]], str | None],
         describe: Callable[[Part], str],
     ) -> list[str]:
-        """Write the required parts with each optional one that the target accepts, and describe the others."""
+        """Write a setting that consists of the `required` parts and each `optional` part that the target accepts.
+
+        Return a message for each rejected part.
+        """
         refused, accepted = [], list(required)
         self.write(name, text(accepted))
         for part in optional:

@@ -51,7 +51,7 @@ class VersionReader:
         return self.store.connection.request("HEAD", path, self.version.query | query, headers=headers)
 
     def get(self, length: int, headers: Mapping[str, str]) -> tuple[BufferedResponse, bytes]:
-        """Read at most one byte more than the expected `length`."""
+        """Send a GET for the version, and return the response and at most `length` + 1 bytes of its body."""
         body = b""
 
         def receive(response: HTTPResponse) -> None:

@@ -41,7 +41,10 @@ SkipReporter = Callable[[str, SkipReason], None]
 
 
 def walk_files(folder: str, name_filter: NameFilter, report: SkipReporter, prefix: str = "") -> Iterator[TreeEntry]:
-    """Yield files and links to files. Excluded folders are not entered, and only gaps in the selection are reported."""
+    """Yield the files and links to files below `folder`, without entering excluded folders.
+
+    A skipped entry, such as an unreadable file, is passed to `report` only if the filter could have selected it.
+    """
     try:
         with os.scandir(folder) as found:
             entries = sorted(found, key=lambda one: one.name + "/" * one.is_dir(follow_symlinks=False))

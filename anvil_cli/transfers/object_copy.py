@@ -135,7 +135,10 @@ class ObjectCopier:
         return {}
 
     def _attributes(self, description: BufferedResponse) -> dict[str, str]:
-        """Return the headers that give a copy the attributes of its source, without metadata that is a command."""
+        """Return the headers that give a copy the attributes of its source.
+
+        Metadata that would make the target create a link or unpack an archive is omitted.
+        """
         headers = {}
         for spelled, value in description.headers.items():
             name = spelled.lower()

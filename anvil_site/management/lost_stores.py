@@ -1,4 +1,4 @@
-"""Finds the lost stores for a command that must not depend on a running node."""
+"""Finds the stores (storage directories) whose drive has failed or whose node is down, without a running node."""
 
 from __future__ import annotations
 

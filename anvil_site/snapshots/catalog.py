@@ -1,7 +1,8 @@
-"""The record that a regional database keeps of its own snapshots, and the rules for when the next one is due.
+"""The catalog, in which a regional database lists its metadata snapshots, and the rules for when the next is due.
 
-The catalog is the cursor of the snapshot lease. Only snapshots that it lists are ever deleted, so a new or older
-database leaves the snapshots of a lost one alone. All times are Unix seconds by the regional database's clock.
+The catalog is stored in the cursor field of the lease that lets one node at a time write snapshots. Only snapshots that
+it lists are ever deleted, so a new or older database leaves the snapshots of a lost one alone. All times are Unix
+seconds by the regional database's clock.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class SnapshotSchedule:
         return min(self.interval_seconds, _CHECK_SECONDS)
 
     def pause_after(self, work_seconds: float) -> float:
-        """Return the pause that keeps work of this duration within the allowed share of the time."""
+        """Return the pause in seconds after `work_seconds` that limits snapshot work to `time_percent` of the time."""
         return work_seconds * (100 / self.time_percent - 1)
 
 

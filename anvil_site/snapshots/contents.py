@@ -47,7 +47,10 @@ def snapshot_tables() -> dict[str, list[str]]:
 
 
 def read_state(key_ids: Iterable[str]) -> DatabaseState:
-    """Read the state over Django's connections. A snapshot needs all server keys, so their ids are part of it."""
+    """Return the database time and a digest of both databases' write activity, using Django's connections.
+
+    The digest also covers `key_ids`, because a snapshot needs all server keys.
+    """
     parts, now = sorted(key_ids), 0.0
     tables = snapshot_tables()
     for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):

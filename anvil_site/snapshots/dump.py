@@ -1,4 +1,4 @@
-"""Streams the table files of one instant as pieces of a fixed size.
+"""Dumps a consistent state of both databases, and cuts the table files into fixed-size pieces for a snapshot.
 
 A thread reads the databases and blocks while the event loop stores the previous piece, so memory use is bounded.
 """

@@ -1,4 +1,4 @@
-"""The work under the snapshot lease: checks the newest snapshot, writes the next one, and deletes old ones."""
+"""Checks the newest metadata snapshot, writes the next and deletes old ones, on the node that holds the lease."""
 
 from __future__ import annotations
 

@@ -22,7 +22,7 @@ class ShardFiles(Protocol):
     """A collection of the shard files of snapshots."""
 
     def pieces(self) -> set[tuple[str, int]]:
-        """Return the prefix and the number of each piece of which there is a file."""
+        """Return the snapshot's ID prefix and the piece number for each piece that has at least one shard file."""
         ...
 
     def read(self, prefix: str, piece: int) -> Iterator[bytes]:
@@ -52,7 +52,7 @@ class LocalShardFiles:
 
 
 def finished_prefixes(files: ShardFiles) -> list[str]:
-    """Return the snapshots that have a descriptor, newest first. The others were interrupted."""
+    """Return the ID prefixes of finished snapshots, newest first. A snapshot without a descriptor was interrupted."""
     return sorted((prefix for prefix, piece in files.pieces() if piece == DESCRIPTOR_PIECE), reverse=True)
 
 

@@ -178,7 +178,10 @@ def _recreate_bucket(
 
 
 def _unconfirmed_log_target(saved: SavedBucket, tenant: Tenant) -> str | None:
-    """Return the name of another tenant's target bucket if its id is not recorded, as in backups of older versions."""
+    """Return the name of the bucket that receives the access logs, if its identity cannot be confirmed.
+
+    That is the case if another tenant owns it and its id is not recorded, as in backups of older versions.
+    """
     text = saved.document(DocumentKind.LOGGING)
     rule = None if text is None else read_rule(text)
     target = None if rule is None else Bucket.objects.filter(name=rule.target_bucket).exclude(tenant=tenant).first()

@@ -1,1 +1,5 @@
-"""Synchronous mirrors of the embedded PostgreSQL on other stores, and recovery from them."""
+"""Synchronous mirrors of the embedded PostgreSQL, and recovery from them.
+
+A mirror is a base backup plus the write-ahead log (WAL) since, kept on another of the node's stores (storage
+directories). It is called current if it holds every acknowledged commit.
+"""

@@ -94,7 +94,7 @@ class Mirror:
 
     @property
     def is_starting(self) -> bool:
-        """Whether the mirror is on its way to becoming current, or its receiver is about to connect."""
+        """Whether the mirror is not stalled, but is still being built or waits for its WAL receiver to connect."""
         return not self.is_stalled and (not self.is_current or self._slot.flushed is None)
 
     @property
@@ -106,7 +106,7 @@ class Mirror:
 
     @property
     def may_be_awaited(self) -> bool:
-        """Whether the mirror has a base backup and is so close to the server that commits would hardly wait."""
+        """Whether commits may start to wait for the mirror: it has a base backup and lags by at most a WAL segment."""
         if (
             self._file_state.base is None
             or self._job is not None

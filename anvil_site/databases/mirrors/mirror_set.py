@@ -67,7 +67,7 @@ class MirrorStores(Protocol):
 class MirrorMaintenance:
     """The settings for building, replacing and checking mirrors.
 
-    A command that runs the database has none, and only streams WAL to the current mirrors.
+    A management command that starts the database omits these settings, and only streams WAL to the current mirrors.
     """
 
     placement: MirrorPlacement
@@ -159,7 +159,10 @@ class MirrorSet:
         self._primary.close()
 
     def _note_full_drive(self, error: OSError) -> None:
-        """Report a failure if the primary store is too full to release a stalled mirror, even without its ballast."""
+        """Report a failure if commits wait for a stalled mirror and the database's drive is too full to drop it.
+
+        At this point, deleting the ballast (a file that reserves space) has not helped.
+        """
         is_blocked = any(mirror.is_awaited and mirror.is_stalled for mirror in self._mirrors)
         if error.errno in (errno.ENOSPC, errno.EDQUOT) and is_blocked and (upkeep := self._maintenance) is not None:
             upkeep.on_failure(f"The primary store {self._layout.root} is full.")

@@ -11,7 +11,7 @@ from dataplane.erasure.profile import choose_profile
 
 
 def tolerated_losses(store_count: int) -> int:
-    """Return how many of a node's stores may be lost: the parity shards of its default profile."""
+    """Return how many of a node's stores may be lost, which is the parity count of its default erasure coding."""
     profile = choose_profile(store_count)
     return 0 if profile is None else profile.m
 

@@ -90,7 +90,10 @@ def valid_end(segments: Mapping[int, Path], start: int) -> int:
 
 
 def _scratch_directory() -> tempfile.TemporaryDirectory[str]:
-    """Return a directory for links. The root file system may be read-only or full, as in a container."""
+    """Create a temporary directory for links to WAL segments.
+
+    It falls back to /dev/shm, because the root file system may be read-only or full, as in a container.
+    """
     try:
         return tempfile.TemporaryDirectory(prefix="anvil-wal-")
     except OSError:
@@ -127,7 +130,7 @@ def is_clean_end(segments: Mapping[int, Path], end: int) -> bool:
 
 
 def last_segment_differs(ours: Mapping[int, Path], theirs: Mapping[int, Path], end: int) -> bool:
-    """Return whether both have the segment that holds `end`, with different bytes before that position."""
+    """Return whether two copies of the WAL both have the segment that holds `end`, and differ in it before `end`."""
     number, length = divmod(end, SEGMENT_BYTES)
     if number not in ours or number not in theirs:
         return False

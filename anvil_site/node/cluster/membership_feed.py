@@ -1,7 +1,8 @@
 """Streams membership views and cache invalidations from the steward to the node's other processes.
 
-The feed is one-way, over a Unix socket, with one line for each view or batch of invalidations. A subscriber receives
-the current view immediately, followed by all updates.
+The steward is the process that runs gossip and background jobs, and a view is its list of the cluster's members. The
+feed is one-way, over a Unix socket, with one line for each view or batch of invalidations. A subscriber receives the
+current view immediately, followed by all updates.
 """
 
 from __future__ import annotations

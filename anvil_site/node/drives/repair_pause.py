@@ -1,4 +1,4 @@
-"""Applies an operator's pause of repairs to this steward's jobs, and reports their progress to the database."""
+"""Pauses this node's repair and rebalancing jobs at an operator's request, and saves their progress in the database."""
 
 from __future__ import annotations
 

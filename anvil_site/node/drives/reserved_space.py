@@ -32,7 +32,10 @@ def reserved_bytes(root: Path) -> int:
 
 
 def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
-    """Return what shards leave free on each drive. `others` are the stores that may hold a mirror."""
+    """Return the number of bytes that shard writes must leave free on each drive, by device number.
+
+    `root` is the store of the embedded database, and `others` are the stores that may hold a mirror of it.
+    """
 
     def reserve(path: Path) -> tuple[int, int]:
         space = os.statvfs(path)

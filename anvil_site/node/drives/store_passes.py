@@ -1,4 +1,7 @@
-"""Sets up the node's scrubs and sweeps from its options and engine."""
+"""Sets up the periodic scans of the node's shard files, from its options and storage engine.
+
+A scrub verifies the content of the files, and a sweep removes orphaned ones.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Uploads the replica of an object to a remote, in the original's parts, so that it gets the same ETag."""
+"""Replicates an object to an external S3 endpoint (a remote), with the same parts so that it gets the same ETag."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ async def _put_parts(
 async def _create_upload(
     requests: RemoteBucketClient, source: ObjectVersion, headers: Mapping[str, str]
 ) -> tuple[dict[str, str], bool]:
-    """Return the query that names the upload, and whether its parts are sent with their checksums."""
+    """Start a multipart upload. Return its `uploadId` query, and whether to send a checksum with each part."""
     checksum, response = _checksum_to_send(source.checksum), None
     if checksum is not None and _is_derivable_from_parts(source):
         checksum_headers = {

@@ -51,7 +51,7 @@ class NodeRecord:
 
     @property
     def quorum(self) -> int:
-        """The number of stores that a recovery needs: a majority, or half if the profile tolerates losing half."""
+        """The number of stores that a recovery needs: a majority, or half if erasure coding tolerates losing half."""
         count = len(self.stores)
         return min(count // 2 + 1, count - tolerated_losses(count))
 
@@ -74,9 +74,10 @@ class NodeRecord:
         return other.node_id == self.node_id and last_serial is not None and other.serial <= last_serial
 
     def conflicts_with(self, other: NodeRecord, store_id: str) -> bool:
-        """Return whether the store with the record `other` has served as primary without this record's knowledge.
+        """Return whether the record `other`, read from store `store_id`, shows a split brain.
 
-        The primary store gets a record last, so a record that names its own store was in force.
+        That means that a store has served as primary in a history that this record does not continue. Records are
+        written to the primary store last, so a record that names its own store as primary was in force.
         """
         is_rival = other.node_id == self.node_id and other.epoch >= self.epoch and not self.descends_from(other)
         return is_rival and (other.primary == store_id or other.rank[:2] > self.rank[:2])

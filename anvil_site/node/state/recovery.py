@@ -100,7 +100,7 @@ class PrimaryRecovery:
         return files
 
     def _points(self, findings: list[str]) -> list[RestorePoint]:
-        """Return the points that may be restored, best first, and add to `findings` why the others may not."""
+        """Return the mirrors' usable restore points, best first. Append to `findings` why others are unusable."""
         current = self.survey.current_mirrors
         assert self.survey.record is not None
         absent = {store for store in self.survey.record.mirrors.values() if self.survey.path_of(store) is None}
@@ -123,13 +123,16 @@ class PrimaryRecovery:
         return [*_best_first(points), *_best_first(doubtful)]
 
     def _all_mirrors(self) -> Iterator[MirrorDirectory]:
-        """Yield the mirrors of this history, whether they are current or not."""
+        """Yield all mirrors, current or not, on the stores whose node record is this one or an ancestor of it."""
         stores = [path for path, record in self.survey.records.items() if self.record.descends_from(record)]
         for found in call_on_drives(stores, MirrorDirectory.all_in).values():
             yield from () if isinstance(found, OSError) else found
 
     def _targets(self, size_bytes: int, source: Path | None) -> list[Path]:
-        """Return the stores that could become primary, best first. The source's drive keeps its mirror if it can."""
+        """Return the stores that could become primary, best first.
+
+        `source` is the store of the mirror being restored. Other drives are preferred, so that it can keep that mirror.
+        """
         survey = self.survey
         devices = {
             path: facts.device

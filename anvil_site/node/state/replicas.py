@@ -1,4 +1,8 @@
-"""Keeps the node record and the secret shares on all stores up to date, and retires drives that return."""
+"""Keeps the node record and the shares of the node's secrets up to date on all stores.
+
+The record names the primary store and the current database mirrors. When a former primary store returns, its outdated
+database and secrets are set aside.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,7 @@ _SLOW_STORE_SECONDS = 30.0
 
 
 class SplitBrainError(OSError):
-    """The store has been primary in another history of the node."""
+    """A store has served as primary independently, so its node record has diverged from the current one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +116,10 @@ class NodeStateReplicas:
             return self.record
 
     def _require_enough_copies(self) -> None:
-        """Raise OSError if a recovery could miss the record because stores are slow. Absent ones are not waited for."""
+        """Raise OSError if slow stores leave so few copies of the node record that a recovery could miss it.
+
+        Absent stores do not cause an error.
+        """
         count = len(self.record.stores)
         needed = min(count - self.record.quorum + 1, count - tolerated_losses(count))
         if len(self._replicas) < needed:
@@ -191,7 +198,7 @@ class NodeStateReplicas:
 
 
 def _retire(path: Path, facts: StoragePathInfo, record: NodeRecord, *, is_primary: bool) -> None:
-    """Set aside what the store holds from an earlier role or from another history."""
+    """Set aside a store's outdated files: those of a former primary, and mirrors that predate an accepted data loss."""
     if not is_primary:
         if facts.has_identity or facts.has_database:
             retire_primary(path)

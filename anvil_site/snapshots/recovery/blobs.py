@@ -84,7 +84,10 @@ class LostObject(NamedTuple):
 def adopt_shards(
     connection: Connection, region: Sequence[StoreRecord], reported: Collection[str], instant_seconds: float
 ) -> BlobCounts:
-    """Point the rows at the shards that were found. Unreadable blobs go into a temporary table for `lost_objects`."""
+    """Update the restored blob rows with the locations at which the nodes found their shards.
+
+    Unreadable blobs go into a temporary table for `lost_objects`.
+    """
     counts = BlobCounts()
     by_number = {store.number: store for store in region}
     unchecked = {store.number for store in region if store.id not in reported}

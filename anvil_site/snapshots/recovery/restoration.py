@@ -1,4 +1,4 @@
-"""Turns a chosen snapshot and the nodes' reports into databases that nodes can start on."""
+"""Rebuilds the databases from a metadata snapshot and from the lists of shard files that the nodes have reported."""
 
 from __future__ import annotations
 
@@ -143,7 +143,10 @@ class SnapshotRestore:
         return RecoveryResult(name, self._instant, skipped, versions, unreadable, counts, missing, no_pgvector)
 
     def _catalog(self) -> SnapshotCatalog:
-        """Take over the restored snapshot and its predecessors. Newer ones stay out of the catalog, and are kept."""
+        """Build the new database's snapshot catalog from the restored snapshot and its predecessors.
+
+        Newer snapshots are not listed, which protects them from deletion.
+        """
         chosen, kept = self._choice.descriptor, []
         for prefix, descriptor in sorted(read_descriptors(self._files).items(), key=lambda item: item[0]):
             if (

@@ -1,6 +1,7 @@
-"""Manages the base copy: a file next to the live file, with the last agreed rows and the group's signed entries.
+"""Manages the base copy, which holds the rows as of the last sync and the signed entries of the shared log.
 
-It is a single SQLite file, so rows and entries change atomically. Its internal tables are named `_anvil_...`.
+It lies next to the application's database (the live file). It is a single SQLite file, so rows and entries change
+atomically. Its internal tables are named `_anvil_...`.
 """
 
 from __future__ import annotations
@@ -124,7 +125,10 @@ class BaseCopy:
         return state.get("sent_number") == number and payload_hash in (state["sent_hash"], *_earlier_hashes(state))
 
     def record_sent(self, number: int, payload_hash: str) -> None:
-        """Record a submission until the next append, after which no request for this entry number can succeed."""
+        """Record the payload hash submitted as entry `number`, so that `was_sent` can recognize the entry.
+
+        The record lasts until the next append, after which no request for this entry number can succeed.
+        """
         state = self._sent()
         former = [
             each for each in (state.get("sent_hash"), *_earlier_hashes(state)) if each not in (None, payload_hash)
@@ -237,7 +241,10 @@ class BaseCopy:
 
     @property
     def skipped_entry(self) -> int | None:
-        """The last schema entry, if it was inapplicable. The node then expects changesets for the wrong tables."""
+        """The number of the last schema entry if it could not be applied, or else None.
+
+        After such an entry, the server expects changesets for the wrong tables.
+        """
         number: int | None = self.state("skipped_entry")
         return number
 

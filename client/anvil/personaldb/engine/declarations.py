@@ -1,4 +1,7 @@
-"""Holds and validates the user's declarations, which resolve changes that are ambiguous from the files alone."""
+"""Holds and validates declarations, the user's sync options such as `--rename` and `--fill`.
+
+They resolve changes that are ambiguous from the files alone.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +40,7 @@ class Declarations:
     """The `effect` of each `ConfirmationNeededError` that the user has accepted."""
 
     def with_references(self, schema: SqliteSchema) -> SqliteSchema:
-        """Return the schema with the declared references whose names it has."""
+        """Return `schema` with the user's declared references, except those that name unknown tables or columns."""
         found = (_reference(text, layout_of(schema)) for text in self.references)
         parents = {(name, column): parent for name, column, parent in (*schema.references, *filter(None, found))}
         return replace(schema, references=tuple(sorted((*name, parent) for name, parent in parents.items())))
@@ -59,7 +62,7 @@ class Declarations:
             raise SyncError(f"{format_flag('--reference', text)}: {problem}")
 
     def _check_tables(self, tables: Collection[str]) -> None:
-        """Raise `SyncError` unless the declarations about rows name some of these tables, each in one way."""
+        """Raise `SyncError` if `--same-rows` or `--distinct-rows` names an unknown table, or both name the same one."""
         for option, names in (("--same-rows", self.same_rows), ("--distinct-rows", self.distinct_rows)):
             for name in names:
                 if name not in tables:

@@ -106,7 +106,10 @@ class HttpGroup(RemoteGroup):
                     response.seek(entry["bytes"], io.SEEK_CUR)
 
     def projections(self, definition: bytes | None = None) -> dict[str, Any]:
-        """Return the projections and the entry that they have reached. A `definition` replaces them first."""
+        """Return the group's projections (filtered copies of its database) and the log entry that they have reached.
+
+        If `definition` is given, it replaces the existing projections first.
+        """
         method = "GET" if definition is None else "PUT"
         response = self._ask(method, f"/{self.name}", {"personaldb-projections": ""}, body=definition or b"")
         return dict(json.loads(response.body))

@@ -1,8 +1,9 @@
-"""Merges a group's new entries into a live file when the schema has changed on either side.
+"""Merges new entries of the shared log into the local database (the live file) when either side's schema changed.
 
-All new entries are merged at once, in the newer of the two schemas. The base, the group's rows and the live file are
-converted to it without its constraints, because a data migration may be what satisfies them. The ordinary merge then
-runs, and the constraints are put into force last. The live file changes in one transaction, or not at all.
+All new entries are merged at once, in the newer of the two schemas. The base (the common ancestor), the incoming rows
+and the live file are converted to that schema without its constraints, because a data migration may be what satisfies
+them. The ordinary merge then runs, and the constraints are enforced last. The live file changes in one transaction, or
+not at all.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ class Rebase:
         """The rows that the new entries bring back and insert, under the group's newest table names."""
 
     def add(self, entries: Iterable[ReceivedEntry]) -> None:
-        """Apply the next entries to the copy."""
+        """Apply the next log entries to `theirs`, the temporary copy of the group's database."""
         for kind, found in groupby(entries, lambda entry: read_statement(entry.statement).kind):
             batch = list(found)
             if kind is EntryKind.SCHEMA:
@@ -90,7 +91,10 @@ class Rebase:
         self.inserted |= inserted_in(changesets)
 
     def _add_migration(self, entry: ReceivedEntry) -> None:
-        """Convert the base too, and give its new columns the values that they have right after the migration."""
+        """Apply a schema entry to the temporary copy of the group's database, and convert the merge base to match.
+
+        The base's new columns get the values that they have right after the migration.
+        """
         old, migration = self.theirs.schema, read_migration(entry.payload)
         self.theirs.append([entry])
         if self.theirs.skipped_entry is not None or (migration.lineage is None and migration.schema == old):
@@ -153,7 +157,7 @@ class Rebase:
         return conflicts
 
     def _fills(self, database: apsw.Connection, plan: MigrationPlan) -> dict[QualifiedName, FillValue]:
-        """Return the values for NOT NULL columns: those of the group's migrations, else those of the file's own."""
+        """Return the values that migrations assigned to NOT NULL columns. Incoming migrations override local ones."""
         fills: dict[QualifiedName, FillValue] = {}
         for step in self._steps:
             fills = rename_keys(fills, step.lineage) | dict(step.fills)
@@ -185,7 +189,7 @@ def _scratch(path: Path, files: Mapping[str, Path], writable: str = "") -> Itera
 
 
 def _convert_live(live: apsw.Connection, plan: MigrationPlan) -> set[str]:
-    """Give the live file the target's tables, and return those that lack their constraints for now."""
+    """Convert the local tables to the plan's target schema, and return those that are left without constraints."""
     target = layout_of(plan.target)
     relaxed: set[str] = set()
     for schema, lineage in (
@@ -211,7 +215,7 @@ def _unique(table: TableLayout) -> list[str]:
 
 
 def _copy_new_columns(live: apsw.Connection, plan: MigrationPlan) -> None:
-    """Give the columns that the live file has just received the values of the base, so that they are no edits."""
+    """Fill the columns just added to the local database from the merge base, so that they do not look like edits."""
     for name, table in layout_of(plan.target).items():
         own = plan.mine.to_target.get(name)
         if own is not None and (

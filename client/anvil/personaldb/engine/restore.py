@@ -100,7 +100,10 @@ def _replay_until(
 def _follow_migrations(
     former: apsw.Connection, replay: Replay, later: Iterable[tuple[int, ReceivedEntry]], last: int
 ) -> dict[QualifiedName, FillValue]:
-    """Convert the former rows by each later migration, without its row changes. Return the values for new columns."""
+    """Convert `former`, the state being restored, through each later migration, without applying its row changes.
+
+    Return the values that those migrations assigned to NOT NULL columns.
+    """
     fills: dict[QualifiedName, FillValue] = {}
     for number, entry in takewhile(lambda one: one[0] <= last, later):
         old = replay.schema
@@ -123,7 +126,10 @@ def _follow_migrations(
 def _complete(
     former: apsw.Connection, base_copy: BaseCopy, fills: Mapping[QualifiedName, FillValue], declarations: Declarations
 ) -> None:
-    """Fill the NOT NULL columns that the former rows lack, if possible with present values, and check the rows."""
+    """Fill the missing NOT NULL values in `former`, the state being restored, and check the current constraints.
+
+    A row that still exists gets its current value.
+    """
     layout = layout_of(base_copy.schema)
     attach(former, "present", base_copy.path)
     for name, table in layout.items():

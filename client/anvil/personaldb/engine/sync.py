@@ -1,4 +1,4 @@
-"""Synchronizes a SQLite file with its group."""
+"""Synchronizes a SQLite file with its group, the log on the server through which devices exchange changes."""
 
 from __future__ import annotations
 
@@ -227,7 +227,10 @@ class SharedFile:
         self._guard(lambda: check_age(self._path, base_copy))
 
     def _guard(self, check: Callable[[], None]) -> None:
-        """Run a check of the deletion guard. A confirmation covers only the deletions that its question named."""
+        """Run a check from `deletion_guard`, and suppress its error if the user has allowed the deletions.
+
+        A confirmation covers only the deletions that its prompt described.
+        """
         try:
             if not self._declarations.allow_deletions:
                 check()

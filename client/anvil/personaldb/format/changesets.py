@@ -1,6 +1,7 @@
 """Computes changesets between two SQLite files, and applies the changes that do not conflict.
 
-Both nodes and clients use this module. The connection has the live file as `main` and the base copy as `agreed`.
+Both nodes and clients use this module. The connection has the application's database (the live file) as `main`, and its
+state at the last sync (the base copy) as `agreed`.
 """
 
 from __future__ import annotations
@@ -227,7 +228,7 @@ def split_changeset(changeset: bytes, most: int) -> Iterator[bytes]:
 
 
 def tag_changeset(changeset: bytes, tag: str) -> bytes:
-    """Return a changeset with the same effect and another hash. The tag is the header of a table without changes."""
+    """Change a changeset's hash but not its effect, by prepending the header of an unchanged table named `tag`."""
     return b"T\1\1" + tag.encode() + b"\0" + changeset
 
 

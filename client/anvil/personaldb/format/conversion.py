@@ -73,7 +73,10 @@ def apply_or_skip(database: apsw.Connection, old: SqliteSchema, migration: Migra
 
 
 def begin_migration(database: apsw.Connection, old: SqliteSchema, migration: Migration) -> set[str]:
-    """Convert the rows to the state that the migration's changeset starts from. Return the tables that are relaxed."""
+    """Convert the rows to the state that the migration's changeset starts from.
+
+    Return the names of the relaxed tables, which lack their constraints until `finish_migration`.
+    """
     before, after, lineage = layout_of(old), layout_of(migration.schema), lineage_of(old, migration)
     relaxed = set() if migration.lineage is None else changed_tables(before, after, lineage)
     statements = {name: table.relaxed_sql() if name in relaxed else table.sql for name, table in after.items()}
@@ -122,7 +125,7 @@ def lineage_of(old: SqliteSchema, migration: Migration) -> Lineage:
 
 
 def changed_tables(old: SchemaLayout, new: SchemaLayout, lineage: Lineage) -> set[str]:
-    """Return the tables that keep their rows, but not their statement or the places of their values."""
+    """Return the tables that survive a migration, but with another CREATE statement or another mapping of columns."""
     return {
         name
         for name, (table, columns) in lineage.items()
@@ -139,9 +142,10 @@ def rebuild_tables(
     fills: Mapping[QualifiedName, FillValue] | None = None,
     copy_rows: CopyRows | None = None,
 ) -> None:
-    """Give the main file exactly these tables, with the rows of their sources, and the schema's version numbers.
+    """Rebuild the main database with exactly the tables in `statements`, and set the schema's version pragmas.
 
-    A table that is rebuilt loses its indexes. The file has no views, triggers or virtual tables.
+    Each table gets the rows of the old table that `lineage` maps it to. A table that is rebuilt loses its indexes. The
+    file must have no views, triggers or virtual tables.
     """
     current = {name: sql for kind, name, sql in read_schema(database).statements if kind == "table"}
     tables = tables_of(database)

@@ -1,4 +1,7 @@
-"""Full-text tables in projections. An index is built from the projection's own rows, so it reveals no others."""
+"""Adds full-text tables to projections, which are copies of a shared database with selected rows and columns.
+
+An index is built from the projection's own rows, so it reveals no others.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +46,10 @@ def ordinary_tables(schema: SqliteSchema, wanted: ProjectionTables) -> Projectio
 
 
 def with_full_text(database: apsw.Connection, schema: SqliteSchema, wanted: ProjectionTables) -> bytes:
-    """Return the attached file `derived`, which has the `ordinary_tables`, with its full-text tables added."""
+    """Return a projection as the bytes of a SQLite file, with its full-text tables added.
+
+    The attached database `derived` must already hold the tables that `ordinary_tables` selects.
+    """
     if not (tables := _projected_virtual_tables(schema, wanted)):
         return database.serialize("derived")
     for table in tables:

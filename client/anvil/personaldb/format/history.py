@@ -1,4 +1,4 @@
-"""Reconstructs the rows of a group from its entries, and derives projection files from them.
+"""Reconstructs a shared database from its log entries, and derives projections (filtered copies) from it.
 
 This module uses SQLite, so a node runs it only in a process with resource limits.
 """

@@ -23,7 +23,7 @@ def row_name(table: str, key: Sequence[Any]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class SharedRows:
-    """A set of a group's rows."""
+    """A set of rows of a shared database, given by exact row names and by name prefixes."""
 
     folders: frozenset[str]
     """Prefixes of row names, each ending in a slash. The empty string matches all rows."""

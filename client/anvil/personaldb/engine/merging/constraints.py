@@ -1,4 +1,4 @@
-"""Puts a new schema's constraints into force in a live file. Rows that break them move to the conflict list."""
+"""Enforces a new schema's constraints in the local database. Violating rows are removed and recorded as conflicts."""
 
 from __future__ import annotations
 
@@ -29,9 +29,10 @@ def fill_required_columns(
     declarations: Declarations,
     wording: tuple[str, str],
 ) -> list[MergeConflict]:
-    """Give a value to the rows that were written before a column became NOT NULL. Raise `DeclarationNeededError`.
+    """Fill in the rows that were written before a column became NOT NULL, and return the resulting conflicts.
 
-    `wording` names these rows for the error, and begins the sentence that says what to do.
+    Raises `DeclarationNeededError` if no value is known. `wording` has two phrases for its message: a description of
+    the rows, and the start of the sentence that gives the remedy.
     """
     conflicts: list[MergeConflict] = []
     missing: list[str] = []
@@ -76,9 +77,10 @@ def _fill(
 
 
 def enforce(database: apsw.Connection, schema: SqliteSchema, agreed: str | None) -> list[MergeConflict]:
-    """Rebuild the relaxed tables with their constraints and indexes, and return the rows that were left out.
+    """Restore the constraints and indexes that were removed for a merge, and return conflicts for the rejected rows.
 
-    `agreed` is the alias of a file with the group's rows. These go in first, and replace unfit local versions.
+    `agreed` is the alias of an attached database with the group's rows. These are inserted first, and replace local
+    versions that violate a constraint.
     """
     enforcer = _ConstraintEnforcer(database, schema, agreed)
     enforce_constraints(database, schema, enforcer.copy_rows)
@@ -89,7 +91,7 @@ def enforce(database: apsw.Connection, schema: SqliteSchema, agreed: str | None)
 
 
 def complete_new_file(database: apsw.Connection, schema: SqliteSchema) -> list[MergeConflict]:
-    """Add the derived objects to a file with the group's rows, and return the rows that an index does not accept.
+    """Add indexes, views and triggers to a new file, and return conflicts for the rows that an index rejects.
 
     The node does not check a changeset against the other rows, so a faulty client can break a unique index.
     """

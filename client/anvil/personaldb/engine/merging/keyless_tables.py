@@ -1,6 +1,6 @@
-"""Merges a table without a primary key by its values if its rows have changed their numbers, as they do in a VACUUM.
+"""Merges a table without a primary key by its values if its rowids have changed, as they do in a VACUUM.
 
-The local changes are taken out of the live file before the merge, and applied again to the merged rows afterwards.
+The local changes are taken out of the database before the merge, and applied again to the merged rows afterwards.
 """
 
 from __future__ import annotations
@@ -66,7 +66,10 @@ class KeylessTable:
 
 
 def renumbered_tables(context: MergeContext) -> dict[str, KeylessTable]:
-    """Return the tables that cannot be merged by row numbers. If rows refer to the numbers, the program keeps them."""
+    """Return the tables without a primary key that must be merged by value, because their rowids have changed.
+
+    Tables whose rowids other rows refer to are excluded, because the application must keep those stable.
+    """
     tables = {
         name: KeylessTable(context, name)
         for name, table in context.tables.items()

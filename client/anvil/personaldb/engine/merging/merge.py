@@ -1,4 +1,4 @@
-"""Merges the changes of others into a live file that has unsent changes of its own.
+"""Merges the changes of other devices into the local database (the live file) when it has unsent changes.
 
 Changes to different columns of a row both stay. For the same column, the `ConflictPolicy` decides. A row that one side
 has deleted and the other has changed stays. Every value that the merge drops is returned in a `MergeConflict`.
@@ -75,9 +75,9 @@ def _independently_changed(context: MergeContext, mine: bytes, rejected: Sequenc
 
 
 def _merge_resurrected(context: MergeContext, brought_back: Mapping[RowRef, Row]) -> Iterator[MergeConflict]:
-    """Merge the rows that this device has brought back into those that others have brought back under another number.
+    """Merge the duplicates that arise when this device and another restore a deleted row under different keys.
 
-    `brought_back` has the key that each row had before this merge.
+    The other device's key is kept. `brought_back` maps each locally restored row to its key before this merge.
     """
     for name, table in context.tables.items():
         if not table.integer_key:
@@ -110,7 +110,10 @@ def _merge_resurrected(context: MergeContext, brought_back: Mapping[RowRef, Row]
 
 
 def _may_be_renumbered(context: MergeContext, name: str, key: Row) -> bool:
-    """Return whether a returning row may have had another number, whose reuse the history shows only as an edit."""
+    """Return whether a deleted row that another device restored may have had a different integer key before.
+
+    The history may show the reuse of its old key only as an edit.
+    """
     if context.layout[name].autoincrement or context.base_row(name, key) is not None:
         return False
     return (name, key) not in context.history.inserted and (name, key) not in context.history.received()
@@ -155,7 +158,10 @@ def _resolve_change(context: MergeContext, change: RowChange, counted: frozenset
 def _resolve_value(
     context: MergeContext, row_ref: RowRef, column: str, versions: tuple[Any, Any, Any], counted: frozenset[str]
 ) -> MergeConflict | None:
-    """Choose between two new values, given after the base value. Return None if they are the same change."""
+    """Resolve a column that both sides changed. `versions` holds its base, local and incoming values.
+
+    Return a conflict with the value to keep, or None if both sides made the same change.
+    """
     base, mine, theirs = versions
     is_key = column in context.layout[row_ref[0]].key  # Keys that a collation makes equal keep the first spelling.
     kept, dropped = (theirs, mine) if is_key or context.policy is ConflictPolicy.THEIRS else (mine, theirs)

@@ -16,7 +16,10 @@ from anvil.personaldb.format.values import Row, equality_sql, quote_identifier, 
 
 
 class ReferenceDetacher:
-    """Removes the references to rows that were left out. `group_row` returns a row as the group has it."""
+    """Removes the references to rows that a merge has discarded.
+
+    `group_row(table, key)` returns the version of a row that the devices share, or None.
+    """
 
     def __init__(
         self,
@@ -57,7 +60,7 @@ class ReferenceDetacher:
         return select_rows(self._database, self._layout[name].columns, source, values)
 
     def _detach(self, reference: RowReference, row: Row) -> list[MergeConflict]:
-        """Give the reference the group's value, or else NULL. If neither is possible, leave the row out."""
+        """Reset a row's dangling reference to its synced value, or else to NULL. If both fail, delete the row."""
         layout, sources = self._layout[reference.child], [source for source, _ in reference.columns]
         name, table, key = layout.name, layout.table, layout.table.key_of(row)
         what = f"it referred to a row of {reference.parent} that was left out"
@@ -117,7 +120,10 @@ def repair_references(
 def _needed_parents(
     context: MergeContext, reference: RowReference, affected: Collection[RowRef], gone: Collection[RowRef]
 ) -> Iterator[Row]:
-    """Yield the base rows that are missing for a child. An orphan that a program itself left behind needs none."""
+    """Yield the deleted parent rows to restore from the base copy, because rows still refer to them after the merge.
+
+    Dangling references that the application itself left behind are ignored.
+    """
     name, parents = reference.child, quote_identifier(reference.parent)
     child, parent = context.tables[name], context.tables[reference.parent]
     sources, targets = zip(*reference.columns, strict=True)

@@ -1,8 +1,8 @@
 """Tracks rows that one device has deleted and another brings back by changing or referring to them.
 
-If the row's number has been reused, the row returns under a new one, and two devices may choose different numbers. To
-avoid duplicates, changesets mark such rows with SQLite's flag for indirect changes, which does not affect how they are
-applied.
+If the row's number (its integer primary key) has been reused, the row returns under a new one, and two devices may
+choose different numbers. To avoid duplicates, changesets mark such rows with SQLite's flag for indirect changes, which
+does not affect how they are applied.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def changed_in(changesets: Iterable[bytes]) -> set[RowRef]:
 
 
 def renamed_row_refs(refs: Iterable[RowRef], *lineages: Lineage) -> set[RowRef]:
-    """Return the places under the later names of their tables. The last lineage that knows a name decides."""
+    """Apply the table renames in `lineages` to (table, key) pairs. The last lineage that has a table takes priority."""
     names = {source.table: name for lineage in lineages for name, source in lineage.items()}
     return {(names.get(table, table), key) for table, key in refs}
 

@@ -1,7 +1,8 @@
-"""Finds apparent edits that are really a deletion followed by a new row with the same number.
+"""Finds apparent edits that are really a deletion followed by a new row with the same number (integer primary key).
 
-Without AUTOINCREMENT, SQLite gives the highest number again after its row is deleted. If the two steps were sent
-separately, the history proves it. Otherwise a row counts as replaced if it was the last one and kept no value.
+Without AUTOINCREMENT, SQLite reuses the highest number after its row is deleted. If the two steps were synced
+separately, the history proves the reuse. Otherwise a row counts as replaced if it had the highest number and all of its
+values changed.
 """
 
 from __future__ import annotations
@@ -63,7 +64,11 @@ def _replaced_rows(context: MergeContext, name: str, *, reuses: bool) -> Iterato
 
 
 def _is_different_row(context: MergeContext, name: str, base: Row, row: Row) -> bool:
-    """Return whether none of two or more values is left. Few edits do that, and an extra row is better than a loss."""
+    """Return whether `row` looks like a replacement of `base` rather than an edit.
+
+    All non-NULL values outside the key must have changed, including at least two that are not timestamps. Few edits do
+    that, and an extra row is better than a lost one.
+    """
     table = context.tables[name]
     indexes = [index for index, value in enumerate(base) if value is not None and index not in table.key]
     if (source := context.history.inherited.get(name)) is not None:

@@ -1,6 +1,7 @@
 """Prepares a merge across schemas, so that values written by a migration are not mistaken for a user's edits.
 
-The connection has the converted base as `main`, and the files of the plan attached.
+The connection's `main` database is the base (the common ancestor of both sides), converted to the target schema. The
+files of the `MigrationPlan` are attached.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class _TableVersions:
 def align(
     database: apsw.Connection, plan: MigrationPlan, fills: Mapping[QualifiedName, FillValue]
 ) -> list[MergeConflict]:
-    """Give the base the values that new columns and tables started with. Return the values that this drops."""
+    """Write the initial values of new columns and tables to the merge base. Return conflicts for discarded values."""
     conflicts: list[MergeConflict] = []
     inherited = plan.origin_to_target
     for name, layout in layout_of(plan.target).items():

@@ -15,7 +15,7 @@ from anvil.personaldb.format.values import quote_identifier, select_rows
 
 
 def dropped_changes(database: apsw.Connection, plan: MigrationPlan) -> Iterator[MergeConflict]:
-    """Yield the changes that the side with the older schema has made since the last sync and that have no place."""
+    """Yield a conflict for each change since the last sync to a table or column that the newer schema has dropped."""
     side: MergeSide = plan.theirs if plan.is_ahead else plan.mine
     origin = AttachedFile(ORIGIN, layout_of(plan.origin))
     cause = "changed by others, but a migration here" if plan.is_ahead else "changed here, but a migration of others"

@@ -17,7 +17,7 @@ from anvil.personaldb.format.lineage import Lineage, QualifiedName, TableSource,
 
 @dataclass(frozen=True, slots=True)
 class RenameHints:
-    """What the group's own migrations did to the old tables and columns."""
+    """The renames and drops in migrations from other devices, which help to recognize the same ones locally."""
 
     names: Mapping[QualifiedName, str | None] = field(default_factory=dict)
     """The new name of each table and column, or None if it was dropped."""
@@ -66,7 +66,10 @@ class _NameMatcher:
             self.pairs[new] = old
 
     def pair_known(self, declarations: Declarations, hints: Mapping[str, str | None], *, are_binding: bool) -> None:
-        """Pair by binding hints, then by declarations, then by equal names, then by other hints."""
+        """Match old names to new ones without comparing rows.
+
+        The order of precedence is `hints` if `are_binding`, the user's declarations, equal names, and other `hints`.
+        """
         if are_binding:
             self._pair_hinted(hints)
         for old in list(self.gone):
@@ -90,7 +93,10 @@ class _NameMatcher:
                 self.pair(old, new)
 
     def pair_proven(self, verdict_of: Callable[[str, str], RenameVerdict]) -> dict[str, list[str]]:
-        """Pair the names that prove to be each other's only match. Return the candidates of those that stay open."""
+        """Pair the old and new names that `verdict_of` identifies as an unambiguous rename.
+
+        Return the possible new names for each old name that remains unpaired.
+        """
         verdicts = {(old, new): verdict_of(old, new) for old in self.gone for new in self.added}
         proven = [pair for pair, verdict in verdicts.items() if verdict is RenameVerdict.RENAMED]
         for old, new in proven:
@@ -187,7 +193,10 @@ class _LineageInference:
                     matching.pair(old, new)
 
     def _check_reused_table_names(self) -> None:
-        """Ask about a table whose rows or children have moved to a new table while its name stayed in use."""
+        """Add a question for the user if a table may have been renamed and its old name reused.
+
+        The sign is that its rows, or the foreign keys that referred to it, have moved to a new table.
+        """
         for same, old in self._tables.pairs.items():
             if old == same and same not in self._tables.declared:
                 for new in (new for new in self._tables.added if self._has_moved(old, new)):
@@ -207,7 +216,7 @@ class _LineageInference:
         )
 
     def _check_reused_column_names(self, columns: _NameMatcher, tables: TablePair) -> None:
-        """Ask about a column whose values have moved to another one while its name stayed in use."""
+        """Add a question for the user if a column's values have moved to another column but its name remains."""
         changed = [
             (old, new)
             for new, old in columns.pairs.items()

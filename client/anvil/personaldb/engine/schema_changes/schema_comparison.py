@@ -21,7 +21,7 @@ _CONSTRAINT_WORDS: Final = frozenset(("constraint", "primary", "unique", "check"
 
 @dataclass(frozen=True, slots=True)
 class SchemaDiff:
-    """The facts in which two descendants of one schema differ, by who has changed them."""
+    """The differences between two schemas with a common ancestor, grouped by the side that made the change."""
 
     mine: frozenset[tuple[Hashable, ...]]
     theirs: frozenset[tuple[Hashable, ...]]

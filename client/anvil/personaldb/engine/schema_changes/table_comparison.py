@@ -50,7 +50,7 @@ class ColumnOverlap(NamedTuple):
 
     @property
     def shares_distinct_texts(self) -> bool:
-        """Whether each row has a text of its own in both columns, and at least half of the rows have the same."""
+        """Whether both columns hold text without duplicates, and are equal in at least half of two or more rows."""
         return 1 < self.rows == self.texts == self.old_values == self.new_values <= self.equal * 2
 
 
