@@ -152,6 +152,7 @@ other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vaul
 IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
 
 # tests/conftest.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
+# `make test` leaves tests/tidy to `make check`.
 QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
 SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) system-packages
 SLOW_PATHS_IN_ARGS := $(filter-out $(addsuffix %,$(QUICK_TIERS)),$(filter tests tests/%,$(ARGS:./%=%)))
@@ -161,7 +162,7 @@ test: $(DEV_STAMP) $(if $(SLOW_PATHS_IN_ARGS),$(SLOW_TEST_TOOLS)) ## Run the qui
 ifdef ARGS
 	$(BIN)/pytest $(ARGS)
 else
-	$(BIN)/pytest $(IN_PARALLEL) -m "not slow" --durations=20 --durations-min=2 $(QUICK_TIERS)
+	$(BIN)/pytest $(IN_PARALLEL) -m "not slow" --durations=20 --durations-min=2 $(filter-out tests/tidy,$(QUICK_TIERS))
 endif
 
 .PHONY: test-tools

@@ -5,6 +5,7 @@ This module also marks every test outside the quick tiers as `slow`.
 
 from __future__ import annotations
 
+import gc
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,10 +18,12 @@ from tests.support.node_process import compile_once
 from tests.support.postgres import Cluster, Databases, django_connected_to, test_cluster
 
 QUICK_TIERS = ("conformance", "property", "tidy", "unit")
-"""The directories that `make test` runs. The Makefile lists them too, and a tidy test compares the two lists."""
+"""The directories of quick tests. The Makefile lists them too, and a tidy test compares the two lists."""
 _QUICK_DIRECTORIES = tuple(Path(__file__).parent / tier for tier in QUICK_TIERS)
 
 compile_once(os.environ)
+# Collected tests and loaded modules are long-lived. The default threshold makes the collector scan them too often.
+gc.set_threshold(20_000)
 _kill = os.kill
 
 

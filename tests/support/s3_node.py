@@ -13,12 +13,14 @@ import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import cached_property
 from typing import Any
 from urllib.parse import parse_qsl, quote
 from xml.etree import ElementTree
 
 import boto3
 import pytest
+import requests
 from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.config import Config
@@ -191,22 +193,25 @@ class S3Node:
             assert time.monotonic() < deadline, f"{bucket} did not become public on every worker"
 
     def add_app(self, tenant: str, *grants: tuple[str, str]) -> App:
-        """A new app of `tenant` with these (action, resource) grants."""
-        name = f"app-{uuid.uuid4().hex[:8]}"
-        issued = self.manage("apps_create", "--tenant-name", tenant, "--app-name", name)
+        """Create an app with these (action, resource) grants. REST avoids the start-up time of a command for each."""
+        issued = self._post("apps", {"tenant": tenant, "name": f"app-{uuid.uuid4().hex[:8]}"}, self._token)
         for action, resource in grants:
-            self.manage(
-                "policies_grant",
-                "--tenant-name",
-                tenant,
-                "--app-name",
-                name,
-                "--action",
-                action,
-                "--resource",
-                resource,
-            )
+            self._post("policies", {"app": issued["app_id"], "action": action, "resource": resource}, self._token)
         return App(self.process.url, self.process.region, issued["client_id"], issued["client_secret"])
+
+    @cached_property
+    def _token(self) -> str:
+        known = self.process.credentials
+        return self._post("token", {"username": known["ANVIL_ADMIN_USER"], "password": known["ANVIL_ADMIN_PASSWORD"]})[
+            "token"
+        ]
+
+    def _post(self, resource: str, fields: Mapping[str, Any], token: str = "") -> Any:
+        url = f"http://127.0.0.1:{self.process.admin_port}/api/v1/{resource}/"
+        headers = {"Authorization": f"Token {token}"} if token else {}
+        response = requests.post(url, json=fields, headers=headers, timeout=PATIENCE_SECONDS)
+        assert response.ok, f"{url}: {response.text}"
+        return response.json()
 
 
 @pytest.fixture(scope="session")
