@@ -226,7 +226,7 @@ class KeySync:
                 f"it belongs to {listed.owner}, so the bucket policy opens it at the target but not at the source; "
                 "--skip acl copies it anyway"
             )
-        hidden = self._hidden_by(version, replaced)
+        hidden = self._version_to_supersede(version, replaced)
         attributes = self._source_attributes(listed)
         needs_no_retention = attributes.retention is None and not listed.is_marker
         imported = ImportedVersion(
@@ -255,7 +255,9 @@ class KeySync:
         for detail in copied.left_out:
             report.add(ImportOutcome.LEFT_OUT, listed, detail)
 
-    def _hidden_by(self, version: SourceVersion, replaced: ImportListingEntry | None) -> ImportListingEntry | None:
+    def _version_to_supersede(
+        self, version: SourceVersion, replaced: ImportListingEntry | None
+    ) -> ImportListingEntry | None:
         """Return the target's current version if the copy of `version` may supersede it, or else None.
 
         Raises `ImportConflict` if that would hide a version that no import wrote, unless `--replace-older` is given.

@@ -148,7 +148,7 @@ class MirrorSet:
                 self._check.note_error(error)
             except OSError as error:
                 logger.warning("Cannot update the database's mirrors", extra={"reason": describe_os_error(error)})
-                self._note_full_drive(error)
+                self._fail_if_drive_full(error)
             except Exception:  # Commits would wait forever if this thread ended.
                 logger.exception("Supervision of the database's mirrors failed")
             self._report()
@@ -158,7 +158,7 @@ class MirrorSet:
             mirror.close()
         self._primary.close()
 
-    def _note_full_drive(self, error: OSError) -> None:
+    def _fail_if_drive_full(self, error: OSError) -> None:
         """Report a failure if commits wait for a stalled mirror and the database's drive is too full to drop it.
 
         At this point, deleting the ballast (a file that reserves space) has not helped.

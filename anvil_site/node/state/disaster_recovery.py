@@ -15,7 +15,7 @@ from anvil_site.databases.mirrors.restore import restore_points
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS
 from anvil_site.node.state import startup_checks
 from anvil_site.node.state.node_files import read_all_files, repair_files
-from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, read_copies
+from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, reconstruct_node_files
 from anvil_site.node.state.replicas import NodeStateReplicas
 from anvil_site.node.state.survey import StorageSurvey, survey_storage
 from anvil_site.storage_layout import StorageError, StorageLayout
@@ -62,7 +62,7 @@ def abandon_lost_database(options: Options, require_snapshot: Callable[[Options]
     elif is_lost:
         NodeStateReplicas(record, survey.paths).synchronize(START_TIMEOUT_SECONDS)
     layout = StorageLayout(Path(record.stores[record.primary]))
-    repair_files(layout, read_copies(survey) or {}, options)
+    repair_files(layout, reconstruct_node_files(survey) or {}, options)
     return layout
 
 
@@ -71,7 +71,7 @@ def with_server_key(options: Options, survey: StorageSurvey) -> Options:
     if options.secret_encryption_key is not None:
         return options
     layout = StorageLayout(survey.primary or survey.paths[0])
-    files = read_copies(survey) or (read_all_files(layout) if layout.root in survey.found else {})
+    files = reconstruct_node_files(survey) or (read_all_files(layout) if layout.root in survey.found else {})
     try:
         key = parse_server_key(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
     except (KeyError, ValueError):

@@ -23,7 +23,7 @@ from anvil_site.node.state.monitor import NodeStateMonitor
 from anvil_site.node.state.node_files import repair_files
 from anvil_site.node.state.plaintext_keys import PlaintextKeyRemoval
 from anvil_site.node.state.record import NodeRecord
-from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, read_copies
+from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, reconstruct_node_files
 from anvil_site.node.state.replicas import NodeStateReplicas
 from anvil_site.node.state.survey import StorageSurvey, survey_storage
 from anvil_site.storage_layout import StorageError, StorageLayout
@@ -213,7 +213,7 @@ class NodeStorage:
         """Lock `layout` as the primary store, and restore its lost files from the shares found by `survey`."""
         self._lock.claim(layout.root)
         self.layout = layout
-        if survey is not None and (copies := read_copies(survey)) is not None:
+        if survey is not None and (copies := reconstruct_node_files(survey)) is not None:
             repair_files(layout, copies, self._options)
 
     def _start_replicas(self, survey: StorageSurvey, record: NodeRecord | None) -> None:

@@ -90,7 +90,7 @@ class PrimaryRecovery:
             )
 
     def _files(self) -> NodeFiles:
-        files = read_copies(self.survey)
+        files = reconstruct_node_files(self.survey)
         if files is None and self.survey.primary is not None:
             files = read_all_files(StorageLayout(self.survey.primary))
         if files is None:
@@ -194,7 +194,7 @@ class PrimaryRecovery:
         return record
 
 
-def read_copies(survey: StorageSurvey) -> NodeFiles | None:
+def reconstruct_node_files(survey: StorageSurvey) -> NodeFiles | None:
     """Reconstruct the node's identity and secret files from the shares on its stores. Return None if too few remain."""
     if survey.node_id is None:
         return None
