@@ -20,6 +20,7 @@ from anvil_site.cli import translate
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.observability.metrics_endpoint import NODE_METRICS
+from control.management.command_names import expand_positional_name
 from dataplane.access.acl import AclPermission
 from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.telemetry.metrics import DEFINITIONS
@@ -43,7 +44,8 @@ CREDENTIALS = {
     "ANVIL_ADMIN_URL", "ANVIL_ADMIN_USER", "ANVIL_ADMIN_PASSWORD",
 }  # fmt: skip
 OF_OTHER_PROGRAMS = re.compile(
-    r"INTEROP_TLS|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|"
+    r"INTEROP_TLS|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|VAULT_SKIP_VERIFY|VAULT_TOKEN|"
+    r"STORAGE_PATHS|"  # The manual shows the warning for this misspelling.
     r"RCLONE_CONFIG_\w+|ANVIL_(SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
     r"|ANVIL_FAILPOINTS|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
@@ -90,7 +92,7 @@ def test_documents_show_commands() -> None:
 
 @pytest.mark.parametrize(("path", "call"), documented_calls())
 def test_commands_in_documents_parse(path: str, call: str) -> None:
-    name, *arguments = translate(shlex.split(call))
+    name, *arguments = expand_positional_name(translate(shlex.split(call)))
     applications = dict(own_commands_by_name())
     assert name in applications, f"{path}: no such command: anvil {call}"
     parser = load_command_class(applications[name], name).create_parser("anvil", name)
