@@ -42,8 +42,19 @@ class ManagedResource(NamedTuple):
 THINGS: Final = (
     ManagedResource(
         "Objects",
-        ("objects", "folder", "object", "download", "upload", "deletion", "search"),
-        ("ls", "cp", "mv", "sync", "rm", "cat", "du", "find", "diff", "share", "mb", "rb", "import"),
+        (
+            "objects",
+            "folder",
+            "object",
+            "download",
+            "upload",
+            "deletion",
+            "deletion_count",
+            "search",
+            "archive",
+            "archive_check",
+        ),
+        ("ls", "cp", "mv", "sync", "rm", "cat", "stat", "du", "find", "diff", "share", "mb", "rb", "import"),
         "use `buckets/NAME/objects/` and `presign/`; object data is transferred only through S3",
     ),
     ManagedResource("Search", "use the object browser", ("search",), ("search",)),
