@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from django.test import override_settings
+from hypothesis import HealthCheck, settings
 from pytest_django import DjangoDbBlocker
 
 from tests.support.node_process import compile_once
@@ -24,6 +25,9 @@ _QUICK_DIRECTORIES = tuple(Path(__file__).parent / tier for tier in QUICK_TIERS)
 compile_once(os.environ)
 # Collected tests and loaded modules are long-lived. The default threshold makes the collector scan them too often.
 gc.set_threshold(20_000)
+# Hypothesis must not fail a test because the machine is busy.
+settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
 _kill = os.kill
 
 

@@ -14,6 +14,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from tests.conformance.test_customer_keys import MINE
+from tests.upgrade.stored_buckets import LOGS
 from tests.upgrade.stored_objects import CUSTOMER
 from tests.upgrade.world import World
 
@@ -165,8 +166,12 @@ def _texts(value: Any) -> Iterator[tuple[str, str]]:
 
 
 def control(world: World) -> Any:
-    """Over REST."""
-    return {name: _rows(world, f"/api/v1/{name}/") for name in REST_LISTS}
+    """Return the REST API's lists, without the usage of the bucket to which access logs arrive at any time."""
+    lists = {name: _rows(world, f"/api/v1/{name}/") for name in REST_LISTS}
+    for bucket in lists["buckets"]:
+        if bucket["name"] == LOGS:
+            bucket.update(stored_bytes=0, stored_versions=0)
+    return lists
 
 
 def audit(world: World) -> Any:
