@@ -271,7 +271,7 @@ def test_earlier_versions_can_neither_accept_nor_replace_the_password() -> None:
 
 def test_the_secret_follows_a_new_server_key(enrolled: Person, installed: deployment.Deployment) -> None:
     def use_keys(**previous: bytes) -> None:
-        deployment.install(replace(installed, key_ring=KeyRing("new", {"new": b"n" * 32, **previous})))
+        deployment.install(replace(installed, server_keys=KeyRing("new", {"new": b"n" * 32, **previous})))
 
     use_keys()
     refused = enrolled.token(enrolled.next_code())

@@ -86,7 +86,7 @@ class Link:
         self.reads = LatencyEstimator()
         self.session = self
 
-    def leave(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
+    def run_in_background(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
         return asyncio.create_task(work)
 
     def report_health(self, store: int, worked: bool) -> None: ...
