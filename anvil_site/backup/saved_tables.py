@@ -25,6 +25,9 @@ class SavedTables:
         self._files = {table["table"]: table for table in manifest.tables}
         self._envelope = envelope
 
+    def __contains__(self, table: str) -> bool:
+        return table in self._files
+
     def columns(self, table: str) -> list[str]:
         return list(self._files[table]["columns"])
 

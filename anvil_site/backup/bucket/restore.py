@@ -16,6 +16,7 @@ from django.db import transaction
 
 from anvil_site.backup.blob_files import read_blob
 from anvil_site.backup.bucket import objects
+from anvil_site.backup.bucket.access_entries import access_entry_notices
 from anvil_site.backup.bucket.grantees import stale_grant_warnings
 from anvil_site.backup.bucket.objects import BLOBS, PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
 from anvil_site.backup.bucket.rows import (
@@ -123,7 +124,11 @@ class BucketRestore:
         require_intact(self._target, self._manifest, needed)
         is_own_backup = DeploymentIdentity.of(self._options).is_creator_of(self._target, self._manifest.id)
         saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_own_backup)
+        was_deleted = request.into is None and load_bucket(request.bucket) is None
         bucket = resolve_destination(self._options, saved, request, self._report.notify)
+        if was_deleted:
+            for notice in access_entry_notices(self._tables, saved.row):
+                self._report.notify(notice)
         record = load_bucket(bucket.name)
         if record is None or record.id != bucket.pk:
             raise BackupFailed("the bucket was deleted while it was restored")

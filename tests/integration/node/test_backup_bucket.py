@@ -109,6 +109,8 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Saved]:
         fill_with_grants(s3)
         s3.put_object(Bucket="ignoring", Key="reserved", Body=b"x")
         node.change_regional_rows("UPDATE object_version SET key = '_anvil/x' WHERE key = 'reserved'")
+        node.command("access_give", "--bucket", "deleted/tax returns", "--new-user", "bea", "--access", "read-write")
+        node.command("access_give", "--bucket", "deleted", "--group", "staff")
         node.command("backup_create", str(folder / "backups"))
         yield Saved(node, s3, folder / "backups")
     finally:
@@ -120,7 +122,11 @@ def test_a_deleted_bucket_comes_back_with_its_versions(saved: Saved) -> None:
     saved.empty("deleted")
     s3.delete_bucket(Bucket="deleted")
 
-    assert saved.restore("deleted")[0]["keys"] == 43
+    summary, messages = saved.restore("deleted")
+    assert summary["keys"] == 43
+    assert "anvil admin access give 'deleted/tax returns/' --user=bea --access=read-write\n" in messages
+    assert "anvil admin access give deleted/ --group=staff --access=read\n" in messages
+    assert saved.manage("access_list") == []
     wait_until(lambda: owner(saved).raw("HEAD", "/deleted").status == 200, "the node knows the bucket")
     assert saved.versions("deleted") == before
     assert s3.get_object(Bucket="deleted", Key="parts")["Body"].read() == b"p" * 100_000
