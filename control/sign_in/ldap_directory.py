@@ -13,6 +13,7 @@ import time
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
+from urllib.parse import urlsplit
 
 import ldap
 import ldap.dn
@@ -176,15 +177,22 @@ def _connect(config: LdapConfig) -> Any:
         except (ldap.LDAPError, OSError, ValueError) as error:
             _close(connection)
             _retry_at[config, url] = time.monotonic() + RETRY_SECONDS
-            advice = (
-                "Check LDAP_BIND_DN and LDAP_BIND_PASSWORD"
-                if isinstance(error, (*_BIND_REFUSALS, ldap.INVALID_DN_SYNTAX))
-                else "Check that it is running, and that its certificate is trusted and names this host"
-            )
-            logger.warning("Cannot use the LDAP server %s: %s. %s.", url, _describe(error), advice)
+            logger.warning("Cannot use the LDAP server %s: %s. %s.", url, _describe(error), _advice(url, error))
         else:
             return connection
     raise ProviderUnavailable(_UNAVAILABLE)
+
+
+def _advice(url: str, error: Exception) -> str:
+    if isinstance(error, (*_BIND_REFUSALS, ldap.INVALID_DN_SYNTAX)):
+        return "Check LDAP_BIND_DN and LDAP_BIND_PASSWORD"
+    advice = "Check that it is running, and that its certificate is trusted and names this host"
+    if urlsplit(url).hostname == "localhost":
+        advice += (
+            ". For localhost, the LDAP library expects the machine's host name in the certificate, so put another "
+            "name or address from the certificate into LDAP_URL"
+        )
+    return advice
 
 
 def _configure(connection: Any, config: LdapConfig, url: str) -> None:

@@ -24,6 +24,7 @@ from control.services.accounts import admin_users
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.lookup import get_app
 from control.services.origin import AuditOrigin
+from control.sign_in_config import LDAP_ISSUER
 from dataplane.access import actions
 from dataplane.contracts.principals import Grant
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchBucket, NoSuchResource, QuotaExceeded
@@ -143,8 +144,7 @@ def describe(entry: BucketAccess) -> dict[str, Any]:
 
 def grants_of(app: App) -> Iterator[Grant]:
     """Yield the grants that an app has through its own entries and through the provider groups of its member."""
-    members = app.console_users.filter(role=Role.MEMBER, is_active=True)
-    groups = [group for names in members.values_list("provider_groups", flat=True) for group in names or ()]
+    groups = list(_group_names(app))
     rows = BucketAccess.objects.filter(Q(app=app) | Q(provider_group__in=groups), bucket__tenant_id=app.tenant_id)
     for bucket, folder, level in rows.values_list("bucket__name", "folder", "level"):
         objects = f"{bucket}/{folder}*"
@@ -153,6 +153,20 @@ def grants_of(app: App) -> Iterator[Grant]:
         if level == AccessLevel.READ_WRITE:
             yield Grant(actions.OBJECT_WRITE, objects)
             yield Grant(actions.OBJECT_DELETE, objects)
+
+
+def _group_names(app: App) -> Iterator[str]:
+    """Yield the names under which entries apply to the groups of the app's member. LDAP names are case-insensitive."""
+    members = app.console_users.filter(role=Role.MEMBER, is_active=True)
+    for issuer, groups in members.values_list("issuer", "provider_groups"):
+        if issuer == LDAP_ISSUER and groups:
+            # PostgreSQL's lower() depends on the database's locale, so the names are compared here.
+            lowercase = {group.lower() for group in groups}
+            rows = BucketAccess.objects.filter(bucket__tenant_id=app.tenant_id).exclude(provider_group="")
+            names = rows.order_by().values_list("provider_group", flat=True).distinct()
+            yield from (name for name in names if name.lower() in lowercase)
+        else:
+            yield from groups or ()
 
 
 def normalize_folder(text: str) -> str:

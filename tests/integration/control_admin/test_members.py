@@ -35,6 +35,7 @@ from control.services.accounts import admin_users, apps, bucket_access, credenti
 from control.services.accounts.bucket_access import GivenAccess, RecipientKind
 from control.services.accounts.credentials import IssuedCredential
 from control.services.accounts.external_users import ExternalPerson
+from control.sign_in_config import LDAP_ISSUER
 from dataplane.errors import AccessDenied, InvalidArgument
 from tests.integration.control_admin.test_tenant_admins import APP_PAGES, PARAMETER, fill, routes, silent
 from tests.support import console
@@ -208,6 +209,15 @@ def test_an_invitation_works_once_for_a_person_of_the_tenant(key: IssuedCredenti
     assert session(other).post(expired.invitation_path).status_code == 403
     assert (may(ann), may(other)) == (True, False)
     assert link.partition("=")[2] not in str([*AuditEntry.objects.values(), *BucketAccess.objects.values()])
+
+
+def test_only_ldap_groups_ignore_case() -> None:
+    give("group", "ärzte")
+    lena = ExternalPerson(LDAP_ISSUER, "2", "lena", "", ("Ärzte",))
+    assert may(member(lena))
+    assert not may(member(replace(lena, groups=("Arzte",))))
+    assert not may(member(replace(lena, subject="3", username="otto"), "theirs"))
+    assert not may(member(replace(ANN, groups=("Ärzte",))))
 
 
 def test_commands_give_change_list_and_remove() -> None:

@@ -85,6 +85,14 @@ def test_an_ambiguous_name_fails(set_options: SetOptions, caplog: pytest.LogCapt
     assert "matches several entries" in caplog.text
 
 
+def test_a_tls_failure_at_localhost_explains_the_name_check(
+    slapd: Slapd, set_options: SetOptions, caplog: pytest.LogCaptureFixture
+) -> None:
+    set_options(LDAP_URL=f"ldaps://localhost:{slapd.tls_port}")
+    assert submit("olga").status_code == 503
+    assert "expects the machine's host name" in caplog.text
+
+
 def test_the_directory_cannot_open_a_local_account() -> None:
     assert "do not match" in submit("ada").text
     assert sign_in("Ada") != sign_in("ada", console.PASSWORD)
