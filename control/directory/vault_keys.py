@@ -101,13 +101,13 @@ class VaultKeyCache:
             return
         loop, fields = call.get_loop(), {"key_name": key.name, "key_id": key.id, "vault_key": key.vault_key}
         if (error := call.exception()) is not None:
-            metrics.VAULT_UNWRAPS.labels("failed").inc()
+            metrics.VAULT_UNWRAPS_FAILED.inc()
             if (reason := str(error) or type(error).__name__) != entry.failure:
                 logger.error("Vault cannot unwrap a named key", extra={**fields, "reason": reason})
             entry.failure, entry.next_call_at = reason, loop.time() + _RETRY_SECONDS
             return
         assert self._vault is not None
-        metrics.VAULT_UNWRAPS.labels("done").inc()
+        metrics.VAULT_UNWRAPS_DONE.inc()
         if entry.failure:
             logger.info("Vault unwraps a named key again", extra=fields)
         seconds = self._vault.settings.cache_seconds

@@ -204,6 +204,8 @@ SERVER_KEY_USES = _gauge(
 VAULT_UNWRAPS = _counter(
     "anvil_vault_unwraps_total", "Attempts to unwrap a named key in Vault by outcome: done, failed.", ("outcome",)
 )
+VAULT_UNWRAPS_DONE = VAULT_UNWRAPS.labels("done")
+VAULT_UNWRAPS_FAILED = VAULT_UNWRAPS.labels("failed")
 DATABASE_CONNECTIONS_LIMIT = _gauge(
     "anvil_database_connections_limit", "Maximum number of connections to the metadata database."
 )

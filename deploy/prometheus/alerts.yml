@@ -136,3 +136,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use the files in TLS_DIRECTORY and serves its previous certificate. Correct them before it restarts."
           runbook: docs/deploy/tls.md#renew-the-certificate
+  - name: anvil-vault
+    rules:
+      - alert: AnvilVaultUnwrapsFail
+        expr: increase(anvil_vault_unwraps_total{outcome="failed"}[15m]) > 0
+        annotations:
+          summary: "{{ $labels.instance }} failed to unwrap a named key in Vault, so objects under that key may return 503. The node's log has the reason."
+          runbook: docs/security/vault.md#when-vault-is-unavailable

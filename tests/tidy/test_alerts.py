@@ -47,6 +47,7 @@ FIRING = {
     ],
     "AnvilCertificateExpires": ["anvil_tls_certificate_expiry_timestamp_seconds{} 1000000"],
     "AnvilCertificateNotReloaded": ["anvil_tls_reload_failed{} 1"],
+    "AnvilVaultUnwrapsFail": ['anvil_vault_unwraps_total{outcome="failed"} 0+1'],
     "AnvilHealingPaused": ["anvil_healing_paused{} 1"],
     "AnvilOrphansHeld": ['anvil_orphan_files{store="3",kind="held"} 1'],
 }

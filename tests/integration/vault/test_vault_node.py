@@ -160,6 +160,11 @@ def test_no_plaintext_key_remains_and_backups_name_vault(site: Site, vault: Vaul
     assert "depends on Vault" in verified.stderr
 
 
+def test_the_failure_counter_exists_before_the_first_failure(site: Site) -> None:
+    """Prometheus sees no increase in a series that first appears with a positive value."""
+    assert b'anvil_vault_unwraps_total{outcome="failed"}' in site.node.get("/metrics")[1]
+
+
 def test_vault_is_not_called_for_each_object(site: Site) -> None:
     def calls() -> int:
         [count] = re.findall(rb'anvil_vault_unwraps_total{outcome="done"} (\d+)', site.node.get("/metrics")[1])
