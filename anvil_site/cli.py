@@ -132,6 +132,10 @@ def _run_client_command(arguments: Sequence[str]) -> NoReturn:
     gc.disable()  # Collection resumes once the command is loaded.
     from anvil_cli.main import main as run  # noqa: PLC0415 - a node does without
 
+    if os.environ.get("ENV_FILE"):
+        from anvil_site.configuration.option_sources import client_variables  # noqa: PLC0415
+
+        os.environ.update(client_variables(os.environ))
     sys.exit(run(arguments, _completions() if arguments[0] == "completion" else None))
 
 

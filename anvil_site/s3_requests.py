@@ -12,6 +12,7 @@ from django.core.management.base import CommandError
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint, endpoint_from_environment
 from anvil.s3.errors import EXIT_USAGE, CommandFailed
+from anvil_site.configuration.option_sources import client_variables
 
 Caller = Endpoint
 _SCHEME: Final = "s3://"
@@ -23,7 +24,7 @@ def require_endpoint(url: str | None) -> Endpoint:
     Raise `CommandError` if a setting is missing.
     """
     try:
-        return endpoint_from_environment(os.environ, url=url or "")
+        return endpoint_from_environment(os.environ | client_variables(os.environ), url=url or "")
     except CommandFailed as error:
         raise CommandError(str(error), returncode=error.status) from error
 

@@ -98,6 +98,13 @@ def option_text(variable: str, environ: Mapping[str, str]) -> str:
     return _lookup(option, [environ, _env_file(environ, ignored)], ignored)[0]
 
 
+def client_variables(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables with which an S3 client command finds the node of ENV_FILE if it has no other endpoint."""
+    from anvil.s3.endpoints import FALLBACK_STORAGE_PATH  # noqa: PLC0415 - only client commands need the S3 client
+
+    return {FALLBACK_STORAGE_PATH: option_text("STORAGE_PATH", environ) or ""}
+
+
 def environment_with_flags(environ: Mapping[str, str], flags: Mapping[str, Any]) -> dict[str, str]:
     """Return a copy of `environ`, for a child process, in which each flag replaces all variables of its option."""
     result = dict(environ)

@@ -18,6 +18,8 @@ from anvil.s3.request_signing import Credential
 from anvil.s3.text_files import decode_text
 
 DEFAULT_REGION: Final = "us-east-1"
+FALLBACK_STORAGE_PATH: Final = "_ANVIL_FALLBACK_STORAGE_PATH"
+"""The internal variable in which the `anvil` command passes the STORAGE_PATH of the node's ENV_FILE."""
 _ALIAS: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{1,62}")
 _AWS_HOST: Final = re.compile(r".+\.(amazonaws\.com(\.cn)?|api\.aws)")
 
@@ -102,14 +104,17 @@ def endpoint_from_environment(
     """
     settings = AwsSettings(environment, profile, url=url)
     has_url = url or environment.get("AWS_ENDPOINT_URL_S3") or environment.get("AWS_ENDPOINT_URL")
-    if not has_url and not settings.profile and (local := _local_node_endpoint(environment)) is not None:
+    stores = environment.get("STORAGE_PATH", "anvil-data")
+    if not has_url and not settings.profile and (local := _local_node_endpoint(stores)) is not None:
         return local
     region = settings.region() or DEFAULT_REGION
     if not (url := settings.endpoint_url(region)):
+        if (fallback := environment.get(FALLBACK_STORAGE_PATH)) and (local := _local_node_endpoint(fallback)):
+            return local
         raise UsageError(
             "no endpoint: set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, choose a profile of "
-            "~/.aws/config (AWS_PROFILE), run the command beside the node's credentials.env, or name an alias "
-            "(`anvil alias set NAME URL`)"
+            "~/.aws/config (AWS_PROFILE), set STORAGE_PATH to the directory with the node's credentials.env, or name "
+            "an alias (`anvil alias set NAME URL`)"
         )
     url = validate_url(url)
     if settings.has_static_variables():
@@ -120,13 +125,13 @@ def endpoint_from_environment(
     return Endpoint(url, region, source.current(), source.description, settings, source)
 
 
-def _local_node_endpoint(environment: Mapping[str, str]) -> Endpoint | None:
+def _local_node_endpoint(storage_path: str) -> Endpoint | None:
     """Return the endpoint in `credentials.env`, which moves to another store when its drive fails."""
-    text = environment.get("STORAGE_PATH", "anvil-data")
+    entries = storage_path.split(",")
     try:
-        stores = [Path(store).expanduser() for entry in text.split(",") for store in expand_path_ranges(entry.strip())]
+        stores = [Path(store).expanduser() for entry in entries for store in expand_path_ranges(entry.strip())]
     except (ValueError, RuntimeError) as error:
-        raise UsageError(f"STORAGE_PATH: {text!r} {error}") from error
+        raise UsageError(f"STORAGE_PATH: {storage_path!r} {error}") from error
     for store in stores:
         path = store / "credentials.env"
         try:

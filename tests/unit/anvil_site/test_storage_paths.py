@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ from anvil.s3.endpoints import endpoint_from_environment
 from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
+from anvil_site.s3_requests import require_endpoint
 
 
 @pytest.fixture(autouse=True)
@@ -74,3 +76,15 @@ def test_mirrors_and_file_commands_expand_ranges_too(tmp_path: Path) -> None:
     Path("d3").mkdir()
     Path("d3/credentials.env").write_text("AWS_ENDPOINT_URL=http://node.test\r\n", encoding="utf-16")
     assert endpoint_from_environment(environ).url == "http://node.test"
+
+
+def test_client_commands_fall_back_to_the_node_of_the_options_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Path("env").write_text('STORAGE_PATH="d{1...3}"\r\n', encoding="utf-8-sig")
+    Path("d2").mkdir()
+    Path("d2/credentials.env").write_text("AWS_ENDPOINT_URL=http://node.test\n")
+    monkeypatch.setattr(os, "environ", {"ENV_FILE": "env", "HOME": str(tmp_path), "AWS_CONFIG_FILE": "config"})
+    assert require_endpoint(None).url == "http://node.test"
+    Path("config").write_text("[default]\nendpoint_url = http://profile.test\n")
+    assert require_endpoint(None).url == "http://profile.test"
