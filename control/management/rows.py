@@ -39,7 +39,7 @@ STORE_COLUMNS = (
 )
 TENANT_COLUMNS = ("name", "enabled", "apps", "buckets", "bucket_limit", "created_at")
 APP_COLUMNS = ("tenant", "name", "enabled", "client_ids", "created_at")
-CREDENTIAL_COLUMNS = ("client_id", "tenant", "app", "enabled", "created_at", "rotated_at", "vault_key")
+CREDENTIAL_COLUMNS = ("client_id", "tenant", "app", "enabled", "created_at", "rotated_at")
 KEY_COLUMNS = ("name", "tenant", "key_id", "enabled", "version", "created_at", "rotated_at")
 GRANT_COLUMNS = ("tenant", "app", "action", "resource", "created_at")
 BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public", "object_lock", "created_at")
