@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+from functools import partial
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple
 from xml.etree.ElementTree import Element
@@ -25,6 +26,7 @@ from control.admin.confirmation import (
     confirmation_page,
     is_confirmed,
 )
+from control.admin.identity.version_gaps import version_gap_warnings
 from control.admin.object_browser.views import FOLDER, IDENTITY_PARAM, BucketView, may_write
 from control.admin.setting_confirmations import confirmation_for
 from control.bucket_settings.cli_json import is_json, json_to_xml, unwrap
@@ -39,12 +41,13 @@ from control.bucket_settings.fields import (
     tab_inputs,
 )
 from control.bucket_settings.quotas import parse_quota
-from control.bucket_settings.tabs import QUOTA, TABS
+from control.bucket_settings.tabs import POLICY, QUOTA, TABS
 from control.models import Bucket, Webhook
 from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
+from dataplane.access.policy.parse import parse_policy
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
 
@@ -109,7 +112,12 @@ class SettingsView(BucketView):
     tab: Any = None  # `as_view` sets this.
 
     def get(self, request: HttpRequest) -> HttpResponse:
-        return self._render_tab(request, self.stored())
+        stored = self.stored()
+        if stored and self.tab is POLICY:
+            parse = partial(parse_policy, bucket=self.bucket.name, accountless=True)
+            for warning in version_gap_warnings("bucket policy", stored, parse):
+                messages.warning(request, warning)
+        return self._render_tab(request, stored)
 
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:

@@ -164,3 +164,10 @@ def test_access_ends_with_the_password_and_the_bucket(node: RunningNode, admin: 
     s3.delete_bucket(Bucket=bucket)
     s3.create_bucket(Bucket=bucket)
     wait_until(lambda: not can_list(after, bucket), "the new bucket is private")
+
+
+def test_the_policy_tab_warns_until_a_deny_covers_versions(admin: ConsolePerson, s3: Any, bucket: str) -> None:
+    for actions, is_warned in ((["s3:GetObject"], True), (["s3:GetObject", "s3:GetObjectVersion"], False)):
+        denial = {"Effect": "Deny", "Principal": "*", "Action": actions, "Resource": f"arn:aws:s3:::{bucket}/teams/*"}
+        s3.put_bucket_policy(Bucket=bucket, Policy=document(denial))
+        assert ("Add s3:GetObjectVersion" in admin.get(f"control/bucket/settings/{bucket}/policy/")[1]) == is_warned

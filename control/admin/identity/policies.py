@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from typing import Any
 
 from django import forms
 from django.contrib import admin
 from django.db import transaction
+from django.db.models import F
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils.html import format_html
@@ -106,6 +108,10 @@ class IamPolicyAdmin(PolicyWarningsAdmin):
     removable = True
     tenant_paths = ("tenant",)
 
+    def identity_documents(self, ids: list[int]) -> Iterable[tuple[str, str]]:
+        versions = IamPolicyVersion.objects.filter(policy__in=ids, number=F("policy__default_version"))
+        return versions.values_list("policy__name", "text")
+
     def has_change_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may change the policy. AWS managed policies are read-only."""
         return (obj is None or obj.tenant_id is not None) and super().has_change_permission(request, obj)
@@ -203,6 +209,9 @@ class IamInlinePolicyAdmin(PolicyWarningsAdmin):
     change_form_class = InlinePolicyChangeForm
     removable = True
     tenant_paths = ("app__tenant", "group__tenant", "role__tenant")
+
+    def identity_documents(self, ids: list[int]) -> Iterable[tuple[str, str]]:
+        return IamInlinePolicy.objects.filter(pk__in=ids).values_list("name", "text")
 
     def remove(self, row: IamInlinePolicy, origin: AuditOrigin) -> None:
         identity_policies.delete_inline(_owner_of(row), row.name, origin=origin)

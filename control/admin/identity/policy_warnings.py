@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import islice
 from typing import Any, ClassVar
 
@@ -11,7 +12,9 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from control.admin.base import ConsoleAdmin
+from control.admin.identity.version_gaps import version_gap_warnings
 from control.services.iam.policy_problems import PolicyProblem
+from dataplane.access.policy.identity import parse_identity_policy
 
 MAX_WARNINGS = 5
 
@@ -31,7 +34,15 @@ class PolicyWarningsAdmin(ConsoleAdmin):
             self._warn(request, [row.pk])
         return super().render_change_form(request, context, *args, **kwargs)
 
+    def identity_documents(self, ids: list[int]) -> Iterable[tuple[str, str]]:
+        """Return the name and text of each of these rows that is an identity policy."""
+        return ()
+
     def _warn(self, request: HttpRequest, ids: list[int]) -> None:
+        parse, documents = partial(parse_identity_policy, stored=True), self.identity_documents(ids)
+        gaps = (gap for name, text in documents for gap in version_gap_warnings(f"policy {name}", text, parse))
+        for gap in islice(gaps, MAX_WARNINGS):
+            messages.warning(request, gap)
         found = list(islice(type(self).find_problems(self.model.objects.filter(pk__in=ids)), MAX_WARNINGS + 1))
         for each in found[:MAX_WARNINGS]:
             messages.warning(request, f"The {each.policy} of {each.tenant} does not work as written: {each.problem}")

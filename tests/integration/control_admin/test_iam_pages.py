@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import json
+import re
 from typing import Any
 from urllib.parse import urlencode
 
@@ -179,3 +180,27 @@ def test_stored_policies_with_unsupported_keys_are_reported(client: Client, app:
         "policy of the vector bucket vectors",
     ]
     assert "this Deny may not protect anything" in found[0]["problem"]
+
+
+@pytest.mark.parametrize(
+    ("denied", "missing"),
+    [
+        ({"s3:GetObject": "hr", "s3:DeleteObject": "hr"}, ["s3:GetObjectVersion", "s3:DeleteObjectVersion"]),
+        ({"s3:GetObject": "hr", "s3:GetObjectVersion": "other"}, ["s3:GetObjectVersion"]),
+        ({"s3:GetObject": "hr", "s3:GetObjectVersion": "hr", "s3:Delete*": "hr"}, []),
+    ],
+)
+def test_a_deny_that_omits_versions_gets_a_warning(
+    client: Client, app: App, policy: IamPolicy, denied: dict[str, str], missing: list[str]
+) -> None:
+    statements = [
+        {"Effect": "Deny", "Action": action, "Resource": f"arn:aws:s3:::{bucket}/*"}
+        for action, bucket in denied.items()
+    ]
+    text = json.dumps({"Version": "2012-10-17", "Statement": statements})
+    inline = IamInlinePolicy.objects.create(app=app, name="limits", text=text)
+    for shown in (
+        saved(client, page("iampolicy_change", policy.pk), document=text, version="1"),
+        client.get(page("iaminlinepolicy_change", inline.pk)).text,
+    ):
+        assert re.findall(r"Add (\S+) to the statement", shown) == missing
