@@ -85,4 +85,5 @@ def test_person_is_told_that_the_file_has_changed_meanwhile(
     os.utime(file, (CHANGED_AT, CHANGED_AT))
     console.find_element(By.XPATH, "//button[text()='Replace all']").click()
     await_text(console, "The file was changed, moved or deleted meanwhile. Choose it again.")
-    await_text(console, "1 uploaded, 1 not")
+    await_text(console, "1 uploaded, 1 not uploaded")
+    assert len(console.find_elements(By.CSS_SELECTOR, ".anvil-uploads progress")) == 1

@@ -91,11 +91,23 @@ class GiveAccessView(View):
             level=AccessLevel(values["access"]),
             origin=origin_of(self.request),
         )
+        self._warn_about_folder(given.entry.folder)
         if given.password or given.invitation_path:
             return self._render({"given": given.entry, "secrets": self._secrets(given, values["recipient"])})
         level, place = given.entry.get_level_display().lower(), f"{self.bucket.name}/{given.entry.folder}"
         messages.success(self.request, f"Gave {values['recipient']} {level} access to {place}.")
         return HttpResponseRedirect(self.request.get_full_path())
+
+    def _warn_about_folder(self, folder: str) -> None:
+        """Point out a likely typing mistake. Such folders are valid, so the entry is kept."""
+        if folder.startswith(f"{self.bucket.name}/"):
+            problem = "repeats the bucket's name"
+        elif any(part != part.strip() for part in folder.split("/")):
+            problem = "has a name that begins or ends with a space"
+        else:
+            return
+        advice = "If that is a mistake, remove the entry and give access again."
+        messages.warning(self.request, f"The path “{self.bucket.name}/{folder}” {problem}. {advice}")
 
     def _remove(self, number: str) -> HttpResponse:
         is_number = number.isdecimal() and len(number) < 19

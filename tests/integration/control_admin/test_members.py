@@ -202,6 +202,7 @@ def test_an_invitation_works_once_for_a_person_of_the_tenant(key: IssuedCredenti
         assert stranger.post(link).status_code == 403
     assert session(ann).post(replaced).status_code == 403
     assert session(ann).post(link).status_code == 200
+    assert "Open your files" in session(ann).get(link).text
     assert session(other).post(link).status_code == 403
     expired = give("invitation", "late")
     BucketAccess.objects.filter(pk=expired.entry.pk).update(invitation_expires_at=timezone.now())
@@ -268,3 +269,9 @@ def test_a_stored_grant_that_cannot_match_can_be_repeated_and_revoked(key: Issue
     command("policies_revoke", *grant)
     with pytest.raises(CommandError, match=r"Did you mean 'photos/\*'"):
         command("policies_grant", *grant)
+
+
+def test_a_likely_mistake_in_the_folder_gets_a_warning(client: Client) -> None:
+    for folder, is_warned in (("ours-bucket/team", True), ("team ", True), ("our team/ours-bucket", False)):
+        fields = {"recipient_type": "invitation", "recipient": "Ann", "folder": folder, "access": "read"}
+        assert ("If that is a mistake" in client.post(ACCESS, fields).text) == is_warned

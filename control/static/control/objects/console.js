@@ -40,6 +40,11 @@ async function fetchConsole(url, request) {
   return reply;
 }
 
+function describeStatus(status) {
+  if (status === 403 || status === 404) return 'This no longer exists, or you do not have access to it. Reload the page.';
+  return `The console answered with status ${status}.`;
+}
+
 /** Loads a console page and returns its element with the ID. Throws Refusal and Interrupted. */
 export async function fetchFragment(url, id, request = {}) {
   const reply = await fetchConsole(url, request);
@@ -47,7 +52,7 @@ export async function fetchFragment(url, id, request = {}) {
   const fragment = loaded.getElementById(id);
   if (fragment) return document.importNode(fragment, true);
   const reason = loaded.querySelector('[aria-label=Refusal] p')?.textContent;
-  throw new Refusal(reason || `The console answered with status ${reply.status}.`);
+  throw new Refusal(reason || describeStatus(reply.status));
 }
 
 /** Like `askAt`, but repeats an interrupted request a few times for as long as `isWanted()` is true. */
@@ -71,7 +76,7 @@ export async function askAt(url, question) {
   });
   const said = await reply.json().catch(() => ({}));
   if (reply.ok) return said;
-  const message = said.error || `The console answered with status ${reply.status}.`;
+  const message = said.error || describeStatus(reply.status);
   throw reply.status >= 500 ? new Interrupted(message) : new Refusal(message);
 }
 

@@ -58,6 +58,7 @@ class Row {
     } catch (error) {
       if (error instanceof Cancelled) return;
       failed += 1;
+      this.bar.remove(); // A file can be refused after it was sent, and a full bar would suggest success.
       this.note.textContent = error instanceof Exists ? 'An object of this name exists.' : error.message;
       if (!(error instanceof Exists || error instanceof Refusal)) console.warn(error);
       const replace = error instanceof Exists;
@@ -99,7 +100,7 @@ function settle() {
   } else if (done && !failed) {
     location.reload();
   } else {
-    summary.textContent = failed ? `${done} uploaded, ${failed} not` : '';
+    summary.textContent = failed ? `${done} uploaded, ${failed} not uploaded` : '';
     if (existing.size > 1) {
       const replaceAll = () => { for (const row of [...existing]) row.press(); };
       summary.append(' ', element('button', { type: 'button', class: 'anvil-button', onclick: replaceAll }, 'Replace all'));
