@@ -26,7 +26,6 @@ from control.admin.confirmation import (
     confirmation_page,
     is_confirmed,
 )
-from control.admin.identity.version_gaps import version_gap_warnings
 from control.admin.object_browser.views import FOLDER, IDENTITY_PARAM, BucketView, may_write
 from control.admin.setting_confirmations import confirmation_for
 from control.bucket_settings.cli_json import is_json, json_to_xml, unwrap
@@ -48,6 +47,7 @@ from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
 from dataplane.access.policy.parse import parse_policy
+from dataplane.access.policy.version_gaps import version_gap_warnings
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
 

@@ -12,9 +12,9 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from control.admin.base import ConsoleAdmin
-from control.admin.identity.version_gaps import version_gap_warnings
 from control.services.iam.policy_problems import PolicyProblem
 from dataplane.access.policy.identity import parse_identity_policy
+from dataplane.access.policy.version_gaps import version_gap_warnings
 
 MAX_WARNINGS = 5
 
