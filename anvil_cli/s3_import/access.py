@@ -34,6 +34,8 @@ class AccessSync:
         context, skip = self._context, self._context.options.skip
         if "policy" not in skip:
             self._policy = translate_policy(read_text(context.source, context.path, "policy"))
+            if context.source_product.startswith("minio"):
+                self._policy.deny_versions()
         if _BLOCK not in skip:
             self._block = self._flags(context.source)
             self._detect_account_block()

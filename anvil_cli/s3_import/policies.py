@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from anvil.s3.errors import CommandFailed
@@ -36,6 +37,18 @@ class PolicyTranslation:
     def denies_writes(self) -> bool:
         """Whether a Deny statement concerns only writes."""
         return any(_has_only_actions(each, _WRITE_ACTIONS) for each in self.denies)
+
+    def deny_versions(self) -> None:
+        """Extend each Deny of reads or deletions to requests with a version ID, as MinIO does implicitly."""
+        for statement in self.denies:
+            missing = [
+                f"{action}Version"
+                for action in ("s3:GetObject", "s3:DeleteObject")
+                if _covers(statement, action) and not _covers(statement, f"{action}Version")
+            ]
+            if missing:
+                scope = {name: value for name, value in statement.items() if name not in ("Sid", "NotAction")}
+                self.statements.append({**scope, "Action": missing})
 
     def without_writes(self) -> list[RawStatement]:
         """Return the statements that allow no write, and deny every read that the policy denies."""
@@ -90,6 +103,12 @@ def statement_name(statement: RawStatement) -> str:
 def _depends_on_identity(statement: RawStatement) -> bool:
     """Return whether a statement has a NotPrincipal, or a condition key or variable that identifies the caller."""
     return "NotPrincipal" in statement or _IDENTITY_KEY.search(json.dumps(statement)) is not None
+
+
+def _covers(statement: RawStatement, action: str) -> bool:
+    patterns = _values(statement.get("NotAction", statement.get("Action")))
+    is_listed = any(fnmatchcase(action.lower(), str(pattern).lower()) for pattern in patterns)
+    return not is_listed if "NotAction" in statement else is_listed
 
 
 def _has_only_actions(statement: RawStatement, prefixes: tuple[str, ...]) -> bool:

@@ -217,6 +217,25 @@ def test_changes_and_omissions_are_named(
     assert (again.status, again.counts[bucket]) == (0, {"there": 5}), again.messages
 
 
+def test_a_deny_still_covers_versions(
+    importer: Importer, minio: OtherStore, old: Any, new: Any, s3_node: S3Node
+) -> None:
+    bucket = make_bucket(old, versioning=True)
+    for key in ("open", "secret"):
+        old.put_object(Bucket=bucket, Key=key, Body=b"content")
+    denied = statement(bucket, ["s3:GetObject", "s3:DeleteObject"], "/secret", Effect="Deny", Sid="secret")
+    old.put_bucket_policy(Bucket=bucket, Policy=public_policy(bucket, statement(bucket, "s3:*"), denied))
+    run = importer.run(f"old:{bucket}")
+    assert run.counts[bucket]["copied"] == 2, run.messages
+    for s3, anonymous in ((old, App(minio.url, minio.region)), (new, s3_node.nobody)):
+        statuses = [
+            anonymous.raw(method, f"/{bucket}/{each['Key']}", f"versionId={each['VersionId']}").status
+            for each in s3.list_object_versions(Bucket=bucket)["Versions"]
+            for method in ("GET", "DELETE")
+        ]
+        assert statuses == [200, 204, 403, 403]
+
+
 def test_existing_target_buckets(importer: Importer, old: Any, new: Any, s3_node: S3Node) -> None:
     public, foreign, used = (make_bucket(old) for _ in range(3))
     for bucket in (public, foreign, used):
