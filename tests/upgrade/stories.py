@@ -229,6 +229,13 @@ def what_was_refused_is_refused(world: World) -> Iterator[None]:
         assert refusal(world.s3.delete_object, **named, BypassGovernanceRetention=bypass) == DENIED, key
 
 
+def _is_logged(world: World, bucket: str, key: str, reader: Any, target: str) -> bool:
+    """Search all log objects for the key, because a periodic delivery may have come before the flush."""
+    flush(world.main, bucket)
+    logs = reader.list_objects_v2(Bucket=target).get("Contents", [])
+    return any(key in fields for log in logs for fields in lines_of(reader, target, log["Key"]))
+
+
 @story
 def buckets_go_on_with_what_they_were_told(world: World) -> Iterator[None]:
     receiver, s3 = world.receiver, world.s3
@@ -239,8 +246,7 @@ def buckets_go_on_with_what_they_were_told(world: World) -> Iterator[None]:
     wait_until(lambda: [each for each in receiver.told(BUCKET) if each in told] == told, "both events arrived")
     secrets = {signature for _, signature, _ in receiver.requests}
     assert all(secrets)
-    log = flush(world.main, BUCKET)
-    assert any("after.jpg" in line for line in lines_of(s3, LOGS, log) for line in line)
+    wait_until(lambda: _is_logged(world, BUCKET, "after.jpg", s3, LOGS), "the upload is logged")
     assert "old logs" in s3.head_object(Bucket=BUCKET, Key="logs/1")["Expiration"]
     asked = {"Host": f"{SITE}.{WEBSITES}"}
     nobody = App(world.url, "")
@@ -324,4 +330,4 @@ def logs_keep_reaching_another_tenants_bucket(world: World) -> Iterator[None]:
     log_into(world.main, "audited", "their-logs")
     yield
     world.s3.put_object(Bucket="audited", Key="after", Body=b"x")
-    assert any("after" in line for line in lines_of(theirs, "their-logs", flush(world.main, "audited")))
+    wait_until(lambda: _is_logged(world, "audited", "after", theirs, "their-logs"), "the upload is logged")
