@@ -55,12 +55,18 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> 
     key_name, identity_name = _name(layout, layout.secret_encryption_key), _name(layout, layout.identity)
     lost = copies.keys() - present.keys()
     if identity_name in present:  # The operator may have deleted these on purpose.
-        lost -= {layout.credentials.name, *(() if uses_key_file else (key_name,))}
+        lost.discard(layout.credentials.name)
+        if (
+            key_name in lost
+            and not uses_key_file
+            and copies[key_name].strip().lower() in _configured_key_texts(options)
+        ):
+            lost.remove(key_name)  # With any other configured key, the copy may be the last one of the real key.
     if identity_name in copies and copies[identity_name] != present.get(identity_name):
         lost.add(identity_name)
     if uses_key_file and key_name in present and key_name in copies:
         copy = copies[key_name].strip().lower()
-        if present[key_name].strip().lower() != copy and copy not in _previous_key_texts(options):
+        if present[key_name].strip().lower() != copy and copy not in _configured_key_texts(options):
             raise StorageError(
                 f"The server key in {layout.secret_encryption_key} differs from its copy on the other stores, with "
                 "which the data is encrypted. Move the file away: the node then restores it. To change the key, "
@@ -71,9 +77,11 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> 
         logger.warning("Restored files from the other stores", extra={"path": str(layout.root), "files": sorted(lost)})
 
 
-def _previous_key_texts(options: Options) -> list[bytes]:
-    """Return the previous keys in every form that a key file can have, in lower case."""
+def _configured_key_texts(options: Options) -> list[bytes]:
+    """Return the current and previous keys of `options` in every form that a key file can have, in lower case."""
     keys = [key for _, key in options.secret_encryption_previous_keys]
+    if options.secret_encryption_key is not None:
+        keys.append(options.secret_encryption_key)
     texts = [*(options.open_key(key).hex() for key in keys), *(key for key in keys if isinstance(key, str))]
     return [text.lower().encode() for text in texts]
 
