@@ -18,6 +18,7 @@ _COMMENT = re.compile(r"\s#|^#\s")
 _QUOTED = re.compile(r"'.*'|\".*\"")
 _WITHOUT_SIGN = re.compile(r"(?P<before>\s*(?:export\s+)?)(?P<name>[A-Za-z_0-9]+)(?P<sign>\s+)(?P<value>\S.*)")
 _ASSIGNMENT = re.compile(r"\s*(?:export\s+)?(?:[A-Z_0-9]+|[a-z]+_proxy)\s*=")
+_SHELL_LINE = re.compile(r"\s*(?:(?:set|unset|export|source|\.)\s|[a-z_0-9]+=[^=])")
 
 
 def has_comment(text: str) -> bool:
@@ -94,7 +95,7 @@ def _problem(match: re.Match[str], following: str) -> str:
     if has_comment(written):
         return "a comment needs a line of its own; if ' #' belongs to the value, put quotes around it"
     is_open = _has_open_quote(written) or not written.strip() or written.rstrip().endswith((",", "\\"))
-    if is_open and following and not _ASSIGNMENT.match(following):
+    if is_open and following and not (_ASSIGNMENT.match(following) or _SHELL_LINE.match(following)):
         return "the value seems to continue on the next line; write all of it on one line"
     return ""
 

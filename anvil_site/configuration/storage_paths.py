@@ -23,7 +23,7 @@ def split_storage_paths(text: str) -> list[str]:
     """Return the paths of a comma-separated list with ranges. Raise ValueError with advice for a likely mistake."""
     paths = [path for entry in text.split(",") if entry.strip() for path in expand_path_ranges(entry.strip())]
     for path in paths:
-        if mistake := _mistake(path):
+        if (mistake := _mistake(path)) and not _has_existing_sibling(path, paths):
             raise ValueError(f"{mistake}. If the directory really has this name, create it first")
     return paths
 
@@ -37,6 +37,12 @@ def _mistake(path: str) -> str:
     words = [re.sub(r"[0-9]+", "", word) for word in path.split()]
     is_numbered_list = len(words) > 1 and len(set(words)) == 1  # For example, "disk1 disk2".
     return _SEVERAL if is_numbered_list and not _exists(path) else ""
+
+
+def _has_existing_sibling(path: str, paths: list[str]) -> bool:
+    """Return whether a listed path exists that differs only in numbers. `path` is then that of a missing drive."""
+    shape = re.sub(r"[0-9]+", "", path)
+    return any(re.sub(r"[0-9]+", "", other) == shape and _exists(other) for other in paths)
 
 
 def _exists(path: str) -> bool:

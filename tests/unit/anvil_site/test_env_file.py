@@ -124,3 +124,10 @@ def test_a_doubtful_line_is_reported_and_no_secret_changes(
     assert advice in warning
     assert "hunter" not in warning
     assert load_options(environ).jwt_secret == secret
+
+
+@pytest.mark.parametrize("following", ["set +a", "other_setting=1"])
+def test_an_empty_value_may_precede_another_programs_line(following: str, tmp_path: Path) -> None:
+    file = tmp_path / "anvil.env"
+    file.write_text(f"BOOTSTRAP_ADDRS=\n{following}\nREGION=eu-west-1\n")
+    assert load_options({"ENV_FILE": str(file)}).region == "eu-west-1"

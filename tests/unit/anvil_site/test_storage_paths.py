@@ -88,3 +88,9 @@ def test_client_commands_fall_back_to_the_node_of_the_options_file(
     assert require_endpoint(None).url == "http://node.test"
     Path("config").write_text("[default]\nendpoint_url = http://profile.test\n")
     assert require_endpoint(None).url == "http://profile.test"
+
+
+def test_one_of_several_oddly_named_drives_may_be_missing(tmp_path: Path) -> None:
+    present, missing = tmp_path / "Disk[1]", tmp_path / "Disk[2]"
+    present.mkdir()
+    assert load_options({"STORAGE_PATH": f"{present},{missing}"}).storage_paths == (present, missing)
