@@ -71,7 +71,7 @@ def console_user_stamp(user: AdminUser) -> str:
 def load_console_user(stamp: str) -> str | None:
     """Return the stamp if it is still that of an active user, else None."""
     user = AdminUser.objects.filter(pk=stamp.partition(":")[0], is_active=True).first()
-    return stamp if user is not None and console_user_stamp(user) == stamp else None
+    return stamp if user is not None and user.can_sign_in and console_user_stamp(user) == stamp else None
 
 
 def _policies(owner: App | IamRole) -> IdentityPolicies | None:

@@ -70,6 +70,12 @@ class IamCall:
         return self._request.principal
 
     @property
+    def console_user(self) -> str:
+        """The stamp of the console user whose temporary credentials signed the call, or an empty string."""
+        principal = self._request.principal
+        return principal.session.console_user if principal is not None and principal.session is not None else ""
+
+    @property
     def values(self) -> Any:
         return self._request.values
 

@@ -191,6 +191,7 @@ def issue(
         session=Session(name, call.now_seconds, expires, handover.source_identity, handover.transitive),
         policies=None if policies is None else tuple(policies),
         tags=handover.tags,
+        console_user=call.console_user,
     )
     if member is not None:
         claims = replace(claims, console_user=console_user_stamp(member), app_id=member.app_id or 0)

@@ -99,7 +99,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
 
 def session_credential(claims: SessionClaims, parent: Principal) -> Credential:
     """Build a session's credential from its claims and `parent`, the current state of its parent role or app."""
-    session = replace(claims.session, policies=claims.policies, tags=claims.tags)
+    session = replace(claims.session, policies=claims.policies, tags=claims.tags, console_user=claims.console_user)
     principal = replace(within_session(parent, session), access_key=claims.access_key, kind=claims.kind)
     return Credential(claims.access_key, claims.secret_key, principal)
 

@@ -60,3 +60,5 @@ class Session:
     """The session policies, which together limit its permissions, or None for no limit."""
     tags: Mapping[str, tuple[str, ...]] = field(default_factory=dict, compare=False)
     """The session's own tags, which override those of the app or role."""
+    console_user: str = field(default="", compare=False)
+    """The stamp of the console user from whom the session derives, if any. Chained sessions inherit it."""

@@ -18,8 +18,9 @@ from selenium.webdriver.remote.webdriver import WebDriver
 from tests.browser.test_console import admin_url, await_text, broken_rules
 from tests.support.console import PASSWORD
 from tests.support.console_person import ConsolePerson
-from tests.support.identities import allow, document, name
+from tests.support.identities import allow, document, name, trust
 from tests.support.node_process import RunningNode
+from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
 OBJECTS = "control/bucket/objects/"
@@ -51,10 +52,10 @@ def folders_of(member: ConsolePerson, prefix: str) -> list[str]:
     return re.findall(f'class="anvil-name"><bdi>({prefix}[^<]*)', page)
 
 
-def temporary_client(node: RunningNode, member: ConsolePerson) -> Any:
+def temporary_client(node: RunningNode, member: ConsolePerson, service: str = "s3") -> Any:
     page = member.post("control/bucket/temporary-credentials/", seconds="3600")[1]
     access_key, secret, token = (value(page, each) for each in ("access-key", "secret-key", "session-token"))
-    return boto3.Session(access_key, secret, token, node.region).client("s3", endpoint_url=node.url)
+    return boto3.Session(access_key, secret, token, node.region).client(service, endpoint_url=node.url)
 
 
 def can_list(client: Any, bucket: str, prefix: str = "") -> bool:
@@ -171,3 +172,17 @@ def test_the_policy_tab_warns_until_a_deny_covers_versions(admin: ConsolePerson,
         denial = {"Effect": "Deny", "Principal": "*", "Action": actions, "Resource": f"arn:aws:s3:::{bucket}/teams/*"}
         s3.put_bucket_policy(Bucket=bucket, Policy=document(denial))
         assert ("Add s3:GetObjectVersion" in admin.get(f"control/bucket/settings/{bucket}/policy/")[1]) == is_warned
+
+
+def test_an_assumed_role_ends_with_the_members_access(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
+    username, password = new_member(admin, bucket, "teams/")
+    root, role = App(node.url, node.region, node.access_key, node.secret_key), name("role")
+    iam = root.client("iam")
+    trusted = trust({"AWS": iam.get_user(UserName=username)["User"]["Arn"]})
+    arn = iam.create_role(RoleName=role, AssumeRolePolicyDocument=trusted)["Role"]["Arn"]
+    iam.put_role_policy(RoleName=role, PolicyName="list", PolicyDocument=document(allow("s3:ListBucket")))
+    sts = temporary_client(node, ConsolePerson(node, username, password), "sts")
+    assumed = root.with_key(sts.assume_role(RoleArn=arn, RoleSessionName="bea")["Credentials"]).s3()
+    assert can_list(assumed, bucket)
+    node.manage("apps_disable", "--tenant-name", "default", "--app-name", username)
+    wait_until(lambda: not can_list(assumed, bucket), "the role's credentials are revoked")

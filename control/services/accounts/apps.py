@@ -88,6 +88,8 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
         _record(origin, "app.delete", row, before=before)
         publish_invalidation(InvalidationKind.APP, row.pk)
         for member in row.console_users.filter(role=Role.MEMBER):
+            if member.issuer and not member.credential_id and not member.is_active:
+                continue  # Without the deactivated account, the person's next sign-in would create an active one.
             audit.record(origin, "user.delete", member.username, before=audit.snapshot(member, "username", "role"))
             member.delete()
         row.delete()

@@ -285,3 +285,12 @@ def test_a_likely_mistake_in_the_folder_gets_a_warning(client: Client) -> None:
     for folder, is_warned in (("ours-bucket/team", True), ("team ", True), ("our team/ours-bucket", False)):
         fields = {"recipient_type": "invitation", "recipient": "Ann", "folder": folder, "access": "read"}
         assert ("If that is a mistake" in client.post(ACCESS, fields).text) == is_warned
+
+
+def test_deleting_the_app_does_not_undo_a_deactivation() -> None:
+    ann = admin_users.update(member(), is_active=False, origin=ORIGIN)
+    apps.delete(ann.app, origin=ORIGIN)
+    with pytest.raises(AccessDenied, match="disabled"):
+        member()
+    admin_users.update(ann, is_active=True, origin=ORIGIN)
+    assert member().pk == ann.pk
