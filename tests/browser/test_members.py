@@ -178,7 +178,7 @@ def test_an_assumed_role_ends_with_the_members_access(node: RunningNode, admin: 
     username, password = new_member(admin, bucket, "teams/")
     root, role = App(node.url, node.region, node.access_key, node.secret_key), name("role")
     iam = root.client("iam")
-    trusted = trust({"AWS": iam.get_user(UserName=username)["User"]["Arn"]})
+    trusted = trust({"AWS": iam.get_user(UserName=username)["User"]["Arn"]}, "sts:*")
     arn = iam.create_role(RoleName=role, AssumeRolePolicyDocument=trusted)["Role"]["Arn"]
     iam.put_role_policy(RoleName=role, PolicyName="list", PolicyDocument=document(allow("s3:ListBucket")))
     sts = temporary_client(node, ConsolePerson(node, username, password), "sts")
