@@ -23,7 +23,6 @@ KINDS: tuple[OptionKind, ...] = (
     option_kinds.DOMAIN,
     option_kinds.KEY_ID,
     option_kinds.HEX_KEY,
-    SERVER_KEY,
     PREVIOUS_KEY,
     option_kinds.PROFILE,
     option_kinds.integer(0, 1 << 31),
@@ -31,6 +30,7 @@ KINDS: tuple[OptionKind, ...] = (
     option_kinds.size(0, 1 << 50),
     option_kinds.list_of(option_kinds.CLUSTER_ADDRESS),
     option_kinds.list_of(option_kinds.PROFILE),
+    SERVER_KEY,
 )
 _SECRET_KINDS = (option_kinds.DATABASE_URL, option_kinds.HEX_KEY, SERVER_KEY, PREVIOUS_KEY, option_kinds.REDIS_URL)
 
@@ -78,7 +78,7 @@ def _seeds() -> list[bytes]:
         "text", "true", "[::1]:50051", "https://s3.example.com", "/ip4/0.0.0.0/udp/7443/quic-v1",
         "postgres://anvil:pass%40word@db:5432/anvil?sslmode=require", "redis://localhost/0", "~/data", "eu-west-1",
         "s3.example.com", "key-1", "ab" * 32, "k1:" + "cd" * 32, "4+2", "12", "1.5", "64KiB",
-        "/dns4/anvil1/udp/7443/quic-v1,/ip6/::1/udp/1/quic-v1/p2p/QmX", "4+2, 2+1",
+        "/dns4/anvil1/udp/7443/quic-v1,/ip6/::1/udp/1/quic-v1/p2p/QmX", "4+2, 2+1", "vault:v1:" + "A" * 80,
     )  # fmt: skip
     return [bytes((place,)) + text.encode() for place, text in enumerate(texts)]
 
