@@ -23,9 +23,9 @@ from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
 OF_OTHERS = ("anvil", "control", "dataplane", "gossip")
-LINK = re.compile(r'(?:href|src|action)="([^"#]+)')
-NOT_OPENED = re.compile(r"logout|/jsi18n/|\?|/api/v1/docs/")
-"""Pages that end the session, and the same lists sorted and filtered in other ways."""
+LINK = re.compile(r'\s(?:href|src|action)="([^"#]+)')
+NOT_OPENED = re.compile(r"logout|/zip/|/jsi18n/|\?|/api/v1/docs/")
+"""Pages that end the session or accept only POST, and the same lists sorted and filtered in other ways."""
 ROW = re.compile(r"/[^/]*[0-9][^/]*/(?=[a-z_-]+/$)")
 
 
