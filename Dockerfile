@@ -11,7 +11,8 @@ COPY requirements requirements
 RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
     -r requirements/build.txt -r requirements/base.txt -r requirements/embedded.txt \
     -r requirements/relations.txt -r requirements/select.txt -r requirements/extract.txt \
-    -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt
+    -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt \
+    -r requirements/brokers.txt -r requirements/cluster.txt
 RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes --no-build-isolation -r requirements/ldap.txt
 COPY pyproject.toml README.md LICENSE manage.py setup.py ./
 COPY anvil anvil
