@@ -369,6 +369,10 @@ screenshots: $(DEV_STAMP) system-packages ## Retake the console screenshots in d
 openapi: $(DEV_STAMP) ## Write docs/reference/openapi.yaml anew from the REST views
 	$(BIN)/python manage.py spectacular --validate --fail-on-warn --file docs/reference/openapi.yaml
 
+.PHONY: schema
+schema: $(DEV_STAMP) ## Regenerate the SQL that a first start loads instead of running every migration
+	$(BIN)/python -m anvil_site.databases.initial_schema.generate
+
 .PHONY: blocking-client
 blocking-client: $(DEV_STAMP) ## Generate the blocking Python client from the asyncio client
 	$(BIN)/python client/generate_blocking.py

@@ -33,5 +33,5 @@ setup(
         **{f"anvil_store.{name}": "client/" + name.replace(".", "/") for name in SHARED},
         **{f"anvil_store.{name}": name for name in OWN},
     },
-    package_data={"": ["py.typed", "*.proto", "*.c", "templates/**/*", "static/**/*"]},
+    package_data={"": ["py.typed", "*.proto", "*.c", "*.sql", "templates/**/*", "static/**/*"]},
 )

@@ -22,6 +22,7 @@ from django.core.management import call_command
 from anvil.s3.text_files import UnreadableText, decode_text
 from anvil_site import __version__
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.databases.initial_schema import load_initial_schema
 from anvil_site.databases.lock_waits import retry_on_lock_timeout
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
 from anvil_site.drive_calls import call_on_drives
@@ -71,6 +72,9 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
             time.sleep(_LOCK_RETRY_SECONDS)
         changed = [alias for alias in changed if _missing(urls[alias], alias)]  # Another node may have migrated first.
         for alias in changed:
+            load_initial_schema(urls[alias], alias)
+            if not _missing(urls[alias], alias):
+                continue
             expected = expected_migrations(alias)
             apps = {app for app, _ in expected}
             # If one app owns all tables, the other apps' migrations would only waste time.
