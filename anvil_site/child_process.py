@@ -9,13 +9,16 @@ import ctypes
 import os
 import pwd
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 _PR_SET_PDEATHSIG = 1
 _PR_SET_KEEPCAPS = 8
 _PR_SET_SECUREBITS = 28
+_PR_SET_CHILD_SUBREAPER = 36
+_PR_GET_CHILD_SUBREAPER = 37
 _PR_CAP_AMBIENT = 47
 _PR_CAP_AMBIENT_RAISE = 2
 _SECBIT_NO_SETUID_FIXUP = 1 << 2
@@ -98,11 +101,28 @@ def make_preexec_fn(
         if account is not None:
             _drop_privileges(account, keep_search=search_all_paths)
         # Set the death signal after setuid, which clears it.
-        _check(_libc.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0))
-        if os.getppid() != parent_pid:  # The parent died before the signal was set.
-            os._exit(1)
+        die_with_parent(parent_pid, death_signal)
 
     return prepare
+
+
+def die_with_parent(parent_pid: int, death_signal: signal.Signals) -> None:
+    """Ask the kernel for `death_signal` when the parent exits. Exit now if it already has."""
+    _check(_libc.prctl(_PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0))
+    if os.getppid() != parent_pid:
+        os._exit(1)
+
+
+@contextmanager
+def adopting_orphans() -> Iterator[None]:
+    """Make this process the parent of any descendant whose own parent exits within the block."""
+    previous = ctypes.c_int()
+    _check(_libc.prctl(_PR_GET_CHILD_SUBREAPER, ctypes.byref(previous), 0, 0, 0))
+    _check(_libc.prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
+    try:
+        yield
+    finally:
+        _check(_libc.prctl(_PR_SET_CHILD_SUBREAPER, previous.value, 0, 0, 0))
 
 
 def _drop_privileges(account: UnixAccount, *, keep_search: bool) -> None:

@@ -43,8 +43,8 @@ class Use:
 
 
 def role_of(pid: int) -> str:
-    """Determine a process's role from its command line."""
-    words = Path(f"/proc/{pid}/cmdline").read_text().replace("\0", " ").split()
+    """Determine a process's role from its name."""
+    words = Path(f"/proc/{pid}/comm").read_text().strip().split("-")
     if any("postgres" in word for word in words[:1]):
         return "PostgreSQL"
     return next((ROLES[word] for word in words if word in ROLES), "supervisor")

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import multiprocessing.connection
 import os
 import selectors
 import signal
@@ -44,6 +45,7 @@ from anvil_site.node.database_access import configure_django_databases, install_
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
 from anvil_site.node.processes.load_table import create_load_table
+from anvil_site.node.processes.prefork import prefork
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning
@@ -327,13 +329,13 @@ class Supervisor:
         self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-")
         return Path(self._short_socket_dir.name)
 
-    def _start_children(self) -> None:
+    def _define_workers(self) -> list[ChildProcess]:
         assert self._lock is not None
         sockets = [listening.socket.fileno() for listening in self._listening]
         load_table = create_load_table(self._options.workers)
         self._shared_memory_fds.append(load_table)
         inherited = [*sockets, load_table, *self._lock.descriptors]
-        command = [*_ENTRY, "worker", "--api-fd", str(sockets[0]), "--admin-fd", str(sockets[1])]
+        command = ["worker", "--api-fd", str(sockets[0]), "--admin-fd", str(sockets[1])]
         command += ["--load-fd", str(load_table)]
         if self._certificate is not None:
             inherited.append(self._certificate.descriptor)
@@ -343,24 +345,31 @@ class Supervisor:
             self._shared_memory_fds.append(nonces)
             inherited.append(nonces)
             command += ["--cluster-fd", str(self._cluster.shards.socket.fileno()), "--nonces-fd", str(nonces)]
-        self._children = [
-            ChildProcess(f"worker-{slot + 1}", [*command, "--slot", str(slot)], inherited=inherited)
+        return [
+            ChildProcess(f"worker-{slot + 1}", _ENTRY, [*command, "--slot", str(slot)], inherited=inherited)
             for slot in range(self._options.workers)
         ]
-        for child in self._children:
-            self._start_child(child)
 
-    def _start_steward(self) -> None:
-        """Start the steward. It starts after the workers so that clients are served as early as possible."""
+    def _define_steward(self) -> ChildProcess:
         assert self._lock is not None
-        command, inherited = [*_ENTRY, "steward"], list(self._lock.descriptors)
+        command, inherited = ["steward"], list(self._lock.descriptors)
         if self._cluster is not None:
             gossip = self._cluster.gossip.fileno()
             command += ["--cluster-fd", str(gossip)]
             inherited.append(gossip)
-        steward = ChildProcess("steward", command, inherited=inherited)
-        self._children.append(steward)
-        self._start_child(steward)
+        return ChildProcess("steward", _ENTRY, command, inherited=inherited)
+
+    def _wait_readable(self, descriptor: int) -> bool:
+        """Wait until `descriptor` is readable. Return False if the storage fails first."""
+        while self._failure is None:
+            if descriptor in multiprocessing.connection.wait([descriptor, self._wakeup]):
+                return True
+            signals = self._wait(0)
+            if signals.intersection(_STOP_SIGNALS):
+                raise _StopRequested
+            if signal.SIGHUP in signals:
+                self._reload()
+        return False
 
     def _start_child(self, child: ChildProcess) -> None:
         child.start(_child_environment(), export_unwrapped_keys())
@@ -373,7 +382,12 @@ class Supervisor:
     def _supervise(self, node: RunningNode) -> None:
         """Keep the children running until a stop signal arrives or `_failure` is set."""
         assert self._storage is not None
-        self._start_children()
+        workers, steward = self._define_workers(), self._define_steward()
+        self._children = [*workers, steward]
+        preloader = prefork(self._children, _child_environment(), export_unwrapped_keys(), self._wait_readable)
+        self._remove_gauges(preloader)
+        for child in workers:
+            self._start_child(child)
         serving = False
         while self._failure is None:
             due = [child.restart_at for child in self._children if child.restart_at is not None]
@@ -393,9 +407,10 @@ class Supervisor:
                     self._on_child_exit(child, status)
                 if child.restart_at is not None and child.restart_at <= time.monotonic():
                     self._start_child(child)
-            if not serving and all(child.ready for child in self._children):
+            if not serving and all(child.ready for child in workers):
                 serving = True
-                self._start_steward()
+                if steward.is_waiting:  # It starts last, so that clients are served as early as possible.
+                    self._start_child(steward)
                 with contextlib.suppress(OSError):  # The node keeps serving if standard output is closed.
                     layout = self._storage.layout
                     sys.stdout.write(format_banner(node, layout, self._options, self._lost_paths, self._certificate))
@@ -415,14 +430,16 @@ class Supervisor:
         if child.ready_fd is not None:
             self._selector.unregister(child.ready_fd)
             child.close_pipe()
+        self._remove_gauges(child.last_pid)
+        if not any(each.was_ready for each in self._children):
+            raise NodeStartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
+
+    def _remove_gauges(self, pid: int) -> None:
         assert self._layout is not None
         with contextlib.suppress(OSError):
             call_on_drive(
-                self._layout.root,
-                lambda root: metrics_endpoint.mark_process_dead(child.last_pid, StorageLayout(root).metrics),
+                self._layout.root, lambda root: metrics_endpoint.mark_process_dead(pid, StorageLayout(root).metrics)
             )
-        if not any(each.was_ready for each in self._children):
-            raise NodeStartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
 
     def _restart_postgres(self, database: MirroredServer | None) -> None:
         """Restart the embedded PostgreSQL server if it has exited. Workers reconnect automatically."""

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import os
 import time
+from collections.abc import Iterator
 from uuid import UUID
 
 _RANDOM_BYTES = 10
 _SUFFIX_BITS = 64
 _COUNTER_BITS = 12
-_recodings = itertools.count(int.from_bytes(os.urandom(2)))
+
+
+@functools.cache
+def _recodings() -> Iterator[int]:
+    """Return this process's counter. It starts on first use, so that forked processes count from different values."""
+    return itertools.count(int.from_bytes(os.urandom(2)))
 
 
 def new_blob_id() -> UUID:
@@ -29,5 +36,5 @@ def recoded_id(blob_id: UUID) -> UUID:
     the re-encoding. A counter keeps two ids for the same blob apart within one millisecond.
     """
     time_and_version = new_blob_id().int >> (_COUNTER_BITS + _SUFFIX_BITS)
-    start = time_and_version << _COUNTER_BITS | next(_recodings) % (1 << _COUNTER_BITS)
+    start = time_and_version << _COUNTER_BITS | next(_recodings()) % (1 << _COUNTER_BITS)
     return UUID(int=start << _SUFFIX_BITS | blob_id.int % (1 << _SUFFIX_BITS))

@@ -6,6 +6,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import threading
 import time
 from collections.abc import Mapping, Sequence
 
@@ -18,6 +19,40 @@ _HEALTHY_AFTER_SECONDS = 60.0
 """The uptime after which a child's restart backoff is reset."""
 _THREAD_EXIT_SECONDS = 1.0
 """How long the other threads of a child may take to follow its main thread."""
+_POLL_SECONDS = 0.005
+
+
+class _AdoptedProcess:
+    """The methods of `subprocess.Popen` that `ChildProcess` needs, for a child that another process has forked."""
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+        self._status: int | None = None
+
+    def poll(self) -> int | None:
+        if self._status is None:
+            try:
+                pid, status = os.waitpid(self.pid, os.WNOHANG)
+            except ChildProcessError:  # The preloader was killed too early, so the child exits without serving.
+                self._status = 1
+            else:
+                self._status = os.waitstatus_to_exitcode(status) if pid else None
+        return self._status
+
+    def wait(self, timeout: float) -> int:
+        deadline = time.monotonic() + timeout
+        while (status := self.poll()) is None:
+            if time.monotonic() >= deadline:
+                raise subprocess.TimeoutExpired(str(self.pid), timeout)
+            time.sleep(_POLL_SECONDS)
+        return status
+
+    def send_signal(self, sign: signal.Signals) -> None:
+        if self.poll() is None:
+            os.kill(self.pid, sign)
+
+    def kill(self) -> None:
+        self.send_signal(signal.SIGKILL)
 
 
 class ChildProcess:
@@ -26,12 +61,17 @@ class ChildProcess:
     After `start()`, call `read_ready()` when `ready_fd` is readable, and poll `exited()`.
     """
 
-    def __init__(self, name: str, command: Sequence[str], *, inherited: Sequence[int]) -> None:
-        """Define a child that runs `command` with `--name NAME --ready-fd N` and the `inherited` descriptors."""
+    def __init__(
+        self, name: str, program: Sequence[str], arguments: Sequence[str] = (), *, inherited: Sequence[int]
+    ) -> None:
+        """Define a child that runs `program` with `arguments`, `--name NAME --ready-fd N` and the given descriptors."""
         self.name = name
-        self._command = tuple(command)
-        self._inherited = tuple(inherited)
-        self._process: subprocess.Popen[bytes] | None = None
+        self.program = tuple(program)
+        self.inherited = tuple(inherited)
+        self._arguments = tuple(arguments)
+        self._process: subprocess.Popen[bytes] | _AdoptedProcess | None = None
+        self._start_fd: int | None = None
+        """The socket on which an adopted process waits to be started."""
         self._backoff_seconds = 0.0
         self._started_at = 0.0
         self.last_pid = 0
@@ -50,18 +90,41 @@ class ChildProcess:
     def pid(self) -> int | None:
         return None if self._process is None else self._process.pid
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether the child has never been started."""
+        return not self._started_at
+
+    def arguments(self, ready_fd: int) -> list[str]:
+        return [*self._arguments, "--name", self.name, "--ready-fd", str(ready_fd)]
+
+    def adopt(self, pid: int, channel: int) -> None:
+        """Use a preforked process for the next start. It waits on the socket `channel`, and reports readiness there."""
+        self._process, self.last_pid, self._start_fd = _AdoptedProcess(pid), pid, channel
+
     def start(self, environ: Mapping[str, str], secrets: bytes = b"") -> None:
         """Start the child, and write `secrets` to its standard input.
 
         Call this from the main thread, because the child dies with the thread that starts it.
         """
+        if self._start_fd is None:
+            self._spawn(environ, secrets)
+        else:  # The preloader has already read the environment and the secrets.
+            self.ready_fd, self._start_fd = self._start_fd, None
+            with contextlib.suppress(ConnectionError):  # `exited()` reports an early exit.
+                os.write(self.ready_fd, b"\0")
+        self.ready = False
+        self.restart_at = None
+        self._started_at = time.monotonic()
+
+    def _spawn(self, environ: Mapping[str, str], secrets: bytes) -> None:
         read_end, write_end = os.pipe()
         try:
             self._process = subprocess.Popen(  # noqa: S603 - our own module
-                [*self._command, "--name", self.name, "--ready-fd", str(write_end)],
+                [*self.program, *self.arguments(write_end)],
                 stdin=subprocess.PIPE,
                 env=dict(environ),
-                pass_fds=(*self._inherited, write_end),
+                pass_fds=(*self.inherited, write_end),
                 start_new_session=True,  # Ctrl-C must reach only the supervisor, which drains the child.
                 preexec_fn=make_preexec_fn(signal.SIGKILL),  # noqa: PLW1509
             )
@@ -72,9 +135,6 @@ class ChildProcess:
             os.close(write_end)
         self.last_pid = self._process.pid
         self.ready_fd = read_end
-        self.ready = False
-        self.restart_at = None
-        self._started_at = time.monotonic()
         assert self._process.stdin is not None
         with contextlib.suppress(BrokenPipeError), self._process.stdin as pipe:  # `exited()` reports an early exit.
             pipe.write(secrets)
@@ -82,7 +142,8 @@ class ChildProcess:
     def read_ready(self) -> None:
         """Read the child's readiness message, or end of file, and close the pipe."""
         if self.ready_fd is not None:
-            self.ready = os.read(self.ready_fd, 16) == b"ready\n"
+            with contextlib.suppress(ConnectionError):
+                self.ready = os.read(self.ready_fd, 16) == b"ready\n"
             self.was_ready = self.was_ready or self.ready
             self.close_pipe()
 
@@ -90,7 +151,7 @@ class ChildProcess:
         """If the child has exited since the last call, schedule its restart and return its exit status."""
         if self._process is None or (status := _exit_status(self._process)) is None:
             return None
-        self._process = None
+        self._forget_process()
         self.ready = False
         uptime_seconds = time.monotonic() - self._started_at
         if uptime_seconds >= _HEALTHY_AFTER_SECONDS:
@@ -109,7 +170,15 @@ class ChildProcess:
             self._process.kill()
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self._process.wait(timeout_seconds)
-            self._process = None
+            self._forget_process()
+
+    def _forget_process(self) -> None:
+        process, self._process = self._process, None
+        if isinstance(process, _AdoptedProcess) and process.poll() is None:  # It is blocked on a hung drive.
+            threading.Thread(target=_reap, args=(process.pid,), name="reap-child", daemon=True).start()
+        if self._start_fd is not None:
+            os.close(self._start_fd)
+            self._start_fd = None
 
     def close_pipe(self) -> None:
         if self.ready_fd is not None:
@@ -117,11 +186,16 @@ class ChildProcess:
             self.ready_fd = None
 
 
-def _exit_status(process: subprocess.Popen[bytes]) -> int | None:
+def _reap(pid: int) -> None:
+    with contextlib.suppress(ChildProcessError):
+        os.waitpid(pid, 0)
+
+
+def _exit_status(process: subprocess.Popen[bytes] | _AdoptedProcess) -> int | None:
     """Return the exit status, or None while the process runs.
 
     A process cannot be reaped while one of its threads waits in the kernel for a drive that hangs. It runs no code
-    any more once its main thread has ended, so it counts as exited; `subprocess` reaps it later.
+    any more once its main thread has ended, so it counts as exited and is reaped later.
     """
     if (status := process.poll()) is not None:
         return status

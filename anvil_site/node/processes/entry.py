@@ -1,20 +1,28 @@
 """The entry point of a node's child processes: `python -m anvil_site.node.processes.entry ROLE ...`.
 
 It configures the allocator before any large import, sets up Django before any model is imported, and then runs the
-role's `serve` in the event loop.
+role's `serve` in the event loop. With `--prefork`, it imports every role once and forks all the children.
 """
 
 from __future__ import annotations
 
+import argparse
 import asyncio
+import gc
 import importlib
 import os
 import sys
+from collections.abc import Sequence
 from contextlib import nullcontext
+from typing import TYPE_CHECKING
 
 from anvil_site.databases.database_urls import POOL_VARIABLE
-from anvil_site.node.processes.process_setup import lower_priority, parse_arguments, prepare_process
+from anvil_site.node.processes.prefork import PREFORK_FLAG, fork_children
+from anvil_site.node.processes.process_setup import lower_priority, name_process, parse_arguments, prepare_process
 from anvil_site.node.state.primary_store import find_layout
+
+if TYPE_CHECKING:
+    from anvil_site.configuration.options import Options
 
 DJANGO_POOL_SIZE = 10
 """The size of Django's pool for each database, which covers the directory's threads and the console."""
@@ -22,25 +30,52 @@ ROLES = ("worker", "steward")
 
 
 def main() -> None:
-    arguments = parse_arguments(sys.argv[1:], roles=ROLES)
-    prepare_process(f"anvil-{arguments.name}")
+    prepare_process()
+    gc.disable()  # Imports create no garbage.
+    is_preloader = sys.argv[1:] == [PREFORK_FLAG]
+    _import_roles(ROLES if is_preloader else sys.argv[1:2])
+    gc.freeze()  # A collection would write to the pages that the children share.
+    gc.enable()
+    arguments = parse_arguments(fork_children() if is_preloader else sys.argv[1:], roles=ROLES)
+    name_process(f"anvil-{arguments.name}")
     if arguments.role == "steward":
         lower_priority()
+    _serve(arguments)
 
+
+def _import_roles(roles: Sequence[str]) -> None:
     import django  # noqa: PLC0415 - only now, as the docstring says
+
+    from anvil_site.configuration.wrapped_keys import import_unwrapped_keys  # noqa: PLC0415
+
+    import_unwrapped_keys(sys.stdin.buffer.read())
+    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
+    os.environ[POOL_VARIABLE] = str(DJANGO_POOL_SIZE)
+    _load_options()
+    django.setup()
+    for role in roles:
+        importlib.import_module(f"anvil_site.roles.{role}")
+
+
+def _load_options() -> Options:
+    """Load the options and trust their authorities. A forked child repeats this, because the files are per process."""
+    from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
+    from anvil_site.tls.directory import trust_authorities  # noqa: PLC0415
+
+    options = load_options(os.environ)
+    trust_authorities(options.tls_directory)
+    return options
+
+
+def _serve(arguments: argparse.Namespace) -> None:
     import uvloop  # noqa: PLC0415
 
-    from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
-    from anvil_site.configuration.wrapped_keys import import_unwrapped_keys  # noqa: PLC0415
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
     from anvil_site.observability import logs  # noqa: PLC0415
     from anvil_site.observability.tracing import export_traces  # noqa: PLC0415
-    from anvil_site.tls.directory import trust_authorities  # noqa: PLC0415
     from dataplane.runtime import failpoints  # noqa: PLC0415
 
-    import_unwrapped_keys(sys.stdin.buffer.read())
-    options = load_options(os.environ)
-    trust_authorities(options.tls_directory)
+    options = _load_options()
     layout = find_layout(options.storage_paths)
     logs.configure(
         options.log_level,
@@ -49,9 +84,6 @@ def main() -> None:
         form=options.log_format,
         folder=layout.logs,
     )
-    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
-    os.environ[POOL_VARIABLE] = str(DJANGO_POOL_SIZE)
-    django.setup()
     failpoints.arm_from(os.environ)
     node = read_running_node(layout)
     role = importlib.import_module(f"anvil_site.roles.{arguments.role}")

@@ -9,7 +9,6 @@ import gc
 import os
 import resource
 import signal
-import sys
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -47,13 +46,15 @@ def open_files_limit() -> int:
     return resource.getrlimit(resource.RLIMIT_NOFILE)[0]
 
 
-def prepare_process(name: str) -> None:
+def name_process(name: str) -> None:
+    """Set the name that `ps -e` and `top` show."""
+    ctypes.CDLL(None).prctl(_PR_SET_NAME, name.encode()[:15], 0, 0, 0)
+
+
+def prepare_process() -> None:
     # Ignore SIGHUP until the role installs its handler, so that a reload cannot kill a starting process.
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    libc = ctypes.CDLL(None, use_errno=True)
-    if sys.platform == "linux":
-        libc.prctl(_PR_SET_NAME, name.encode()[:15], 0, 0, 0)
-    _tune_allocator(libc)
+    _tune_allocator(ctypes.CDLL(None))
     _raise_file_limit()
 
 

@@ -69,6 +69,11 @@ def _serve(folder: Path) -> None:
         time.sleep(LOOK_SECONDS)
 
 
+def _start() -> None:
+    threading.Thread(target=_serve, args=(Path(folder),), name="profile", daemon=True).start()
+
+
 if folder := os.environ.get("PROFILE_FOLDER"):
     signal.signal(signal.SIGPROF, _sample)
-    threading.Thread(target=_serve, args=(Path(folder),), name="profile", daemon=True).start()
+    _start()
+    os.register_at_fork(after_in_child=_start)

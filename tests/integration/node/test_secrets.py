@@ -329,7 +329,7 @@ def test_a_node_keeps_its_secrets(stage: Stage) -> None:
     assert '"anvil.access"' in log
     assert '"level": "debug"' in log
     stage.ledger.receive_message("the log", log)
-    assert any("worker" in line for line in processes.lines)
+    assert any("processes.entry" in line for line in processes.lines)
     stage.ledger.receive_message("a command line", "\n".join(processes.lines))
     assert stage.ledger.leaks() == set()
     # Rows in the clear by intent: docs/security/threat-model.md says so.

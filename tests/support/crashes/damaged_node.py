@@ -216,7 +216,7 @@ class DamagedNode:
             pid = self.process.pid
             for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
                 with contextlib.suppress(OSError):
-                    if name in Path(f"/proc/{child}/cmdline").read_text().split("\0"):
+                    if Path(f"/proc/{child}/comm").read_text().startswith(f"anvil-{name}"):
                         return int(child)
             return 0
 
