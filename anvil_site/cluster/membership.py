@@ -80,7 +80,7 @@ class MembershipRecord:
     member_count: int = 1
     """The number of members that have started at least once and have not been removed."""
     options: Mapping[str, str] = dataclasses.field(default_factory=dict)
-    """Default values for the node's options, by variable. It contains no secrets."""
+    """The flags of `anvil cluster init` or `join`, by variable. They are defaults for later starts."""
 
     @property
     def role(self) -> Role:
@@ -126,6 +126,16 @@ class ClusterFiles:
         return self.directory / "secrets.json"
 
     @property
+    def initial_tokens(self) -> Path:
+        """The hashes of the tokens from `anvil cluster init`, until the first start moves them into the database."""
+        return self.directory / "initial-tokens.json"
+
+    @property
+    def joining(self) -> Path:
+        """A marker that exists while `anvil cluster join` writes the other files."""
+        return self.directory / "joining"
+
+    @property
     def all(self) -> tuple[Path, ...]:
         """The files that must survive the loss of the primary store. They may change while the node runs."""
         return self.ca_certificate, self.ca_key, self.key, self.certificate, self.secrets, self.record
@@ -138,6 +148,16 @@ def load_membership(layout: StorageLayout) -> MembershipRecord | None:
         return decode_membership(path.read_bytes(), path)
     except (FileNotFoundError, NotADirectoryError):
         return None
+
+
+def require_membership(layout: StorageLayout) -> MembershipRecord:
+    """Return the record like `load_membership`, but raise `ClusterError` if there is none."""
+    if (record := load_membership(layout)) is None:
+        raise ClusterError(
+            f"The node on {layout.root} was not set up by `anvil cluster init` or `anvil cluster join`. See "
+            "docs/deploy/production-cluster.md."
+        )
+    return record
 
 
 def decode_membership(content: bytes, path: Path) -> MembershipRecord:

@@ -11,6 +11,7 @@ from control.models.bucket_access import AccessLevel, BucketAccess
 from control.models.bucket_document import BucketDocument
 from control.models.cache_entry import CacheEntry
 from control.models.cell import Cell
+from control.models.cluster_member import ClusterMember, ClusterToken, MemberRole
 from control.models.credential import Credential
 from control.models.encryption_key import EncryptionKey, EncryptionKeyVersion
 from control.models.grant import Grant
@@ -42,6 +43,8 @@ __all__ = [
     "BucketPhase",
     "CacheEntry",
     "Cell",
+    "ClusterMember",
+    "ClusterToken",
     "Credential",
     "EncryptionKey",
     "EncryptionKeyVersion",
@@ -52,6 +55,7 @@ __all__ = [
     "IamPolicyVersion",
     "IamRole",
     "Lease",
+    "MemberRole",
     "Node",
     "NodeState",
     "OpenIdProvider",

@@ -1,0 +1,91 @@
+"""The secrets and options that must be equal on all members, and how they reach a joining node.
+
+A plaintext server key that the operator has configured is neither sent nor written to a drive. A joining node must be
+configured with the same key.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+
+from anvil_site.cluster.membership import ClusterError, ClusterFiles
+from anvil_site.configuration.option_sources import format_option_value
+from anvil_site.configuration.options import OPTIONS, Options
+from anvil_site.durable_files import make_private_directory, write_private
+from anvil_site.storage_layout import StorageLayout
+
+SharedOptions = Mapping[str, str | None]
+"""Option values by variable. None stands for a value that the operator must configure on every node."""
+
+SERVER_KEY = "ANVIL_SECRET_ENCRYPTION_KEY"
+_KEY_ID = "ANVIL_SECRET_ENCRYPTION_KEY_ID"
+_PREVIOUS_KEYS = "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"
+_KEY_VARIABLES = (SERVER_KEY, _KEY_ID, _PREVIOUS_KEYS)
+COMPARED_VARIABLES = ("REGION", "JWT_SECRET", "CLUSTER_SECRET", "DJANGO_SECRET_KEY")
+"""The options for which a joining node must have either no value or the cluster's."""
+_VAULT_AUTH = "ANVIL_VAULT_AUTH"
+
+
+def shared_options(options: Options, layout: StorageLayout) -> dict[str, str | None]:
+    """Return the values that a node with these options shares with the other members."""
+    shared: dict[str, str | None] = {**_values(options, COMPARED_VARIABLES)}
+    if options.vault is not None:
+        shared |= _values(options, ("VAULT_TRANSIT_KEY", "VAULT_TRANSIT_MOUNT"))
+    key_file = layout.secret_encryption_key
+    generated = key_file.read_text().strip().lower() if key_file.exists() else ""
+    is_plain = [isinstance(key, bytes) for _, key in options.configured_keys]
+    if not any(is_plain) or (len(is_plain) == 1 and format_option_value(options.secret_encryption_key) == generated):
+        shared |= _values(options, (SERVER_KEY, _KEY_ID))
+        if previous := options.secret_encryption_previous_keys:
+            shared[_PREVIOUS_KEYS] = ",".join(f"{key_id}:{format_option_value(key)}" for key_id, key in previous)
+    else:
+        shared[SERVER_KEY if options.secret_encryption_key else _PREVIOUS_KEYS] = None
+    return shared
+
+
+def option_digests(options: Options) -> dict[str, str]:
+    """Return hashes of the shared options, with which two nodes compare their values. Raises `VaultUnavailable`."""
+    values = _values(options, COMPARED_VARIABLES)
+    if options.secret_encryption_key is not None:
+        values[SERVER_KEY] = json.dumps(sorted((name, key.hex()) for name, key in options.secret_keys[1].items()))
+    if options.vault is not None:
+        values[_VAULT_AUTH] = "enabled"
+    return {variable: hashlib.sha256(f"{variable}={text}".encode()).hexdigest() for variable, text in values.items()}
+
+
+def options_for_joining_node(options: Options, layout: StorageLayout, digests: Mapping[str, str]) -> SharedOptions:
+    """Return the values to send to a node that has set the options in `digests`. Raises `ClusterError`."""
+    shared, expected = shared_options(options, layout), option_digests(options)
+    if _VAULT_AUTH in expected and _VAULT_AUTH not in digests:
+        raise ClusterError(
+            f"The cluster keeps keys in Vault. Set {_VAULT_AUTH}, VAULT_ADDR and the credential for Vault on this "
+            "machine, and repeat the command."
+        )
+    for variable in COMPARED_VARIABLES:
+        if variable in digests and digests[variable] != expected.get(variable):
+            raise ClusterError(f"{variable} differs from the cluster's value. Unset it: the cluster supplies it.")
+    if SERVER_KEY not in digests and shared[SERVER_KEY] is not None:
+        return shared
+    if digests.get(SERVER_KEY) != expected[SERVER_KEY]:
+        raise ClusterError(
+            "This machine does not have the cluster's server keys, and keys that an operator has configured are not "
+            f"copied. Set {', '.join(_KEY_VARIABLES)} as on the other nodes, and repeat the command."
+        )
+    return {**{name: text for name, text in shared.items() if name not in _KEY_VARIABLES}, SERVER_KEY: None}
+
+
+def save_shared_options(layout: StorageLayout, shared: SharedOptions) -> None:
+    """Write the values. Secrets that a single node generates go into the same files as on such a node."""
+    remaining = dict(shared)
+    make_private_directory(layout.secrets)
+    for variable, path in (("JWT_SECRET", layout.jwt_secret), (SERVER_KEY, layout.secret_encryption_key)):
+        if remaining.get(variable) is not None:
+            write_private(path, f"{remaining.pop(variable)}\n".encode())
+    write_private(ClusterFiles(layout).secrets, json.dumps(remaining, indent=1).encode() + b"\n")
+
+
+def _values(options: Options, variables: tuple[str, ...]) -> dict[str, str]:
+    values = {option.variable: getattr(options, option.name) for option in OPTIONS if option.variable in variables}
+    return {variable: format_option_value(value) for variable, value in values.items() if value}

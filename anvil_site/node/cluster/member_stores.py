@@ -1,0 +1,128 @@
+"""Finds the membership record on a node's stores, and checks whether stores may enter a cluster."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+from anvil_site.cluster.membership import ClusterError, ClusterFiles, decode_membership
+from anvil_site.cluster.option_defaults import (
+    MemberConfiguration,
+    decode_shared_options,
+    member_variables,
+    seed_variables,
+)
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
+from anvil_site.node.state import startup_checks
+from anvil_site.node.state.survey import StorageSurvey, survey_storage
+from anvil_site.storage_layout import StorageError, StorageLayout
+
+_RELATIVE = ClusterFiles(StorageLayout(Path()))
+_RECORD, _SECRETS = str(_RELATIVE.record), str(_RELATIVE.secrets)
+
+
+def member_environment(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the environment for a node, with the options from its membership record if it has one.
+
+    Raises `InvalidOptions` or `StorageError`.
+    """
+    options = load_options(environ)
+    if not options.embedded_database:
+        return dict(environ)
+    survey = survey_storage(options.storage_paths, START_TIMEOUT_SECONDS)
+    if (member := find_member(survey)) is not None:
+        return {**environ, **member_variables(member, environ)}
+    for path, is_joining in call_on_drives(survey.found, _is_joining).items():
+        if is_joining is True:
+            raise StorageError(f"{path} has begun to join a cluster. Repeat `anvil cluster join` to finish.")
+    return dict(environ)
+
+
+def export_member_options(layout: StorageLayout) -> dict[str, str]:
+    """Add a member's options to the environment. Return its seed variables, which are valid only with database URLs."""
+    if (member := _decode(_read(layout.root), layout.root)) is None:
+        return {}
+    os.environ.update(member_variables(member, os.environ))
+    return seed_variables(member.record, os.environ)
+
+
+def find_member(survey: StorageSurvey) -> MemberConfiguration | None:
+    """Read the member's configuration from the primary store, or else from its copies. Raises `StorageError`."""
+    found = {path: files for path, files in call_on_drives(survey.found, _read).items() if isinstance(files, dict)}
+    primary = survey.primary or survey.paths[0]
+    files = found.get(primary, {}) if survey.primary is not None else {}
+    intact = {name: content for name, content in files.items() if _is_json(content)}
+    if survey.record is None:
+        for path in (path for path in found if _RECORD in found[path] and path != primary):
+            raise StorageError(
+                f"{path} belongs to a cluster member that has not started yet. List it first in STORAGE_PATH."
+            )
+    elif intact.keys() != {_RECORD, _SECRETS}:
+        from anvil_site.node.state.recovery import reconstruct_node_files  # noqa: PLC0415 - slow, and commands do without
+
+        files = {**files, **(reconstruct_node_files(survey) or {}), **intact}
+    return _decode(files, primary)
+
+
+def layout_for_new_cluster(survey: StorageSurvey) -> StorageLayout:
+    """Return the primary store of empty stores or of a working single node. Raises `ClusterError` or `StorageError`."""
+    startup_checks.refuse_mixed_stores(survey)
+    if not _used_paths(survey):
+        return layout_for_joining(survey)
+    primary = survey.primary
+    if primary is None or primary not in survey.found or not survey.found[primary].has_database:
+        raise ClusterError(
+            "The storage paths hold data but no embedded database, so nothing was changed. If a drive has failed, "
+            "first start the node with `anvil serve`. A node with its own PostgreSQL needs no `anvil cluster init`: "
+            "see docs/deploy/cluster.md."
+        )
+    return StorageLayout(primary)
+
+
+def layout_for_joining(survey: StorageSurvey) -> StorageLayout:
+    """Return the future primary store. Raises `ClusterError` unless all stores are usable and empty."""
+    if used := _used_paths(survey):
+        raise ClusterError(
+            f"The storage path {used[0]} already holds a node's data, and only empty stores can join a cluster. "
+            "Nothing was changed. To keep the data, run `anvil cluster init` on this node and let the others join it. "
+            "Otherwise pass other paths with --storage-path."
+        )
+    for path, error in survey.faults.items():
+        if not isinstance(error, FileNotFoundError):
+            raise ClusterError(f"The storage path {path} cannot be used: {describe_os_error(error)}.")
+    return StorageLayout(survey.paths[0])
+
+
+def _used_paths(survey: StorageSurvey) -> list[Path]:
+    return [path for path, facts in survey.found.items() if facts.was_used or facts.has_database]
+
+
+def _is_joining(store: Path) -> bool:
+    return ClusterFiles(StorageLayout(store)).joining.exists()
+
+
+def _read(store: Path) -> dict[str, bytes]:
+    files = {}
+    for name in (_RECORD, _SECRETS):
+        with contextlib.suppress(FileNotFoundError):
+            files[name] = (store / name).read_bytes()
+    return files
+
+
+def _is_json(content: bytes) -> bool:
+    try:
+        json.loads(content)
+    except ValueError:
+        return False
+    return True
+
+
+def _decode(files: Mapping[str, bytes], store: Path) -> MemberConfiguration | None:
+    if _RECORD not in files:
+        return None
+    record = decode_membership(files[_RECORD], store / _RECORD)
+    return MemberConfiguration(record, decode_shared_options(files.get(_SECRETS, b""), store / _SECRETS))

@@ -1,0 +1,49 @@
+"""The members and join tokens of a cluster that was created by `anvil cluster init`."""
+
+from __future__ import annotations
+
+from django.db import models
+from django.db.models.functions import Now
+
+
+class MemberRole(models.TextChoices):
+    DATABASE = "database"
+    STORAGE = "storage"
+
+
+class ClusterMember(models.Model):
+    """A machine that has joined the cluster. The row outlives a removal, so that its name and key are never reused."""
+
+    name = models.CharField(max_length=63, db_collation="C")
+    address = models.CharField(max_length=253)
+    port = models.PositiveIntegerField()
+    """The cluster port, which the member's other ports follow."""
+    role = models.CharField(max_length=16, choices=MemberRole.choices)
+    public_key = models.CharField(max_length=64, blank=True)
+    """The SHA-256 fingerprint of the public key in the member's certificate."""
+    node_id = models.CharField(max_length=64, db_collation="C", blank=True)
+    """The ID of the member's node, which is empty until the node has started."""
+    created_at = models.DateTimeField(db_default=Now(), editable=False)
+    removed_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        ordering = ["id"]
+        default_permissions = ()
+        constraints = [models.UniqueConstraint(fields=["name"], name="cluster_member_name_unique")]
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class ClusterToken(models.Model):
+    """A join token. Only the hash of its secret is stored."""
+
+    digest = models.CharField(max_length=64, primary_key=True, db_collation="C")
+    expires_at = models.DateTimeField()
+    used_by = models.ForeignKey(ClusterMember, on_delete=models.CASCADE, related_name="+", null=True, blank=True)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.digest[:12]

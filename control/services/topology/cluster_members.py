@@ -1,0 +1,181 @@
+"""Admits and removes the members of a cluster that manages its own database, and redeems their join tokens."""
+
+from __future__ import annotations
+
+import dataclasses
+import itertools
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+
+from django.db import connection, transaction
+from django.utils import timezone
+
+from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState
+from control.services import audit
+from control.services.origin import AuditOrigin
+from dataplane.errors import AccessDenied, NoSuchResource
+
+_ADVICE = "Create a new one with `anvil cluster token` on any node."
+_TOKEN_RETENTION = timedelta(days=90)
+"""The time for which an expired token is kept, so that its refusal can give the reason."""
+_AUDITED = ("address", "port", "role")
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class MemberDetails:
+    name: str
+    address: str
+    port: int
+    public_key: str = ""
+
+
+def active_members() -> list[ClusterMember]:
+    """Return the members that have not been removed, oldest first.
+
+    A database member stays listed until `remove_member` is called, because it is still a member of etcd.
+    """
+    removed_nodes = Node.objects.filter(state=NodeState.REMOVED).values("node_id")
+    members = ClusterMember.objects.filter(removed_at=None)
+    return list(members.exclude(role=MemberRole.STORAGE, node_id__in=removed_nodes))
+
+
+def member_with_key(public_key: str) -> ClusterMember | None:
+    return ClusterMember.objects.filter(public_key=public_key).first()
+
+
+def is_removed(member: ClusterMember) -> bool:
+    """Return whether the member or its node has been removed."""
+    removed_node = Node.objects.filter(node_id=member.node_id, state=NodeState.REMOVED)
+    return member.removed_at is not None or removed_node.exists()
+
+
+def removal_message(name: str) -> str:
+    return (
+        f"The node {name} was removed from its cluster. To add this machine again, run `anvil cluster join` with a new "
+        "token and empty storage paths."
+    )
+
+
+def add_token(digest: str, expires_at: datetime, *, origin: AuditOrigin) -> None:
+    """Store the hash of a join token. A token that is already stored remains unchanged."""
+    with transaction.atomic():
+        ClusterToken.objects.filter(expires_at__lt=timezone.now() - _TOKEN_RETENTION).delete()
+        token, created = ClusterToken.objects.get_or_create(digest=digest, defaults={"expires_at": expires_at})
+        if created:
+            audit.record(origin, "cluster_token.create", str(token), after={"expires_at": _format_time(expires_at)})
+
+
+def admit(
+    digest: str, details: MemberDetails, *, database_nodes: int, port_count: int, origin: AuditOrigin
+) -> ClusterMember:
+    """Redeem a token and return the member, or raise `AccessDenied`. A name that is taken gets a numeric suffix.
+
+    A machine whose join was interrupted is recognized by its key, and may present the same token or a new one.
+    """
+    with _locked():
+        member = member_with_key(details.public_key)
+        token = _usable_token(digest, member)
+        if member is None:
+            member = _create_member(details, database_nodes, port_count)
+            after = {**audit.snapshot(member, *_AUDITED), "join_token": str(token)}
+            audit.record(origin, "cluster_member.join", member.name, after=after)
+        elif is_removed(member):
+            raise AccessDenied(removal_message(member.name))
+        elif (member.address, member.port) != (details.address, details.port):
+            raise AccessDenied(
+                f"This node began to join with the address {member.address} and the cluster port {member.port}. Repeat "
+                "the command with these values."
+            )
+        token.used_by = member
+        token.save(update_fields=["used_by"])
+    return member
+
+
+def register_member(
+    details: MemberDetails, node_id: str, database_members: Sequence[MemberDetails], *, origin: AuditOrigin
+) -> None:
+    """Record that a member's node has started. Raises `AccessDenied` if it was removed.
+
+    An empty table belongs to a new or recovered database, and is first filled with `database_members`.
+    """
+    with _locked():
+        if not ClusterMember.objects.exists():
+            for each in database_members:
+                ClusterMember.objects.create(role=MemberRole.DATABASE, **dataclasses.asdict(each))
+        defaults = {**dataclasses.asdict(details), "role": MemberRole.STORAGE}
+        member, _ = ClusterMember.objects.get_or_create(name=details.name, defaults=defaults)
+        if member.removed_at is not None or member.public_key not in ("", details.public_key):
+            raise AccessDenied(removal_message(member.name))
+        if (member.node_id, member.public_key) != (node_id, details.public_key):
+            member.node_id, member.public_key = node_id, details.public_key
+            member.save(update_fields=["node_id", "public_key"])
+            after = audit.snapshot(member, *_AUDITED, "node_id")
+            audit.record(origin, "cluster_member.register", member.name, after=after)
+
+
+def set_role(name: str, role: str, *, origin: AuditOrigin) -> ClusterMember:
+    """Change the role of a member. Raises `NoSuchResource` if there is no such member or it was removed."""
+    with _locked():
+        member = ClusterMember.objects.filter(name=name, removed_at=None).first()
+        if member is None:
+            raise NoSuchResource("cluster member", name)
+        if member.role != role:
+            before, member.role = {"role": member.role}, MemberRole(role).value
+            member.save(update_fields=["role"])
+            audit.record(origin, "cluster_member.set_role", name, before=before, after={"role": member.role})
+    return member
+
+
+def remove_member(name: str, *, origin: AuditOrigin) -> ClusterMember:
+    """Mark a member as removed, so that it can neither start nor renew its certificate. The call is idempotent."""
+    with _locked():
+        member = ClusterMember.objects.filter(name=name).first()
+        if member is None:
+            raise NoSuchResource("cluster member", name)
+        if member.removed_at is None:
+            member.removed_at = timezone.now()
+            member.save(update_fields=["removed_at"])
+            audit.record(origin, "cluster_member.remove", name, before=audit.snapshot(member, *_AUDITED))
+    return member
+
+
+@contextmanager
+def _locked() -> Iterator[None]:
+    """Open a transaction that excludes all other changes to the membership."""
+    with transaction.atomic(), connection.cursor() as cursor:
+        cursor.execute("SELECT pg_advisory_xact_lock(hashtext('anvil cluster members'))")
+        yield
+
+
+def _usable_token(digest: str, member: ClusterMember | None) -> ClusterToken:
+    token = ClusterToken.objects.filter(digest=digest).first()
+    if token is None:
+        raise AccessDenied(f"The join token is not known to the cluster. {_ADVICE}")
+    if token.used_by is not None and token.used_by != member:
+        raise AccessDenied(f"The join token has already been used by the node {token.used_by.name}. {_ADVICE}")
+    if token.used_by is None and token.expires_at <= timezone.now():
+        valid_until = _format_time(token.expires_at)
+        raise AccessDenied(f"The join token has expired: it was valid until {valid_until}. {_ADVICE}")
+    return token
+
+
+def _create_member(details: MemberDetails, database_nodes: int, port_count: int) -> ClusterMember:
+    members = active_members()
+    for other in members:
+        if other.address == details.address and abs(other.port - details.port) < port_count:
+            raise AccessDenied(
+                f"The node {other.name} already has the address {other.address} and the ports {other.port} to "
+                f"{other.port + port_count - 1}. If this machine replaces it, first run `anvil cluster remove "
+                f"{other.name}` on another node. Otherwise set another port in CLUSTER_LISTEN_ADDR."
+            )
+    taken = set(ClusterMember.objects.values_list("name", flat=True))
+    names = itertools.chain([details.name], (f"{details.name}-{number}" for number in itertools.count(2)))
+    details = dataclasses.replace(details, name=next(name for name in names if name not in taken))
+    has_vacancy = sum(other.role == MemberRole.DATABASE for other in members) < database_nodes
+    role = MemberRole.DATABASE if has_vacancy else MemberRole.STORAGE
+    return ClusterMember.objects.create(role=role.value, **dataclasses.asdict(details))
+
+
+def _format_time(moment: datetime) -> str:
+    return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
