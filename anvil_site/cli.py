@@ -60,6 +60,7 @@ usage: anvil COMMAND ...
   trace              print requests as the nodes answer them
   search             find objects by their words, key, size, time, tags and metadata
   index create       make the text index of a bucket; also show, delete
+  cluster init       create a cluster that survives the loss of a machine; also join, token
   cluster status     show the nodes of the cluster and their health
   repair status      show degraded objects, scrubs, and what needs attention
   repair run         scan for damage now, and repair it
@@ -96,7 +97,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
     _validate_arguments(arguments)
-    if arguments[0] != "anvil_serve":  # A node does this once it has read its flags.
+    if arguments[0] not in ("anvil_serve", "cluster_init", "cluster_join"):  # A node first reads its flags.
         _trust_authorities()
     if needs_database(arguments):
         _connect(arguments[0])

@@ -8,6 +8,7 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -96,6 +97,12 @@ def option_text(variable: str, environ: Mapping[str, str]) -> str:
     ignored: list[str] = []
     option = next(option for option in OPTIONS if option.variable == variable)
     return _lookup(option, [environ, _env_file(environ, ignored)], ignored)[0]
+
+
+def is_option_set(variable: str, environ: Mapping[str, str]) -> bool:
+    """Return whether the environment or ENV_FILE gives an option a value, even if it equals the default."""
+    option = replace(next(option for option in OPTIONS if option.variable == variable), default="")
+    return bool(_lookup(option, [environ, _env_file(environ, [])], [])[0])
 
 
 def client_variables(environ: Mapping[str, str]) -> dict[str, str]:

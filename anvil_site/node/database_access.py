@@ -25,6 +25,7 @@ from anvil_site.databases.postgres import (
     running_socket_dir,
     socket_url,
 )
+from anvil_site.node.cluster.member_stores import export_member_options
 from anvil_site.node.state.primary_store import find_layout
 from anvil_site.storage_layout import StorageLayout
 
@@ -78,6 +79,7 @@ def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> O
     """Export the embedded databases' URLs and the generated secrets to the environment, and reload the options."""
     from anvil_site.node.start.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
 
+    seeds = export_member_options(layout)
     given = load_options(os.environ)
     files = ensure_secrets(layout, given.secret_encryption_key)
     if given.jwt_secret is None:
@@ -86,6 +88,7 @@ def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> O
         os.environ["ANVIL_SECRET_ENCRYPTION_KEY_FILE"] = files["ANVIL_SECRET_ENCRYPTION_KEY_FILE"]
     os.environ["GLOBAL_DATABASE_URL"] = global_url
     os.environ["REGIONAL_DATABASE_URL"] = regional_url
+    os.environ.update(seeds)
     return load_options(os.environ)
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
+from anvil_site.cluster.option_defaults import CLUSTER_MIN_PROFILE, PENDING_MIN_PROFILE_VARIABLE
 from anvil_site.configuration.options import Options
 from anvil_site.databases.db_router import REGIONAL_ALIAS
 from anvil_site.databases.in_thread import in_thread
@@ -116,6 +118,8 @@ async def open_engine(
             if region is not None:
                 region.set_peers(peers)
                 watch.refresh_soon()
+            if peers and PENDING_MIN_PROFILE_VARIABLE in os.environ:
+                writer.settings = replace(writer.settings, floor_profile=CLUSTER_MIN_PROFILE)
 
         yield Engine(metadata, own_stores, transport, objects, watch, set_peers)
     finally:

@@ -9,6 +9,7 @@ from typing import Any
 
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, load_options
+from anvil_site.storage_layout import StorageError
 from control.management.command import AnvilCommand
 
 USAGE = 2
@@ -29,12 +30,16 @@ class Command(AnvilCommand):
         add_flags(parser)
 
     def handle(self, *_: Any, **flags: Any) -> None:
+        from anvil_site.node.cluster.member_stores import member_environment
         from anvil_site.roles.supervisor import Supervisor
         from anvil_site.tls.directory import TlsFileError, trust_authorities
 
         environ = environment_with_flags(os.environ, flags)
         try:
+            environ = member_environment(environ)
             options = load_options(environ)
+        except StorageError as error:
+            sys.exit(f"anvil: {error}")
         except InvalidOptions as error:
             sys.stderr.write(f"anvil: {error}\n")
             sys.exit(USAGE)
