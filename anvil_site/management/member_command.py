@@ -16,12 +16,19 @@ from typing import TYPE_CHECKING, Any
 from django.core.management.base import CommandError
 
 from anvil_site.cluster import addresses
-from anvil_site.cluster.membership import ClusterError, Member, MembershipRecord, load_membership, save_membership
+from anvil_site.cluster.membership import (
+    PORT_COUNT,
+    ClusterError,
+    Member,
+    MembershipRecord,
+    load_membership,
+    save_membership,
+)
 from anvil_site.cluster.option_defaults import remembered_flags
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import environment_with_flags, is_option_set, load_options
-from anvil_site.configuration.options import Options
+from anvil_site.configuration.options import OPTIONS, Options
 from anvil_site.management.commands import anvil_serve
 from anvil_site.storage_layout import StorageError, StorageLayout
 from control.management.output import EXIT_FAILURE, EXIT_USAGE
@@ -132,6 +139,9 @@ class MemberCommand(anvil_serve.Command, ABC):
         from anvil_site.node.drives.storage_lock import StorageLock
         from anvil_site.node.state.survey import survey_storage
 
+        for option in (each for each in OPTIONS if each.secret and flags[each.name]):
+            message = f"A secret in {option.flag} would be lost at the next start. Use {option.flag}-file or ENV_FILE."
+            raise CommandError(message, returncode=EXIT_USAGE)
         options = load_options(environment_with_flags(os.environ, flags))
         if not options.embedded_database:
             raise ClusterError(
@@ -179,7 +189,6 @@ def _default_address(options: Options, peers: Sequence[addresses.Endpoint]) -> s
 def _check_node(options: Options) -> None:
     """Raise the errors that would otherwise stop the node after it has become a member."""
     from anvil_site.checks import storage_path_problem, weak_secrets
-    from anvil_site.cluster.membership import PORT_COUNT
     from anvil_site.node.processes.sockets import bind
     from anvil_site.tls.directory import trust_authorities
     from anvil_site.tls.reloading import open_certificate

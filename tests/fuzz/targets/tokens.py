@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import base64
 import json
+import zlib
 from datetime import UTC, datetime
 
 import jwt
 
+from anvil_site.cluster.membership import ClusterError
+from anvil_site.cluster.tokens import JoinToken, parse_token
 from dataplane.access.tokens import MAX_TOKEN_BYTES, issue_token, parse_scope, verify_token, write_scope
 from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import InvalidArgument, InvalidContinuationToken, InvalidToken
@@ -33,6 +37,26 @@ def run_listing_token(data: bytes) -> None:
         after = text[:300].replace("\x00", "")
     assert "\x00" not in after, "a position that no database can compare"
     assert decode_token(kind, encode_token(kind, after)) == after
+
+
+def run_join_token(data: bytes) -> None:
+    """Parse arbitrary text, or arbitrary content with a correct checksum."""
+    source = Source(data)
+    has_checksum, content = source.flag(), source.rest()
+    if has_checksum:
+        content = b"anvil1-" + base64.urlsafe_b64encode(content + zlib.crc32(content).to_bytes(4)).rstrip(b"=")
+    try:
+        token = parse_token(content.decode("utf-8", "replace"))
+    except ClusterError:
+        return
+    assert (len(token.fingerprint), len(token.secret)) == (32, 16)
+    assert all(host.encode("idna") and 0 < port < 65536 for host, port in token.endpoints)
+    assert parse_token(token.encode()) == token
+
+
+def _join_token_seeds() -> list[bytes]:
+    token = JoinToken(bytes(32), bytes(16), (("10.0.0.1", 7444),))
+    return [b"\x00" + token.encode().encode(), b"\x01" + bytes(48) + b"10.0.0.1:7444,[fd00::1]:1,a.example:65535"]
 
 
 def run_token(data: bytes) -> None:
@@ -126,6 +150,7 @@ TARGETS = (
         _token_seeds,
         (b'"sub":', b'"exp":', b'"scopes":', b"eyJhbGciOiJub25lIn0", b".", b"1e400", b"-1", b"null", b"Infinity"),
     ),
+    Target("join_token", run_join_token, _join_token_seeds, (b"anvil1-", b",", b":", b"[", b"]", b"%", b"..")),
     Target("watch_token", run_watch_token, _watch_token_seeds, (b"=", b"-_", b"\x00")),
     Target("scope", run_scope, lambda: [b"object.read|bucket/*", b"*|*", b"a|b|c"], (b"|", b"object.", b"*")),
 )

@@ -44,11 +44,14 @@ class LocalCluster:
 
 
 @contextmanager
-def local_cluster(directory: Path, nodes: int) -> Iterator[LocalCluster]:
+def local_cluster(
+    directory: Path, nodes: int, *, shared_database: bool = True, first_port: int = 0
+) -> Iterator[LocalCluster]:
     """Its data lies under `directory`, which need not exist."""
-    first, output = _free_block(nodes), directory.with_suffix(".said")
+    first, output = first_port or free_port_block(nodes), directory.with_suffix(".said")
     command = [sys.executable, "-m", "anvil_site.local_cluster", "--nodes", str(nodes)]
     command += ["--directory", str(directory), "--first-port", str(first)]
+    command += ["--shared-database"] if shared_database else []
     with output.open("wb") as said:
         process = subprocess.Popen(command, cwd=ROOT, env=node_environment(), stdout=said, stderr=said)
     try:
@@ -68,12 +71,12 @@ def local_cluster(directory: Path, nodes: int) -> Iterator[LocalCluster]:
         process.wait()
 
 
-def _free_block(nodes: int) -> int:
+def free_port_block(nodes: int) -> int:
     """The first of the ports that so many nodes take, all free, and none that the kernel gives to others."""
     while True:
         first = random.randrange(20_000, 30_000, 200)
         try:
-            for port in (first + PORTS_APART * number + more for number in range(nodes) for more in range(3)):
+            for port in (first + PORTS_APART * number + more for number in range(nodes) for more in range(PORTS_APART)):
                 with socket.socket() as one:
                     one.bind(("127.0.0.1", port))
         except OSError:
