@@ -1,8 +1,8 @@
-"""Implements `make cluster`, which runs a trial cluster on this machine with one shared PostgreSQL server.
+"""Implements `make cluster`, which runs a trial cluster on this machine.
 
-One directory holds `postgres/`, `secrets/`, `credentials.env`, and each node's storage path, log and env file. The env
-file contains all options needed to restart the node manually. This process creates the database and the first app,
-starts the nodes as an operator would, and drains them on exit.
+Where etcd and Patroni are installed, the nodes are set up by `anvil cluster init` and `join`. Otherwise they share one
+PostgreSQL server, which this process runs. One directory holds `credentials.env` and each node's storage path, log and
+env file. The env file contains all options needed to restart the node manually.
 """
 
 from __future__ import annotations
@@ -16,13 +16,17 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from types import FrameType
 
 from anvil_site import __version__
 from anvil_site.child_process import make_preexec_fn
+from anvil_site.cluster.database.requirements import missing_programs
+from anvil_site.cluster.database.status import read_cluster_database_status
+from anvil_site.cluster.membership import ClusterFiles
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
@@ -45,6 +49,7 @@ _CONNECTIONS_PER_NODE = 100
 """The number of database connections allowed for a node with one worker."""
 _POLL_SECONDS = 0.1
 _LOG_LINES = 5
+_ANVIL = (sys.executable, "-m", "anvil_site")
 
 
 class ClusterStartFailed(Exception):
@@ -77,13 +82,42 @@ class LocalClusterNode:
     def log(self) -> Path:
         return self.directory / f"{self.name}.log"
 
+    @property
+    def layout(self) -> StorageLayout:
+        return StorageLayout(self.directory / self.name)
+
+    @property
+    def is_member(self) -> bool:
+        return ClusterFiles(self.layout).record.exists()
+
+    def write_options(self, extra: Mapping[str, str]) -> None:
+        options = {
+            "STORAGE_PATH": str(self.layout.root),
+            "API_LISTEN_ADDR": f"{HOST}:{self.ports[0]}",
+            "ADMIN_LISTEN_ADDR": f"{HOST}:{self.ports[1]}",
+            "CLUSTER_LISTEN_ADDR": self.peer_address,
+            "WORKERS": "1",
+            **extra,
+        }
+        write_private(self.env_file, "".join(f"{name}={value}\n" for name, value in options.items()).encode())
+
+    def run_cluster_command(self, verb: str, *arguments: str, stdin: str = "") -> str:
+        """Run `anvil cluster VERB` with the node's options and return its output. Raises `ClusterStartFailed`."""
+        command = [*_ANVIL, "cluster", verb, *arguments]
+        result = subprocess.run(  # noqa: S603
+            command, env=self._environment(), input=stdin, capture_output=True, text=True, check=False
+        )
+        if result.returncode:
+            reason = result.stderr.strip() or "It was interrupted."
+            raise ClusterStartFailed(f"`anvil cluster {verb}` failed for {self.name}:\n{reason}")
+        return result.stdout
+
     def start(self) -> None:
         """Start the node. Call this from the main thread, so that the node drains when this process dies."""
-        environment = {name: value for name, value in os.environ.items() if name not in _variables()}
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
-                [sys.executable, "-m", "anvil_site", "serve"],
-                env=environment | {"ENV_FILE": str(self.env_file)},
+            self.process = subprocess.Popen(  # noqa: S603
+                [*_ANVIL, "serve"],
+                env=self._environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -104,15 +138,16 @@ class LocalClusterNode:
     def log_tail(self) -> str:
         return "\n".join(self.log.read_text(errors="replace").splitlines()[-_LOG_LINES:])
 
+    def _environment(self) -> dict[str, str]:
+        inherited = {name: os.environ[name] for name in os.environ.keys() - _variables()}
+        return inherited | {"ENV_FILE": str(self.env_file)}
 
-class LocalCluster:
+
+class LocalCluster(ABC):
     """A cluster of nodes on this machine. SIGINT or SIGTERM drains the nodes, and a second signal kills them."""
 
     def __init__(self, directory: Path, nodes: int, first_port: int) -> None:
         self._layout = StorageLayout(directory)
-        self._postgres = EmbeddedPostgres(
-            self._layout.postgres, settings={"max_connections": str(nodes * _CONNECTIONS_PER_NODE)}
-        )
         self._nodes = [
             LocalClusterNode(f"anvil{number + 1}", directory, (port, port + 1, port + 2))
             for number in range(nodes)
@@ -129,11 +164,7 @@ class LocalCluster:
             signal.signal(signum, self._on_signal)
         try:
             make_private_directory(self._layout.root)
-            self._postgres.start()
-            self._prepare()
-            for node in self._nodes:
-                node.start()
-            if self._wait_until_ready():
+            if self._start():
                 sys.stdout.write(self._banner())
                 sys.stdout.flush()
                 self._watch()
@@ -143,48 +174,27 @@ class LocalCluster:
     def _on_signal(self, _: int, __: FrameType | None) -> None:
         self._signals += 1
 
-    def _prepare(self) -> None:
-        """Create the databases, tables, secrets and first app, and write each node's env file."""
-        create_databases(self._postgres.url("postgres"))
-        for variable in _variables():  # The shell may have set options for another node.
-            os.environ.pop(variable, None)
-        urls = self._postgres.url(GLOBAL_DATABASE), self._postgres.url(REGIONAL_DATABASE)
-        options = use_embedded(self._layout, *urls)
-        cluster_secret = self._layout.secrets / "cluster_secret"
-        create_private(cluster_secret, secrets.token_urlsafe(48).encode() + b"\n")
-        _provision(self._layout, self._nodes[0])
-        shared = {
-            "GLOBAL_DATABASE_URL": urls[0],
-            "REGIONAL_DATABASE_URL": urls[1],
-            "JWT_SECRET_FILE": str(self._layout.jwt_secret),
-            "ANVIL_SECRET_ENCRYPTION_KEY_FILE": str(self._layout.secret_encryption_key),
-            "CLUSTER_SECRET_FILE": str(cluster_secret),
-            "REGION": options.region,
-            "ENABLE_MDNS": "false",
-            "WORKERS": "1",
-        }
-        for node in self._nodes:
-            own = {
-                "STORAGE_PATH": str(node.directory / node.name),
-                "API_LISTEN_ADDR": f"{HOST}:{node.ports[0]}",
-                "ADMIN_LISTEN_ADDR": f"{HOST}:{node.ports[1]}",
-                "CLUSTER_LISTEN_ADDR": node.peer_address,
-                "BOOTSTRAP_ADDRS": ",".join(other.peer_address for other in self._nodes if other is not node),
-                "INIT_CLUSTER": str(node is self._nodes[0]).lower(),
-            }
-            text = "".join(f"{name}={value}\n" for name, value in (shared | own).items())
-            write_private(node.env_file, text.encode())
+    @abstractmethod
+    def _start(self) -> bool:
+        """Start all nodes and wait until they are ready. Return False if a signal interrupts the wait."""
 
-    def _wait_until_ready(self) -> bool:
-        """Wait until all nodes are ready. Return False if a signal interrupts the wait."""
-        waiting = list(self._nodes)
-        while waiting and not self._signals:
+    @abstractmethod
+    def _describe_database(self) -> str:
+        """Return where the database runs and which failures it survives."""
+
+    def _start_nodes(self, nodes: Sequence[LocalClusterNode]) -> bool:
+        for node in nodes:
+            node.start()
+        return all(self._wait_until(node.is_ready) for node in nodes)
+
+    def _wait_until(self, condition: Callable[[], bool]) -> bool:
+        """Wait for a condition while no node exits. Return False if a signal interrupts the wait."""
+        while not self._signals and not condition():
             for node in self._nodes:
                 if node.process is not None and node.process.poll() is not None:
                     raise ClusterStartFailed(f"{node.name} did not start; {node.log} ends with:\n{node.log_tail()}")
-            waiting = [node for node in waiting if not node.is_ready()]
             time.sleep(_POLL_SECONDS)
-        return not waiting and not self._signals
+        return not self._signals
 
     def _watch(self) -> None:
         """Report nodes that exit. They are not restarted, so that the user can observe the cluster without them."""
@@ -206,6 +216,7 @@ class LocalCluster:
             if node.process is not None
         }
         lines |= {
+            "Database": self._describe_database(),
             "Credentials": f"{self._layout.credentials}   (for any of them)",
             "Logs, options": f"{self._layout.root}/anvil*.log, anvil*.env",
             "Status": f"ENV_FILE={shlex.quote(str(self._nodes[0].env_file))} anvil cluster status",
@@ -224,7 +235,104 @@ class LocalCluster:
                 for process in running:
                     process.kill()
             time.sleep(_POLL_SECONDS)
+
+
+class ReplicatedCluster(LocalCluster):
+    """A cluster whose first three nodes run the database."""
+
+    def _start(self) -> bool:
+        first = self._nodes[0]
+        for node in self._nodes:
+            node.write_options({})
+        if not any(node.is_member for node in self._nodes):
+            first.run_cluster_command("init", "--name", first.name, "--no-start")
+        members = [node for node in self._nodes if node.is_member]
+        joining = [node for node in self._nodes if not node.is_member]
+        if not self._start_nodes(members):
+            return False
+        if first.layout.credentials.exists():
+            write_private(self._layout.credentials, first.layout.credentials.read_bytes())
+        for node in joining:
+            token = members[0].run_cluster_command("token")
+            node.run_cluster_command("join", "--token-file", "-", "--name", node.name, "--no-start", stdin=token)
+        if not self._start_nodes(joining):
+            return False
+        if len(self._nodes) >= 3 and not self._wait_until(self._survives_a_failure):
+            return False
+        return all(self._wait_until(node.is_ready) for node in self._nodes)  # Replication restarts the database.
+
+    def _survives_a_failure(self) -> bool:
+        status = read_cluster_database_status(self._nodes[0].layout)
+        return status is not None and status.tolerated_failures > 0
+
+    def _describe_database(self) -> str:
+        if len(self._nodes) < 3:
+            return "on fewer than three nodes: the cluster does not survive the loss of anvil1"
+        return "replicated on three nodes: the cluster survives the loss of any one node"
+
+
+class SharedDatabaseCluster(LocalCluster):
+    """A cluster whose nodes use one PostgreSQL server, which this process runs. `advice` is shown in the banner."""
+
+    def __init__(self, directory: Path, nodes: int, first_port: int, advice: str) -> None:
+        super().__init__(directory, nodes, first_port)
+        self._advice = advice
+        self._postgres = EmbeddedPostgres(
+            self._layout.postgres, settings={"max_connections": str(nodes * _CONNECTIONS_PER_NODE)}
+        )
+
+    def _start(self) -> bool:
+        self._postgres.start()
+        self._prepare()
+        return self._start_nodes(self._nodes)
+
+    def _describe_database(self) -> str:
+        return (
+            f"one PostgreSQL in {self._layout.postgres}: the cluster does not survive its loss. {self._advice}".strip()
+        )
+
+    def _stop(self) -> None:
+        super()._stop()
         self._postgres.stop()
+
+    def _prepare(self) -> None:
+        """Create the databases, tables, secrets and first app, and write each node's env file."""
+        create_databases(self._postgres.url("postgres"))
+        for variable in _variables():  # The shell may have set options for another node.
+            os.environ.pop(variable, None)
+        urls = self._postgres.url(GLOBAL_DATABASE), self._postgres.url(REGIONAL_DATABASE)
+        options = use_embedded(self._layout, *urls)
+        cluster_secret = self._layout.secrets / "cluster_secret"
+        create_private(cluster_secret, secrets.token_urlsafe(48).encode() + b"\n")
+        _provision(self._layout, self._nodes[0])
+        shared = {
+            "GLOBAL_DATABASE_URL": urls[0],
+            "REGIONAL_DATABASE_URL": urls[1],
+            "JWT_SECRET_FILE": str(self._layout.jwt_secret),
+            "ANVIL_SECRET_ENCRYPTION_KEY_FILE": str(self._layout.secret_encryption_key),
+            "CLUSTER_SECRET_FILE": str(cluster_secret),
+            "REGION": options.region,
+            "ENABLE_MDNS": "false",
+        }
+        for node in self._nodes:
+            seeds = ",".join(other.peer_address for other in self._nodes if other is not node)
+            node.write_options(shared | {"BOOTSTRAP_ADDRS": seeds, "INIT_CLUSTER": str(node is self._nodes[0]).lower()})
+
+
+def choose_cluster(directory: Path, nodes: int, first_port: int, *, shared_database: bool) -> LocalCluster:
+    """Return the kind of cluster that the directory holds, or else the best one that this machine can run."""
+    layouts = {number: StorageLayout(directory / f"anvil{number}") for number in range(1, MAX_NODES + 1)}
+    if members := [number for number, layout in layouts.items() if ClusterFiles(layout).record.exists()]:
+        if shared_database:
+            raise ClusterStartFailed(
+                f"{directory} holds a cluster with a replicated database. Pass another --directory."
+            )
+        return ReplicatedCluster(directory, max(nodes, *members), first_port)
+    advice = missing_programs()
+    if shared_database or advice or StorageLayout(directory).postgres.exists():
+        advice = [] if shared_database else [*advice, "A replicated database needs a new --directory."]
+        return SharedDatabaseCluster(directory, nodes, first_port, " ".join(advice))
+    return ReplicatedCluster(directory, nodes, first_port)
 
 
 def _variables() -> set[str]:
@@ -264,9 +372,13 @@ def main(argv: Sequence[str] | None = None) -> int:
         default=50051,
         help="where the first node serves S3; its console and its peers follow, the next node ten further (50051)",
     )
+    parser.add_argument(
+        "--shared-database", action="store_true", help="run one PostgreSQL for all nodes, even if etcd is installed"
+    )
     arguments = parser.parse_args(argv)
+    directory, shared = arguments.directory.absolute(), arguments.shared_database
     try:
-        LocalCluster(arguments.directory.absolute(), arguments.nodes, arguments.first_port).run()
+        choose_cluster(directory, arguments.nodes, arguments.first_port, shared_database=shared).run()
     except (ClusterStartFailed, EmbeddedPostgresError, InvalidOptions) as error:
         sys.stderr.write(f"anvil: {error}\n")
         return 1

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import pytest
 
+from anvil_site.cluster.certificates import remaining_validity
+from anvil_site.cluster.database.requirements import missing_programs
+from anvil_site.cluster.membership import ClusterFiles
+from anvil_site.local_cluster import SharedDatabaseCluster, choose_cluster
+from anvil_site.storage_layout import StorageLayout
+from tests.support.cluster.enrollment import EXPIRED, reissue, s3_client
 from tests.support.node_process import is_alive
-from tests.support.programs.local_cluster import local_cluster
+from tests.support.programs.local_cluster import free_port_block, local_cluster
 from tests.support.programs.otlp_spans import collector, endpoint, spans
 from tests.support.programs.webhook_receiver import Receiver
 from tests.support.s3_node import App
@@ -26,6 +33,7 @@ def test_any_of_its_nodes_can_be_used_at_once_and_a_put_is_one_trace(
             monkeypatch.setenv(name, value)
         with local_cluster(tmp_path / "cluster", NODES) as cluster:
             assert str(cluster.directory / "credentials.env") in cluster.said
+            assert "the cluster does not survive its loss" in cluster.said
             given = cluster.credentials
             urls = [f"http://127.0.0.1:{port}" for port in cluster.ports]
             assert all(url in cluster.said for url in urls)
@@ -44,6 +52,37 @@ def test_any_of_its_nodes_can_be_used_at_once_and_a_put_is_one_trace(
             assert len(started) == NODES + 1
             assert not any(map(is_alive, started)), "the nodes and their database"
         is_whole(trace, receiver)
+
+
+def test_a_directory_keeps_its_shared_database_and_missing_programs_force_one(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "old" / "postgres").mkdir(parents=True)
+    assert isinstance(choose_cluster(tmp_path / "old", 3, 50051, shared_database=False), SharedDatabaseCluster)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert isinstance(choose_cluster(tmp_path / "new", 3, 50051, shared_database=False), SharedDatabaseCluster)
+
+
+@pytest.mark.long
+@pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed")
+def test_a_replicated_cluster_restarts_and_grows_after_all_certificates_have_expired(tmp_path: Path) -> None:
+    directory, body = tmp_path / "cluster", os.urandom(1 << 20)
+    first_port = free_port_block(4)
+    with local_cluster(directory, 3, shared_database=False, first_port=first_port) as cluster:
+        assert "the cluster survives the loss of any one node" in cluster.said
+        s3_client(cluster.ports[1], cluster.credentials).create_bucket(Bucket="photos")
+        s3_client(cluster.ports[2], cluster.credentials).put_object(Bucket="photos", Key="large", Body=body)
+    members = [ClusterFiles(StorageLayout(directory / f"anvil{number}")) for number in (1, 2, 3)]
+    for files in members:
+        reissue(files, members[0], EXPIRED)
+    with local_cluster(directory, 4, shared_database=False, first_port=first_port) as cluster:
+        response = s3_client(cluster.ports[3], cluster.credentials).get_object(Bucket="photos", Key="large")
+        assert response["Body"].read() == body
+        wait_until(
+            lambda: all(remaining_validity(files.certificate).days > 20 for files in members),
+            "the provisional certificates are replaced",
+            pause_seconds=0.5,
+        )
 
 
 def traced_put(app: App, receiver: Receiver) -> str:
