@@ -73,6 +73,7 @@ nav:
       - deploy/sizing.md
       - deploy/configure.md
       - deploy/run.md
+      - deploy/production-cluster.md
       - deploy/cluster.md
       - deploy/kubernetes.md
       - deploy/postgresql.md
@@ -122,6 +123,7 @@ nav:
           - decisions/vault-keys.md
           - decisions/http-server.md
           - decisions/tls.md
+          - decisions/cluster-enrollment.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/cli-transport.md
