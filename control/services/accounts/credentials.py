@@ -9,15 +9,17 @@ import secrets
 from dataclasses import dataclass, field
 
 from django.contrib.auth.hashers import make_password
-from django.db import transaction
+from django.db import IntegrityError, transaction
 from django.db.models.functions import Now
 
 from control.models import AdminUser, App, Credential
 from control.services import audit
+from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
+from dataplane.access.key_rules import ACCESS_KEY, validate_access_key, validate_secret_key
 from dataplane.crypto.keys import KeyRing
-from dataplane.errors import NoSuchResource, QuotaExceeded
+from dataplane.errors import AlreadyExists, NoSuchResource, QuotaExceeded
 
 CREDENTIALS_PER_APP_LIMIT = 10
 """The maximum number of credentials per app. Rotation without downtime needs two, and more allow one per host."""
@@ -51,9 +53,14 @@ def issue(
     access_key: str | None = None,
     secret_key: str | None = None,
 ) -> IssuedCredential:
-    """Add a credential to an app. The keys are generated unless supplied, as they can be on first start."""
-    access_key = access_key or new_access_key()
-    secret_key = secret_key or new_secret_key()
+    """Add a credential to an app. The keys are generated unless supplied.
+
+    Raises `AlreadyExists` if any tenant has the access key, and `InvalidArgument` for an invalid key.
+    """
+    access_key = new_access_key() if access_key is None else access_key
+    secret_key = new_secret_key() if secret_key is None else secret_key
+    validate_access_key(access_key)
+    validate_secret_key(secret_key)
     key_id, sealed = key_ring.seal(secret_key.encode(), _context(access_key))
     with transaction.atomic():
         owner = App.objects.select_for_update().select_related("tenant").filter(pk=app.pk).first()
@@ -61,15 +68,24 @@ def issue(
             raise NoSuchResource("app", app.name)
         if owner.credentials.count() >= CREDENTIALS_PER_APP_LIMIT:
             raise QuotaExceeded("The number of credentials of an app", CREDENTIALS_PER_APP_LIMIT)
-        credential = Credential.objects.create(app=owner, access_key=access_key, key_id=key_id, sealed_secret=sealed)
+        credential = Credential(app=owner, access_key=access_key, key_id=key_id, sealed_secret=sealed)
+        try:
+            credential.save()
+        except IntegrityError as error:
+            if violated_constraint(error) == "credential_access_key_unique":
+                raise AlreadyExists(ACCESS_KEY, access_key) from error
+            raise
         _record(origin, "credential.create", credential, after=audit.snapshot(credential, *_AUDITED))
         publish_invalidation(InvalidationKind.CREDENTIAL, access_key)
     return IssuedCredential(credential, access_key, secret_key)
 
 
-def reset_secret(credential: Credential, *, key_ring: KeyRing, origin: AuditOrigin) -> IssuedCredential:
+def reset_secret(
+    credential: Credential, *, key_ring: KeyRing, origin: AuditOrigin, secret_key: str | None = None
+) -> IssuedCredential:
     """Replace a credential's secret, keeping its access key. The old secret stops working within a second."""
-    secret_key = new_secret_key()
+    secret_key = new_secret_key() if secret_key is None else secret_key
+    validate_secret_key(secret_key)
     with transaction.atomic():
         row = _locked(credential)
         before = audit.snapshot(row, *_AUDITED)
