@@ -17,7 +17,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from anvil_http.http2.grpc_wire import UNIMPLEMENTED, is_call, status_trailers
 from anvil_site.observability import logs
-from anvil_site.web.health import HEALTH_PATHS
+from anvil_site.web.health import HEALTH_PATHS, MINIO_HEALTH_PATHS
 from anvil_site.web.tls_required import api_refusal, require_tls
 from dataplane.telemetry import tracing
 
@@ -25,7 +25,7 @@ EVALUATION_PATH = "/access/v1/evaluation"
 """The path of the evaluation endpoint, as specified by AuthZEN."""
 _VALID_REQUEST_ID = re.compile(rb"[A-Za-z0-9._:-]{1,64}")
 _S3_QUERY_PARAMETERS = (b"X-Amz-", b"AWSAccessKeyId=", b"x-id=", b"Action=")
-"""Query parameters that identify a request for `/` as an S3 or STS request."""
+"""Query parameters that identify a request for a health path as an S3 or STS request."""
 _GRPC_ADVICE = "gRPC needs HTTP/2 up to the node, and this call came by HTTP/1.1. In nginx use grpc_pass for it."
 
 
@@ -83,13 +83,14 @@ def _traced(gateway: ASGIApp) -> ASGIApp:
 def _is_health_request(scope: Scope, bucket_suffixes: tuple[bytes, ...]) -> bool:
     if scope["method"] not in ("GET", "HEAD"):
         return False
-    is_root = scope["path"] == "/"
+    # A signed request for one of MinIO's paths reads an object in a bucket named `minio`.
+    is_s3_path = scope["path"] == "/" or scope["path"] in MINIO_HEALTH_PATHS
     for name, value in scope["headers"]:
-        if name == b"authorization" and is_root:
+        if name == b"authorization" and is_s3_path:
             return False
         if name == b"host" and bucket_suffixes and value.lower().partition(b":")[0].endswith(bucket_suffixes):
             return False
-    return not is_root or not any(parameter in scope["query_string"] for parameter in _S3_QUERY_PARAMETERS)
+    return not is_s3_path or not any(parameter in scope["query_string"] for parameter in _S3_QUERY_PARAMETERS)
 
 
 def _redirect(url: str) -> Response:

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from anvil_cli import COMMANDS
 from anvil_site import __version__
+from anvil_site.server_registry import IMAGE_STORAGE_PATH, parse_paths, server_variables
 from control.management import commands
 from control.management.command_names import cli_name, expand_positional_name
 from control.management.command_table import COMMAND_TABLE
@@ -42,13 +43,26 @@ _ADMIN_NOUNS = {name.partition("_")[0]: words[1] for name, words in _OWN_WORDS.i
 """The current spelling of each noun in a command's name, such as `grants` for `policies`."""
 _SYNONYMS = {"start": "anvil_serve", "status": "cluster_status", "list": "ls", "mirror": "sync", "presign": "share"}
 """Words from other tools, and the command to suggest for each."""
+_LEADING_FLAGS = {
+    "--endpoint-url": 1,
+    "--profile": 1,
+    "--certs-dir": 1,
+    "-S": 1,
+    "--quiet": 0,
+    "--json": 0,
+    "--anonymous": 0,
+}
+"""The flags that may precede a command, and the number of values that each takes."""
 MIGRATE = "migrate"
 """The only command besides `anvil_serve` and `recover` that creates a missing database."""
+_NODE_COMMANDS = ("anvil_serve", "server", "cluster_init", "cluster_join", "recover", MIGRATE)
+"""The commands that may initialize stores. They never take their options from a running `anvil server`."""
 _OVERVIEW = """\
 usage: anvil COMMAND ...
 
 {users}
   serve              start a node
+  server             start a node with MinIO's command line and variables
   config             show and validate all options of a node
   healthcheck        exit 0 if the node is ready
   backup create      back up everything while the nodes run; also list, verify, restore
@@ -96,7 +110,11 @@ def main(argv: Sequence[str] | None = None) -> None:
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
     _validate_arguments(arguments)
-    if arguments[0] != "anvil_serve":  # A node does this once it has read its flags.
+    if arguments[0] not in _NODE_COMMANDS:
+        os.environ.update(server_variables(os.environ))
+    if arguments[0] != "server":  # It does this once it has found its directories.
+        _drop_container_root(arguments)
+    if arguments[0] not in ("anvil_serve", "server"):  # A node does this once it has read its flags.
         _trust_authorities()
     if needs_database(arguments):
         _connect(arguments[0])
@@ -113,6 +131,26 @@ def main(argv: Sequence[str] | None = None) -> None:
     except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Discard any buffered output.
         sys.exit(PIPE_CLOSED)
+
+
+def _drop_container_root(arguments: Sequence[str], storage_path: str = "") -> None:
+    """In the container image, continue as the account that owns the stores."""
+    if IMAGE_STORAGE_PATH not in os.environ or os.geteuid() != 0:
+        return
+    import argparse  # noqa: PLC0415
+
+    from anvil_site.configuration.option_sources import environment_with_flags, option_text  # noqa: PLC0415
+    from anvil_site.node.start.container_account import drop_container_root  # noqa: PLC0415
+    from anvil_site.storage_layout import StorageError  # noqa: PLC0415
+
+    parser = argparse.ArgumentParser(prog="anvil", add_help=False, allow_abbrev=False)
+    parser.add_argument("--storage-path", dest="storage_paths", default=storage_path or None)
+    parser.add_argument("--env-file")
+    environ = environment_with_flags(os.environ, vars(parser.parse_known_args(arguments)[0]))
+    try:
+        drop_container_root(parse_paths(option_text("STORAGE_PATH", environ)), prepare=arguments[0] in _NODE_COMMANDS)
+    except StorageError as error:
+        _exit(FAILED, error)
 
 
 def _trust_authorities() -> None:
@@ -136,6 +174,11 @@ def _run_client_command(arguments: Sequence[str]) -> NoReturn:
         from anvil_site.configuration.option_sources import client_variables  # noqa: PLC0415
 
         os.environ.update(client_variables(os.environ))
+    if storage_path := server_variables(os.environ).get("STORAGE_PATH", ""):
+        from anvil.s3.endpoints import FALLBACK_STORAGE_PATH  # noqa: PLC0415
+
+        os.environ[FALLBACK_STORAGE_PATH] = storage_path
+    _drop_container_root(arguments[:1], storage_path)
     sys.exit(run(arguments, _completions() if arguments[0] == "completion" else None))
 
 
@@ -194,10 +237,10 @@ def _suggestion(name: str) -> str:
 
 
 def _command_first(arguments: Sequence[str]) -> list[str]:
-    """Move `--endpoint-url` and `--profile` behind a client command, since aws-cli accepts them before it."""
+    """Move the flags that aws-cli and MinIO accept before a command behind it."""
     position = 0
-    while position < len(arguments) and arguments[position].partition("=")[0] in ("--endpoint-url", "--profile"):
-        position += 1 if "=" in arguments[position] else 2
+    while position < len(arguments) and arguments[position].partition("=")[0] in _LEADING_FLAGS:
+        position += 1 + _LEADING_FLAGS.get(arguments[position], 0)
     end = position + (2 if list(arguments[position : position + 1]) == ["index"] else 1)
     return [*arguments[position:end], *arguments[:position], *arguments[end:]]
 

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import Final
 
 from anvil.s3.path_ranges import PATH_RANGE
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, TRANSLATED
 from anvil_site.configuration.option_sources import option_file_warnings, option_text
+from anvil_site.configuration.option_suggestions import suggest_option
+from anvil_site.configuration.options import OPTIONS, Options
 
-if TYPE_CHECKING:
-    from anvil_site.configuration.options import Options
+_NOT_REPORTED: Final = re.compile(r"MINIO_(NOTIFY_\w+|(\w+_)?(SERVICE_(HOST|PORT\w*)|PORT(_\d+_TCP\w*)?))")
+"""Event targets, which have warnings of their own, and the variables that Kubernetes sets for a service `minio`."""
 
 
 def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, embedded: bool) -> list[str]:
@@ -23,9 +27,12 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
     ]
     found += [
         f"{name} is ignored: the data directories are set by STORAGE_PATH"
-        for name in ("MINIO_VOLUMES", "STORAGE_PATHS", "storage_path")
+        for name in ("STORAGE_PATHS", "storage_path")
         if environ.get(name)
     ]
+    found += _minio_warnings(environ)
+    if bool(options.root_user) != bool(options.root_password):
+        found.append("ROOT_USER and ROOT_PASSWORD are ignored, because only one of them is set. Set both")
     has_roles = options.sign_in_roles or options.ldap_sts_roles
     if not has_roles and any(option_text(name, environ) for name in ("OIDC_ISSUER", "LDAP_URL")):
         found.append("The MINIO_IDENTITY settings are ignored until SIGN_IN_ROLES gives the provider's groups a role")
@@ -40,4 +47,17 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
             "GLOBAL_DATABASE_REPLICA_URL has no effect: workers keep what they read of this database in memory. Remove "
             "it. For failover, name the replica as a second host of GLOBAL_DATABASE_URL"
         )
+    return found
+
+
+def _minio_warnings(environ: Mapping[str, str]) -> list[str]:
+    aliases = {alias for option in OPTIONS for alias in option.aliases}
+    found = []
+    for name in sorted(name for name, value in environ.items() if name.startswith("MINIO_") and value):
+        if name.removesuffix("_FILE") in aliases or _NOT_REPORTED.fullmatch(name):
+            continue
+        if name not in TRANSLATED:
+            found.append(f"{name} is ignored. {suggest_option(name, ()) or '`anvil config` lists the options.'}")
+        elif SERVER_MODE_VARIABLE not in environ:
+            found.append(f"{name} is ignored: only `anvil server` reads it. {suggest_option(name, ())}".rstrip())
     return found

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from anvil_site.configuration.env_file import has_comment
+from anvil_site.configuration.provisioning_options import root_user_problems
 from anvil_site.configuration.sign_in_options import sign_in_problems
 from gossip.core.metadata import MAX_ADDRESSES
 
@@ -20,7 +21,7 @@ ADVICE_FOR_SECRETS = "a node with database URLs generates no secrets; set it, or
 
 def find_option_conflicts(options: Options) -> list[str]:
     """Return an error message for each conflict between options."""
-    problems = []
+    problems = root_user_problems(options.root_user, options.root_password)
     urls = (options.global_database_url, options.regional_database_url)
     if any(urls) and not all(urls):
         missing, given = ("GLOBAL", "REGIONAL") if urls[0] is None else ("REGIONAL", "GLOBAL")

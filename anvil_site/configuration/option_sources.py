@@ -98,6 +98,13 @@ def option_text(variable: str, environ: Mapping[str, str]) -> str:
     return _lookup(option, [environ, _env_file(environ, ignored)], ignored)[0]
 
 
+def is_option_set(variable: str, environ: Mapping[str, str]) -> bool:
+    """Return whether the environment or ENV_FILE sets an option, under any of its names."""
+    option = next(option for option in OPTIONS if option.variable == variable)
+    names = [f"{name}{end}" for name in option.variables for end in ("", "_FILE")]
+    return any(source.get(name, "").strip() for source in (environ, _env_file(environ, [])) for name in names)
+
+
 def client_variables(environ: Mapping[str, str]) -> dict[str, str]:
     """Return the variables with which an S3 client command finds the node of ENV_FILE if it has no other endpoint."""
     from anvil.s3.endpoints import FALLBACK_STORAGE_PATH  # noqa: PLC0415 - only client commands need the S3 client

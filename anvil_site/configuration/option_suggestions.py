@@ -6,18 +6,16 @@ import difflib
 from collections.abc import Collection
 from typing import Final
 
+from anvil_site.configuration.minio_variables import EQUIVALENTS, ROOT_VARIABLES
+
 _EQUIVALENTS: Final = {
+    **EQUIVALENTS,
+    **dict.fromkeys(ROOT_VARIABLES, "ROOT_USER and ROOT_PASSWORD"),
     "DATABASE_URL": "GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL",
-    "MINIO_ADDRESS": "API_LISTEN_ADDR",
-    "MINIO_BROWSER_REDIRECT_URL": "ADMIN_TRUSTED_ORIGINS",
-    "MINIO_CONSOLE_ADDRESS": "ADMIN_LISTEN_ADDR",
     "MINIO_KMS_SECRET_KEY": "ANVIL_SECRET_ENCRYPTION_KEY",
-    "MINIO_REGION_NAME": "REGION",
-    "MINIO_SERVER_URL": "PUBLIC_API_ADDR",
-    "MINIO_SITE_REGION": "REGION",
+    "MINIO_STORAGE_CLASS_STANDARD": "STORAGE_CLASS_PROFILES",
     "MINIO_VOLUMES": "STORAGE_PATH",
 }
-_ROOT_CREDENTIALS: Final = ("MINIO_ROOT_", "MINIO_ACCESS_KEY", "MINIO_SECRET_KEY")
 _ENVIRONMENT_ONLY: Final = ("AWS_", "OTEL_", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_")
 
 
@@ -31,8 +29,6 @@ def suggest_option(name: str, options: Collection[str]) -> str:
     name = name.upper()
     if is_environment_only(name):
         return "Set it in the node's environment instead."
-    if name.startswith(_ROOT_CREDENTIALS):
-        return "The node generates its first credentials and writes them to credentials.env."
     if name in _EQUIVALENTS:
         return f"Did you mean {_EQUIVALENTS[name]}?"
     for spelling in (name.removeprefix("ANVIL_").removeprefix("MINIO_"), name):

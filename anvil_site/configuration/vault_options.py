@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.data_options import DataOptions
 from anvil_site.configuration.option_definition import option as _option
+from anvil_site.configuration.provisioning_options import ProvisioningOptions
 from anvil_site.configuration.wrapped_keys import ServerKey, unwrap_server_key
 from dataplane.crypto.vault import KEY_NAME, KEY_NAME_RULE, VaultSettings, VaultTransit
 from dataplane.errors import InvalidArgument, VaultUnavailable
@@ -23,7 +23,7 @@ _shared_client = functools.lru_cache(maxsize=4)(VaultTransit)
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
-class VaultOptions(DataOptions):
+class VaultOptions(ProvisioningOptions):
     vault_auth: str | None = _option(
         "ANVIL_VAULT_AUTH",
         kinds.choice("token", "approle", "kubernetes"),

@@ -38,7 +38,8 @@ _NO_STORE = {"cache-control": "no-store"}
 
 HealthCheck = Callable[[], Awaitable[str]]
 
-HEALTH_PATHS = frozenset({"/", "/ready", "/health", "/health/live", "/health/ready", "/metrics"})
+MINIO_HEALTH_PATHS = frozenset(f"/minio/health/{name}" for name in ("live", "ready", "cluster", "cluster/read"))
+HEALTH_PATHS = frozenset({"/", "/ready", "/health", "/health/live", "/health/ready", "/metrics"}) | MINIO_HEALTH_PATHS
 
 
 class HealthCheckFailed(Exception):
@@ -101,6 +102,7 @@ class HealthApplication:
         *,
         about: Mapping[str, Any],
         supervisor_pid: int,
+        cluster_routes: Sequence[Route] = (),
     ) -> None:
         """Create the application.
 
@@ -118,6 +120,9 @@ class HealthApplication:
                 Route("/health/ready", self._ready),
                 Route("/health", self._summary),
                 Route("/metrics", self._metrics),
+                Route("/minio/health/live", self._live),
+                Route("/minio/health/ready", self._ready),
+                *cluster_routes,
             ],
             redirect_slashes=False,
         )
@@ -129,9 +134,7 @@ class HealthApplication:
         return _json_response({"status": "alive"})
 
     async def _ready(self, request: Request) -> Response:
-        results = await self._readiness.results()
-        ready = all(result.ok for result in results.values())
-        return _json_response(_document(ready, results), 200 if ready else 503)
+        return readiness_response(await self._readiness.results())
 
     async def _summary(self, request: Request) -> Response:
         results = await self._readiness.results()
@@ -145,6 +148,11 @@ class HealthApplication:
 
     async def _metrics(self, request: Request) -> Response:
         return Response(await self._exposition.page(), headers=_NO_STORE, media_type=CONTENT_TYPE)
+
+
+def readiness_response(results: Mapping[str, HealthCheckResult], *, failure_status: int = 503) -> Response:
+    ready = all(result.ok for result in results.values())
+    return _json_response(_document(ready, results), 200 if ready else failure_status)
 
 
 def _document(ready: bool, results: Mapping[str, HealthCheckResult]) -> dict[str, Any]:

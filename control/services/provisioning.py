@@ -58,13 +58,18 @@ def new_initial_secrets() -> InitialSecrets:
     )
 
 
+def lock_provisioning() -> None:
+    """Keep other nodes from provisioning until the current transaction ends."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT pg_advisory_xact_lock(%s)", [_LOCK])
+
+
 def provision_defaults(
     *, region: str, key_ring: KeyRing, origin: AuditOrigin, first_secrets: InitialSecrets | None = None
 ) -> ProvisioningResult:
     given = first_secrets or new_initial_secrets()
     with transaction.atomic():
-        with connection.cursor() as cursor:
-            cursor.execute("SELECT pg_advisory_xact_lock(%s)", [_LOCK])
+        lock_provisioning()
         _, region_created = regions.ensure(region, origin=origin)
         makes_app = not Tenant.objects.exists()
         if makes_app:

@@ -1,7 +1,7 @@
 """Creates whatever is missing at startup: schemas, credentials, and the rows of this node and its stores.
 
 Every step is safe to repeat after a crash. A node with external databases is given its secrets, and creates no tenant,
-app or user.
+app or user unless ROOT_USER is set.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import io
 import logging
 import os
+import shlex
 import socket
 import time
 from collections.abc import Collection, Mapping, Sequence
@@ -19,18 +20,27 @@ from pathlib import Path
 import psycopg
 from django.core.management import call_command
 
-from anvil.s3.text_files import UnreadableText, decode_text
+from anvil.s3.text_files import UnreadableText, decode_text, unquote_shell_value
 from anvil_site import __version__
+from anvil_site.configuration.options import Options
+from anvil_site.configuration.provisioning_options import DefaultBucket
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.lock_waits import retry_on_lock_timeout
 from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
 from anvil_site.drive_calls import call_on_drives
 from anvil_site.durable_files import write_private
 from anvil_site.node.drives.stores import LocalStore, boot_id
+from anvil_site.node.start.default_buckets import create_default_bucket
+from anvil_site.node.start.minio_directories import (
+    BUCKET_DIRECTORIES_VARIABLE,
+    OWN_DIRECTORIES,
+    remove_bucket_directories,
+)
 from anvil_site.storage_layout import StorageError, StorageLayout
-from control.models import AdminUser, Tenant
+from control.models import AdminUser, Credential, Tenant
 from control.services.origin import AuditOrigin
-from control.services.provisioning import InitialSecrets, new_initial_secrets, provision_defaults
+from control.services.provisioning import DEFAULT_TENANT, InitialSecrets, new_initial_secrets, provision_defaults
+from control.services.root_user import set_root_user
 from control.services.topology import nodes, regions, store_faults
 from control.services.topology.stores import record_initial_space
 from dataplane.contracts.storage import StoreRecord
@@ -42,6 +52,8 @@ from dataplane.transport.base import StoreSpace
 _MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node migrates at a time.
 _LOCK_RETRY_SECONDS = 0.2
 _PROGRESS_SECONDS = 2.0
+_KEY_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
+_USER_VARIABLES = ("ANVIL_ADMIN_USER", "ANVIL_ADMIN_PASSWORD")
 
 logger = logging.getLogger(__name__)
 
@@ -124,22 +136,25 @@ class _MigrationProgress(io.TextIOBase):
         return len(text)
 
 
-def provision(layout: StorageLayout, *, endpoints: NodeEndpoints, key_ring: KeyRing, origin: AuditOrigin) -> None:
+def provision(
+    layout: StorageLayout,
+    *,
+    endpoints: NodeEndpoints,
+    key_ring: KeyRing,
+    origin: AuditOrigin,
+    options: Options | None = None,
+) -> None:
     """Create the default tenant, app and console user of an embedded database, and write `credentials.env`.
 
     The file is synced before the rows are created, so a crash in between loses no secret. It is not recreated if an
-    administrator has deleted it.
+    administrator has deleted it. If `options` name a root user, `apply_options` creates the rows instead.
     """
     values = _read_credentials(layout)
     first = _first_secrets(values)
+    root = _root_secrets(options) if options is not None else None
     if first is None and not (Tenant.objects.exists() or AdminUser.objects.exists()):
-        first = new_initial_secrets()
-        values |= {
-            "AWS_ACCESS_KEY_ID": first.client_id,
-            "AWS_SECRET_ACCESS_KEY": first.client_secret,
-            "ANVIL_ADMIN_USER": first.admin_username,
-            "ANVIL_ADMIN_PASSWORD": first.admin_password,
-        }
+        first = root or new_initial_secrets()
+        values |= _as_variables(first)
     if first is not None:
         addresses = {
             "AWS_REGION": endpoints.region,
@@ -147,11 +162,57 @@ def provision(layout: StorageLayout, *, endpoints: NodeEndpoints, key_ring: KeyR
             "AWS_ENDPOINT_URL": endpoints.api_url,
             "ANVIL_ADMIN_URL": endpoints.admin_url,
         }
-        content = "".join(f"{name}={value}\n" for name, value in (values | addresses).items())
-        if not layout.credentials.exists() or layout.credentials.read_bytes() != content.encode():
-            write_private(layout.credentials, content.encode())
+        _write_credentials(layout, values | addresses)
         hit("node.credentials_written")
-    provision_defaults(region=endpoints.region, key_ring=key_ring, origin=origin, first_secrets=first)
+    if root is None:
+        provision_defaults(region=endpoints.region, key_ring=key_ring, origin=origin, first_secrets=first)
+
+
+def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) -> None:
+    """Set the root user and create the default buckets. Every node calls this after `register`."""
+    key_ring = KeyRing(*options.secret_keys)
+    if (root := _root_secrets(options)) is not None:
+        _apply_root_user(root, layout, key_ring, origin)
+    tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first()
+    directories = set(filter(None, os.environ.get(BUCKET_DIRECTORIES_VARIABLE, "").split(",")))
+    for bucket in (*options.default_buckets, *map(DefaultBucket, sorted(directories))):
+        create_default_bucket(bucket, tenant, origin)
+    remove_bucket_directories(options.storage_paths, directories - OWN_DIRECTORIES)
+
+
+def _root_secrets(options: Options) -> InitialSecrets | None:
+    name, password = options.root_user, options.root_password
+    return InitialSecrets(name, password, name, password) if name and password else None
+
+
+def _apply_root_user(root: InitialSecrets, layout: StorageLayout, key_ring: KeyRing, origin: AuditOrigin) -> None:
+    """Set the root user, and update `credentials.env` if it exists."""
+    values, name = _read_credentials(layout), root.client_id
+    saved = _first_secrets(values)
+    initial = saved.admin_password if saved is not None and saved.admin_username == name else None
+    set_root_user(name, root.client_secret, key_ring=key_ring, origin=origin, initial_password=initial)
+    if saved is None:
+        return
+    # Applications may use generated credentials, and this file may have the only copy.
+    kept: list[str] = []
+    if saved.client_id != name and Credential.objects.filter(access_key=saved.client_id).exists():
+        kept += _KEY_VARIABLES
+    if saved.admin_username != name and AdminUser.objects.filter(username=saved.admin_username).exists():
+        kept += _USER_VARIABLES
+    if kept:
+        logger.warning("The earlier credentials remain valid; credentials.env keeps them with the prefix INITIAL_")
+    _write_credentials(layout, values | {f"INITIAL_{each}": values[each] for each in kept} | _as_variables(root))
+
+
+def _as_variables(secrets: InitialSecrets) -> dict[str, str]:
+    values = (secrets.client_id, secrets.client_secret, secrets.admin_username, secrets.admin_password)
+    return dict(zip((*_KEY_VARIABLES, *_USER_VARIABLES), map(shlex.quote, values), strict=True))
+
+
+def _write_credentials(layout: StorageLayout, values: Mapping[str, str]) -> None:
+    content = "".join(f"{name}={value}\n" for name, value in values.items()).encode()
+    if not layout.credentials.exists() or layout.credentials.read_bytes() != content:
+        write_private(layout.credentials, content)
 
 
 def _read_credentials(layout: StorageLayout) -> dict[str, str]:
@@ -168,12 +229,7 @@ def _read_credentials(layout: StorageLayout) -> dict[str, str]:
 def _first_secrets(values: Mapping[str, str]) -> InitialSecrets | None:
     """Return the initial secrets from the values of `credentials.env`, or None if any is missing."""
     try:
-        return InitialSecrets(
-            client_id=values["AWS_ACCESS_KEY_ID"],
-            client_secret=values["AWS_SECRET_ACCESS_KEY"],
-            admin_username=values["ANVIL_ADMIN_USER"],
-            admin_password=values["ANVIL_ADMIN_PASSWORD"],
-        )
+        return InitialSecrets(*(unquote_shell_value(values[name]) for name in (*_KEY_VARIABLES, *_USER_VARIABLES)))
     except KeyError:
         return None
 

@@ -105,7 +105,7 @@ def test_comments_that_others_pass_on_are_noticed() -> None:
         ("storage_path=hunter2", "Did you mean STORAGE_PATH?", None),
         ("MINIO_VOLUMES=hunter2", "Did you mean STORAGE_PATH?", None),
         ("ANVIL_WORKERS=2", "Did you mean WORKERS?", None),
-        ("MINIO_ROOT_PASSWORD=hunter2", "credentials.env", None),
+        ("MINIO_ROOT_PASSWORD=hunter2", "Did you mean ROOT_USER and ROOT_PASSWORD?", None),
         ("https_proxy=hunter2", "environment instead", None),
         ("COLOUR=hunter2", "COLOUR is not an option", None),
         ("hunter2hunter2==", "sets no option", None),

@@ -1,0 +1,193 @@
+"""Translates MinIO's command line and variables into the environment of a node.
+
+Flags take precedence over MINIO_OPTS, which is followed by Anvil's own variables and then by MinIO's.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final, NoReturn
+
+from anvil.s3.text_files import UnreadableText, read_text_file
+from anvil_site.configuration.env_file import parse_env_file
+from anvil_site.configuration.minio_variables import EQUIVALENTS, ROOT_PAIRS, SERVER_MODE_VARIABLE, TRANSLATED
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.configuration.option_sources import add_flags, environment_with_flags, is_option_set, option_text
+from anvil_site.configuration.options import OPTIONS
+from anvil_site.configuration.provisioning_options import root_user_problems
+from anvil_site.tls.directory import PAIR_NAMES
+
+DEFAULT_ADDRESS: Final = ":9000"
+_DOCKER_SECRETS: Final = Path("/run/secrets")
+_OPTIONS: Final = {option.variable: option for option in OPTIONS}
+_UNSUPPORTED_FLAGS: Final = {
+    "ftp": "Anvil has no FTP server. Remove the flag",
+    "sftp": "Anvil has no SFTP server. Remove the flag",
+    "config": "Anvil does not read MinIO's YAML file. Give its directories and addresses on the command line",
+}
+
+
+def add_minio_flags(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument
+    add("--address", "-address", metavar="HOST:PORT", help=f"listen address of S3; default: {DEFAULT_ADDRESS}")
+    add("--console-address", "-console-address", metavar="HOST:PORT", help="listen address of the console")
+    add("--certs-dir", "-certs-dir", "-S", metavar="DIR", help="directory for TLS; default: ~/.minio/certs")
+    add("--quiet", dest="log_level", action="store_const", const="warning", help="log only warnings and errors")
+    add("--json", dest="log_format", action="store_const", const="json", help="log in JSON")
+    add("--anonymous", action="store_true", default=None, help="has no effect; logs contain bucket and object names")
+    for name in _UNSUPPORTED_FLAGS:
+        add(f"--{name}", help=argparse.SUPPRESS)
+
+
+def translate_command_line(environ: Mapping[str, str], flags: Mapping[str, Any]) -> tuple[dict[str, str], list[str]]:
+    """Return the node's environment and warnings about the flags. Raise `InvalidOptions`."""
+    result = environment_with_flags(environ, flags)
+    result = _read_variables(result, "ENV_FILE") | result
+    result |= _read_variables(result, "MINIO_CONFIG_ENV_FILE")
+    given = _parse_opts(result.get("MINIO_OPTS", "")) | {name: text for name, text in flags.items() if text is not None}
+    if refused := [f"--{name}: {reason}" for name, reason in _UNSUPPORTED_FLAGS.items() if given.get(name)]:
+        raise InvalidOptions(refused)
+    result = environment_with_flags(result, given)
+    if given.get("directories") and given.get("storage_paths"):
+        raise InvalidOptions(["--storage-path: directories are also given as arguments; use only one of the two"])
+    if not given.get("storage_paths"):
+        result = _with_directories(result, given.get("directories") or result.get("MINIO_VOLUMES", "").split())
+    result = _with_root_user(_with_equivalents(result, given))
+    warnings = ["--anonymous has no effect: logs contain bucket and object names."] if given.get("anonymous") else []
+    result = _with_certificates(result, given.get("certs_dir"), warnings)
+    return result | {SERVER_MODE_VARIABLE: "1"}, warnings
+
+
+class _OptsParser(argparse.ArgumentParser):
+    def error(self, message: str) -> NoReturn:
+        raise InvalidOptions([f"MINIO_OPTS: {message}. `anvil server --help` lists the flags"])
+
+
+def _parse_opts(text: str) -> dict[str, Any]:
+    parser = _OptsParser(add_help=False, allow_abbrev=False)
+    add_minio_flags(parser)
+    add_flags(parser)
+    try:
+        return vars(parser.parse_args(shlex.split(text)))
+    except ValueError as error:
+        parser.error(str(error))
+
+
+def _read_variables(environ: Mapping[str, str], variable: str) -> dict[str, str]:
+    """Return the MINIO_* variables in the file that `variable` names."""
+    if not (path := environ.get(variable, "").strip()):
+        return {}
+    try:
+        values, problems = parse_env_file(read_text_file(Path(path).absolute()), TRANSLATED)
+    except UnreadableText as error:
+        raise InvalidOptions([f"{variable}: {error}"]) from None
+    if problems:
+        raise InvalidOptions([problem.replace("of ENV_FILE", f"of {variable}") for problem in problems])
+    return {name: value for name, value in values.items() if name.startswith("MINIO_")}
+
+
+def _with_option(environ: Mapping[str, str], variable: str, text: str, source: str) -> dict[str, str]:
+    """Set an option. It is validated here so that an error names `source`, which is what the user wrote."""
+    option = _OPTIONS[variable]
+    try:
+        option.kind.parse(text)
+    except ValueError as error:
+        raise InvalidOptions([f"{source}: {text!r} {error}"]) from None
+    return environment_with_flags(environ, {option.name: text})
+
+
+def _with_directories(environ: dict[str, str], directories: Sequence[str]) -> dict[str, str]:
+    for directory in directories:
+        if re.match(r"https?://", directory, re.IGNORECASE):
+            advice = (
+                "Anvil does not form a cluster from a list of URLs. Run `anvil cluster init` on the first machine and "
+                "`anvil cluster join` on the others (docs/deploy/production-cluster.md). For one node, give only "
+                "its directories"
+            )
+            raise InvalidOptions([f"DIR: {directory!r} belongs to a distributed MinIO. {advice}"])
+        if "," in directory:
+            raise InvalidOptions([f"DIR: {directory!r} contains a comma; separate directories with spaces"])
+    if directories:
+        return _with_option(environ, "STORAGE_PATH", ",".join(directories), "DIR")
+    if not is_option_set("STORAGE_PATH", environ):
+        raise InvalidOptions(["DIR is missing: give a directory, as in `anvil server /data`, or set MINIO_VOLUMES"])
+    return environ
+
+
+def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any]) -> dict[str, str]:
+    has_console = environ.get("MINIO_BROWSER", "").strip().lower() not in ("off", "false", "0")
+    if flags.get("address"):
+        environ = _with_option(environ, "API_LISTEN_ADDR", flags["address"], "--address")
+    if flags.get("console_address") and has_console:
+        environ = _with_option(environ, "ADMIN_LISTEN_ADDR", flags["console_address"], "--console-address")
+    for name, variable in EQUIVALENTS.items():
+        text = environ.get(name, "").strip()
+        if not text or is_option_set(variable, environ) or (variable == "ADMIN_LISTEN_ADDR" and not has_console):
+            continue
+        if name.endswith("_PORT_NUMBER"):
+            text = f":{text}"
+        elif variable == "ADMIN_TRUSTED_ORIGINS":
+            text = "/".join(text.split("/")[:3])
+        environ = _with_option(environ, variable, text, name)
+    return environ if is_option_set("API_LISTEN_ADDR", environ) else environ | {"API_LISTEN_ADDR": DEFAULT_ADDRESS}
+
+
+def _with_root_user(environ: dict[str, str]) -> dict[str, str]:
+    """Use the first pair of variables that is set. The name and the password never come from different pairs."""
+    if all(is_option_set(variable, environ) for variable in ("ROOT_USER", "ROOT_PASSWORD")):
+        return environ
+    for pair in ROOT_PAIRS:
+        name, password = (_read_secret(environ, variable) for variable in pair)
+        if bool(name) != bool(password):
+            present, missing = pair if name else pair[::-1]
+            raise InvalidOptions([f"{missing} is missing: {present} is set, and the root user needs both"])
+        if problems := root_user_problems(name, password, pair):
+            raise InvalidOptions(problems)
+        if name:
+            return environment_with_flags(environ, {"root_user": name, "root_password": password})
+    return environ
+
+
+def _read_secret(environ: Mapping[str, str], variable: str) -> str:
+    """Return a variable or the content of its file. A relative file name may be that of a Docker secret."""
+    value = environ.get(variable, "").strip()
+    if not (name := environ.get(f"{variable}_FILE")):
+        return value
+    path = _DOCKER_SECRETS / name if os.access(_DOCKER_SECRETS / name, os.F_OK) else Path(name).absolute()
+    if value and "/" not in name and not os.access(path, os.F_OK):
+        return value  # MinIO also ignores the name of a secret that is not mounted.
+    try:
+        value = read_text_file(path, secret=True).strip()
+    except UnreadableText as error:
+        raise InvalidOptions([f"{variable}_FILE: {error}"]) from None
+    if not value:
+        raise InvalidOptions([f"{variable}_FILE: {path} is empty; write the value into it"])
+    return value
+
+
+def _with_certificates(environ: dict[str, str], given: str | None, warnings: list[str]) -> dict[str, str]:
+    """Enable TLS if the directory has a certificate. Like MinIO, serve HTTP if it is empty or missing."""
+    if not given and (option_text("TLS_DIRECTORY", environ) or not environ.get("HOME")):
+        return environ
+    directory = Path(given).absolute() if given else Path(environ["HOME"], ".minio", "certs")
+    try:
+        names = set(os.listdir(directory))
+        has_authorities = "CAs" in names and bool(os.listdir(directory / "CAs"))
+    except OSError as error:
+        if not isinstance(error, FileNotFoundError) and (given or os.access(directory, os.F_OK)):
+            problem = f"cannot read {error.filename}: {error.strerror}. Make it a directory that this account can read"
+            raise InvalidOptions([f"--certs-dir: {problem}"]) from None
+        names, has_authorities = set(), False
+    if any(names.intersection(pair) for pair in PAIR_NAMES):
+        return environment_with_flags(environ, {"tls_directory": directory})
+    if given:
+        warnings.append(f"--certs-dir {directory} does not enable TLS. Add public.crt and private.key to it.")
+    if has_authorities and not option_text("TLS_DIRECTORY", environ):
+        required = None if is_option_set("TLS_REQUIRED", environ) else "false"
+        return environment_with_flags(environ, {"tls_directory": directory, "tls_required": required})
+    return environ

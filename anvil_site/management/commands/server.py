@@ -1,0 +1,92 @@
+"""Starts a node from MinIO's command line and variables."""
+
+from __future__ import annotations
+
+import os
+from argparse import ArgumentParser
+from typing import Any, Final
+
+from django.core.management.base import CommandError
+
+from anvil_site.configuration.minio_command_line import add_minio_flags, translate_command_line
+from anvil_site.configuration.minio_variables import EQUIVALENTS, SERVER_MODE_VARIABLE
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.configuration.option_sources import format_option_value, load_options
+from anvil_site.configuration.options import Options
+from anvil_site.management.commands import anvil_serve
+from anvil_site.server_registry import register_server
+from anvil_site.storage_layout import StorageError
+
+_PUBLISHED: Final = (*EQUIVALENTS.values(), "TLS_REQUIRED", SERVER_MODE_VARIABLE)
+"""The variables, apart from paths, that other commands take from a running server."""
+
+
+class Command(anvil_serve.Command):
+    help = (
+        "Start a node with the command line and the MINIO_* variables of `minio server`. It also accepts all flags and "
+        "variables of `anvil serve`."
+    )
+
+    def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> Any:
+        parser = super().create_parser(prog_name, subcommand, usage="%(prog)s [FLAGS] DIR [DIR ...]", **kwargs)
+        parser.parse_args = parser.parse_intermixed_args  # MinIO accepts flags between the directories.
+        return parser
+
+    def add_arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument(
+            "directories",
+            nargs="*",
+            default=[],
+            metavar="DIR",
+            help="one directory for each drive, or a range such as /mnt/disk{1...6}; default: MINIO_VOLUMES",
+        )
+        add_minio_flags(parser)
+        super().add_arguments(parser)
+
+    def handle(self, *_: Any, **flags: Any) -> None:
+        try:
+            environ, warnings = translate_command_line(os.environ, flags)
+            options = load_options(environ)
+            os.environ.clear()
+            os.environ.update(environ)
+            warnings += _prepare(options)
+        except InvalidOptions as error:
+            raise CommandError(str(error), returncode=anvil_serve.USAGE) from error
+        except StorageError as error:
+            raise CommandError(str(error)) from error
+        for warning in dict.fromkeys(warnings):
+            self.stderr.write(f"anvil: warning: {warning}", style_func=str)
+        super().handle(accept_data_loss=flags["accept_data_loss"])
+
+
+def _prepare(options: Options) -> list[str]:
+    """Check the directories, drop root in a container, and register the node. Return warnings."""
+    from anvil_site.node.start import minio_directories as directories
+    from anvil_site.node.start.container_account import drop_container_root
+
+    paths, uid = options.storage_paths, os.geteuid()
+    directories.refuse_minio_data(paths)
+    buckets, warnings = directories.find_bucket_directories(paths)
+    os.environ[directories.BUCKET_DIRECTORIES_VARIABLE] = ",".join(buckets)
+    warnings += _register(options)
+    drop_container_root(paths, prepare=True)
+    if os.geteuid() != uid:  # Commands in the container may start under either account.
+        warnings += _register(options)
+    # The node must create its own directories itself, with the right owner and mode.
+    directories.remove_bucket_directories(paths, directories.OWN_DIRECTORIES.intersection(buckets))
+    return warnings
+
+
+def _register(options: Options) -> list[str]:
+    paths = {
+        "STORAGE_PATH": options.storage_paths,
+        "ENV_FILE": options.env_file,
+        "TLS_DIRECTORY": options.tls_directory,
+    }
+    variables = {name: os.environ[name] for name in _PUBLISHED if name in os.environ}
+    variables |= {name: format_option_value(value) for name, value in paths.items() if value}
+    try:
+        register_server(os.environ, variables)
+    except OSError as error:
+        return [f"Other commands need STORAGE_PATH and REGION to find this node, because TMPDIR is unusable: {error}"]
+    return []

@@ -1,0 +1,106 @@
+"""Serves `/minio/health/cluster`, which `mc ready` and probes written for MinIO use."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from dataclasses import dataclass
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from anvil_site.databases.in_thread import in_thread
+from anvil_site.web.health import CACHE_SECONDS, HealthCheckFailed, Readiness, readiness_response
+from control.services.topology import shard_counts
+from control.services.topology.lost_stores import NODE_DOWN, find_lost, lost_stores
+from dataplane.metadata.redundancy.shard_counts import count_shards, degraded_awaiting_repair
+from dataplane.shards.store_selection import WriteSettings, choose_stores, supported_profiles
+from dataplane.transport.base import ShardTransport
+
+
+class _UnreadableCounter:
+    """Counts the blobs that cannot be read without certain stores.
+
+    A count scans the blob table and probes are unauthenticated, so a result is reused in proportion to its cost.
+    """
+
+    def __init__(self) -> None:
+        self._stores: frozenset[int] = frozenset()
+        self._task: asyncio.Task[int] | None = None
+        self._expires_at = 0.0
+
+    async def require_none(self, stores: frozenset[int]) -> None:
+        if self._task is None or (
+            self._task.done() and (stores != self._stores or time.monotonic() > self._expires_at)
+        ):
+            self._stores, self._expires_at = stores, 0.0
+            self._task = asyncio.create_task(in_thread(self._count, stores))
+        if stores != self._stores:
+            raise HealthCheckFailed("the affected objects are still being counted; try again")
+        if await asyncio.shield(self._task):  # The count continues if the probe times out.
+            raise HealthCheckFailed("too few shards remain for some objects; see `anvil repair status`")
+
+    def _count(self, stores: frozenset[int]) -> int:
+        started_at = time.monotonic()
+        unreadable = count_shards(stores).short.unreadable + degraded_awaiting_repair(stores).unreadable
+        now = time.monotonic()
+        self._expires_at = now + max(CACHE_SECONDS, shard_counts.PAUSE_FACTOR * (now - started_at))
+        return unreadable
+
+
+@dataclass(frozen=True, slots=True)
+class RegionStores:
+    """The stores of a region, as one node sees them."""
+
+    region: str
+    transport: ShardTransport
+    settings: WriteSettings
+    local: frozenset[int]
+    """The numbers of this node's stores."""
+
+
+class ClusterHealth:
+    """Reports whether the region accepts writes, can read its objects, and could do both without this node."""
+
+    def __init__(self, readiness: Readiness, stores: RegionStores) -> None:
+        self._readiness = readiness
+        self._stores = stores
+        self._writes = Readiness({"writes": self._check_writes})
+        self._reads = Readiness({"reads": self._check_reads})
+        self._maintenance = Readiness({"maintenance": self._check_maintenance})
+        self._unreadable_now = _UnreadableCounter()
+        self._unreadable_in_maintenance = _UnreadableCounter()
+
+    def routes(self) -> list[Route]:
+        return [Route("/minio/health/cluster", self._respond), Route("/minio/health/cluster/read", self._respond)]
+
+    async def _respond(self, request: Request) -> Response:
+        checks, status = self._reads if request.scope["path"].endswith("/read") else self._writes, 503
+        if request.query_params.get("maintenance") == "true":
+            checks, status = self._maintenance, 412
+        results = await self._readiness.results()
+        if all(result.ok for result in results.values()):
+            results = results | await checks.results()
+        return readiness_response(results, failure_status=status)
+
+    async def _check_writes(self) -> str:
+        _, profile = await choose_stores(self._stores.transport, None, self._stores.settings)
+        return f"new objects are written with the profile {profile}"
+
+    async def _check_reads(self) -> str:
+        if lost := await in_thread(lost_stores, self._stores.region):
+            await self._unreadable_now.require_none(lost)
+        return "enough stores are available for all objects"
+
+    async def _check_maintenance(self) -> str:
+        stores = self._stores
+        others = [store for store in await stores.transport.writable(0) if store.number not in stores.local]
+        if not supported_profiles(others, floor=stores.settings.floor_profile):
+            raise HealthCheckFailed("too few stores would accept writes without this node")
+        lost = await in_thread(find_lost, stores.region)
+        if any(store.reason == NODE_DOWN for store in lost):  # The database's quorum may then depend on this node.
+            raise HealthCheckFailed("another node is down; start or remove it first")
+        unavailable = stores.local | {store.number for store in lost if not store.is_readable}
+        await self._unreadable_in_maintenance.require_none(unavailable)
+        return "the other nodes can read and write objects without this one"

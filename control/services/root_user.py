@@ -1,0 +1,103 @@
+"""Applies ROOT_USER and ROOT_PASSWORD to an access key of the app `default/root` and to a console super admin.
+
+The latest audit entry `root_user.set` identifies both rows by ID and name. An account that merely reuses the name of
+a deleted root user is therefore never changed.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from typing import Final
+
+from django.db import transaction
+
+from control.models import AdminUser, App, AuditEntry, Credential, Role, Tenant
+from control.services import audit
+from control.services.accounts import admin_users, apps, credentials, grants, tenants
+from control.services.origin import AuditOrigin
+from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
+from dataplane.crypto.keys import KeyRing
+from dataplane.errors import InvalidArgument
+
+logger = logging.getLogger(__name__)
+
+_ACTION: Final = "root_user.set"
+
+
+def set_root_user(
+    name: str, password: str, *, key_ring: KeyRing, origin: AuditOrigin, initial_password: str | None = None
+) -> None:
+    """Create or update the root user and retire the previous one, atomically. Nodes may call this concurrently.
+
+    An existing super admin of this name becomes the root user only if its password is `password` or the
+    `initial_password` that the node generated for it. Raise `InvalidArgument` if the name belongs to someone else.
+    """
+    with transaction.atomic():
+        lock_provisioning()
+        entry = AuditEntry.objects.filter(action=_ACTION).order_by("-id").first()
+        before: Mapping[str, int] = (entry.after if entry else None) or {}
+        previous_name = entry.target if entry else ""
+        previous_key = Credential.objects.filter(pk=before.get("credential_id", 0), access_key=previous_name).first()
+        previous_user = AdminUser.objects.filter(pk=before.get("user_id", 0), username=previous_name).first()
+        if previous_key is not None and previous_name != name:
+            credentials.delete(previous_key, origin=origin)
+        key = _set_key(name, password, key_ring, origin)
+        user = _set_console_user(name, password, previous_user, initial_password, origin)
+        after = {"credential_id": key.pk, "user_id": user.pk}
+        if after != before:
+            audit.record(origin, _ACTION, name, before=before or None, after=after)
+    if not (key.enabled and key.app.enabled and key.app.tenant.enabled and user.is_active and user.is_superuser):
+        logger.warning("An administrator has disabled or demoted the root user; a restart does not undo that")
+
+
+def _root_app(origin: AuditOrigin) -> App:
+    tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first() or tenants.create(DEFAULT_TENANT, origin=origin)
+    app = tenant.apps.filter(name=DEFAULT_APP).first()
+    if app is None:
+        app = apps.insert(tenant, DEFAULT_APP, origin=origin)
+        grants.grant(app, action="*", resource="*", origin=origin)
+    return app
+
+
+def _set_key(name: str, password: str, key_ring: KeyRing, origin: AuditOrigin) -> Credential:
+    app = _root_app(origin)
+    key = Credential.objects.filter(access_key=name).first()
+    if key is None:
+        return credentials.issue(app, key_ring=key_ring, origin=origin, access_key=name, secret_key=password).credential
+    if key.app_id != app.pk:
+        reason = f"the app {key.app} already has this access key. Choose another name, or delete that key."
+        raise InvalidArgument("ROOT_USER", name, reason)
+    if credentials.decrypt_secret(key, key_ring=key_ring) != password:
+        credentials.reset_secret(key, key_ring=key_ring, origin=origin, secret_key=password)
+    return key
+
+
+def _set_console_user(
+    name: str, password: str, previous: AdminUser | None, initial_password: str | None, origin: AuditOrigin
+) -> AdminUser:
+    """Set the name and password without the console's password rules, which reject passwords that MinIO accepts."""
+    user = AdminUser.objects.filter(username=name).first() or previous
+    if user is None:
+        user = AdminUser(username=name, role=Role.SUPER_ADMIN)
+        user.set_password(password)
+        return admin_users.insert(user, origin=origin)
+    is_current = user.username == name and user.check_password(password)
+    if user != previous:
+        is_proven = is_current or (initial_password is not None and user.check_password(initial_password))
+        if not (is_proven and user.is_superuser and user.is_active):
+            reason = (
+                "another console user has this name. Choose another name. To make an active super admin the root "
+                "user, start once with that account's current password."
+            )
+            raise InvalidArgument("ROOT_USER", name, reason)
+        if previous is not None:
+            admin_users.delete(previous, origin=origin)
+    if not is_current:
+        if user.username != name:  # Renaming the account keeps its second factor.
+            audit.record(origin, "user.update", name, before={"username": user.username}, after={"username": name})
+        user.username = name
+        user.set_password(password)  # The new hash ends the account's sessions and revokes its REST token.
+        user.save(update_fields=["username", "password"])
+        audit.record(origin, "user.set_password", name)
+    return user
