@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 _PR_SET_PDEATHSIG = 1
+_PR_SET_DUMPABLE = 4
 _PR_SET_KEEPCAPS = 8
 _PR_SET_SECUREBITS = 28
 _PR_CAP_AMBIENT = 47
@@ -103,6 +104,12 @@ def make_preexec_fn(
             os._exit(1)
 
     return prepare
+
+
+def switch_account(account: UnixAccount) -> None:
+    """Permanently switch this process from root to `account`. Raise OSError."""
+    _drop_privileges(account, keep_search=False)
+    _check(_libc.prctl(_PR_SET_DUMPABLE, 1, 0, 0, 0))  # Otherwise, its files in /proc would still belong to root.
 
 
 def _drop_privileges(account: UnixAccount, *, keep_search: bool) -> None:

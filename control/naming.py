@@ -61,6 +61,13 @@ def validate_bucket_name(name: str) -> None:
         refuse("the name is reserved for an endpoint of the server.")
 
 
+def validate_new_bucket_name(name: str) -> None:
+    """Validate the name of a bucket that does not exist yet. Earlier releases allowed a bucket named `minio`."""
+    validate_bucket_name(name)
+    if name == "minio":
+        raise InvalidBucketName(name, "the name is reserved for MinIO's health and admin endpoints.")
+
+
 def validate_region_name(name: str, *, argument: str = "region") -> None:
     """Validate a region or cell name. These names appear in signatures, host names and metrics."""
     if not _REGION_NAME.match(name):

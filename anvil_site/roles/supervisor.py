@@ -233,6 +233,7 @@ class Supervisor:
                 endpoints=provisioning.NodeEndpoints(api_url, admin_url, self._options.region),
                 key_ring=KeyRing(*self._options.secret_keys),
                 origin=origin,
+                options=self._options,
             )
         cluster_addresses = tuple(str(address) for address in self._cluster.told) if self._cluster else ()
         records = provisioning.register(
@@ -244,6 +245,7 @@ class Supervisor:
             cell=self._options.cell or "",
             cluster_addresses=cluster_addresses,
         )
+        provisioning.apply_options(self._options, layout, origin)
         if self._accept_loss and failure is None and storage.database is not None:
             hold_unknown_shards(storage.database.server.url(REGIONAL_DATABASE), records)
         self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)

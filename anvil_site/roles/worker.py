@@ -37,7 +37,7 @@ from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
 from anvil_site.node.database_access import install_deployment, urls_by_alias
 from anvil_site.node.delegation import open_access_logs
-from anvil_site.node.engine import Engine, open_engine
+from anvil_site.node.engine import Engine, open_engine, write_settings
 from anvil_site.node.features.accounts import build_accounts
 from anvil_site.node.features.console_store import store_access
 from anvil_site.node.features.embeddings import create_embedder
@@ -56,6 +56,7 @@ from anvil_site.tls.reloading import CertificateReloader, SharedCertificate
 from anvil_site.web.authzen import AuthZenApplication
 from anvil_site.web.console_address import ConsoleAddress
 from anvil_site.web.health import HealthApplication, Readiness, database_check, members_check, storage_check
+from anvil_site.web.minio_health import ClusterHealth, RegionStores
 from anvil_site.web.tls_required import TlsOnlyCalls, console_refusal, require_tls
 from control.deployment import get_deployment, install
 from control.directory.invalidation import InvalidationListener
@@ -123,7 +124,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         assert options.jwt_secret is not None  # The secret is either configured or generated.
         callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
         evaluations = AuthZenApplication(relations, callers)
-        health = _health(node, readiness, exposition)
+        health = _health(options, node, engine, readiness, exposition)
         api = _api(options, node, health, gateway, evaluations)
         limits = _limits(options)
         socket_path = Path(node.socket_dir) / f"{arguments.name}.grpc"
@@ -453,8 +454,12 @@ def _exposition(
     )
 
 
-def _health(node: RunningNode, readiness: Readiness, exposition: MetricsRenderer) -> ASGIApp:
+def _health(
+    options: Options, node: RunningNode, engine: Engine, readiness: Readiness, exposition: MetricsRenderer
+) -> ASGIApp:
     about: dict[str, object] = {"node_id": node.node_id, "region": node.region, "stores": len(node.stores)}
     if node.redundancy:
         about["redundancy"] = node.redundancy
-    return HealthApplication(readiness, exposition, about=about, supervisor_pid=node.pid)
+    stores = RegionStores(node.region, engine.transport, write_settings(options), frozenset(engine.own_stores.numbers))
+    routes = ClusterHealth(readiness, stores).routes()
+    return HealthApplication(readiness, exposition, about=about, supervisor_pid=node.pid, cluster_routes=routes)

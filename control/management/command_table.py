@@ -111,6 +111,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "replication_start": CommandInfo("admin replication start", target="--bucket"),
     "replication_status": CommandInfo("admin replication status", target="--bucket"),
     "search": CommandInfo("search", database=False),
+    "server": CommandInfo("server", database=False),
     "server_key_wrap": CommandInfo("admin server-key wrap", database=False),
     "smoke": CommandInfo("smoke"),
     "statistics_show": CommandInfo("admin statistics show", read_only=True),

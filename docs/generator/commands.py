@@ -26,7 +26,7 @@ def own_commands() -> Iterator[tuple[str, BaseCommand]]:
 
 def _arguments(command: BaseCommand, name: str) -> Iterator[tuple[str, str]]:
     node_options: set[str] = set()
-    if name == "anvil_serve":  # the page says of it that it takes them all
+    if name in ("anvil_serve", "server"):  # the page says of it that it takes them all
         node_options = {flag for option in OPTIONS for flag in (option.flag, f"{option.flag}-file")}
     return _rows(command.create_parser("anvil", name), DJANGO_OPTIONS | node_options)
 
@@ -66,7 +66,7 @@ def commands_page() -> str:
     for name, command in own_commands():
         blocks.append(f"## {name}")
         blocks.append(f"`manage.py {name}` = `{cli_name(name)}`\n\n{command.help}")
-        if name == "anvil_serve":
+        if name in ("anvil_serve", "server"):
             blocks.append("This command accepts every [node option](options.md) as a flag.")
         rows = list(_arguments(command, name))
         if rows:

@@ -108,7 +108,7 @@ THINGS: Final = (
     ManagedResource(
         "A node's options, start, health, verification, recovery, bug reports",
         _LOCAL,
-        ("serve", "config", "healthcheck", "smoke", "verify", "recover", "debug"),
+        ("serve", "server", "config", "healthcheck", "smoke", "verify", "recover", "debug"),
         _LOCAL,
     ),
     ManagedResource("Endpoint aliases and shell completion", _LOCAL, ("alias", "completion"), _LOCAL),

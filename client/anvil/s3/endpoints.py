@@ -15,7 +15,7 @@ from anvil.s3.aws_settings import AwsSettings, CredentialSource
 from anvil.s3.errors import UsageError
 from anvil.s3.path_ranges import expand_path_ranges
 from anvil.s3.request_signing import Credential
-from anvil.s3.text_files import decode_text
+from anvil.s3.text_files import decode_text, unquote_shell_value
 
 DEFAULT_REGION: Final = "us-east-1"
 FALLBACK_STORAGE_PATH: Final = "_ANVIL_FALLBACK_STORAGE_PATH"
@@ -147,7 +147,7 @@ def _local_node_endpoint(storage_path: str) -> Endpoint | None:
 def _parse_env_file(text: str) -> dict[str, str]:
     """Parse the variable assignments of a shell file."""
     pairs = (line.strip().removeprefix("export ").split("=", 1) for line in text.splitlines() if "=" in line)
-    return {name: value.strip("'\"") for name, value in pairs}
+    return {name: unquote_shell_value(value) for name, value in pairs}
 
 
 def credential_of(values: Mapping[str, str]) -> Credential | None:

@@ -43,6 +43,13 @@ def read_text_file(path: str | Path, *, secret: bool = False) -> str:
     return decode_text(data, name, secret=secret)
 
 
+def unquote_shell_value(text: str) -> str:
+    """Return the value of an assignment in `credentials.env`. This reverses `shlex.quote`."""
+    if len(text) > 1 and text[0] == text[-1] == "'":
+        return text[1:-1].replace("'\"'\"'", "'")
+    return text.strip("'\"")
+
+
 def read_secret_line() -> str:
     """Return the first line of standard input without its line ending. It does not wait for the end of the input."""
     data = sys.stdin.buffer.readline(MAX_BYTES)

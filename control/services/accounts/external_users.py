@@ -102,6 +102,9 @@ def member_for_access_key(
             credentials.decrypt_secret(credential, key_ring=key_ring).encode(), secret_key.encode()
         ):
             return None
+        local = AdminUser.objects.filter(username=access_key, issuer="").first()
+        if local is not None and local.check_password(secret_key):
+            return local  # The root user's name and password are also an access key and its secret.
         user = AdminUser.objects.select_related("credential").filter(credential=credential).first()
         if user is None:
             _serialize_sign_ins()

@@ -9,7 +9,7 @@ from django.db import IntegrityError, transaction
 
 from control.deployment import RegionalServices
 from control.models import Bucket, BucketPhase
-from control.naming import validate_bucket_name
+from control.naming import validate_bucket_name, validate_new_bucket_name
 from control.services import audit
 from control.services.accounts import limits
 from control.services.accounts.limits import LimitChanges
@@ -59,6 +59,7 @@ def create(
     for _ in range(CLAIM_ATTEMPTS):
         holder = Bucket.objects.select_related("tenant", "region").filter(name=name).first()
         if holder is None:
+            validate_new_bucket_name(name)
             try:
                 bucket = bucket_phases.claim(
                     name,
