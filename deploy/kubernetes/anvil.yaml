@@ -1,13 +1,5 @@
-# What the chart in deploy/helm makes by default, for clusters without Helm: three nodes. They need an image of the
-# Dockerfile that the cluster can pull, a PostgreSQL with the databases anvil_global and anvil_regional, and their secrets:
-#
-#     kubectl create secret generic anvil --from-literal=POSTGRES_PASSWORD=... \
-#         --from-literal=JWT_SECRET="$(openssl rand -hex 32)" --from-literal=CLUSTER_SECRET="$(openssl rand -hex 32)" \
-#         --from-literal=ANVIL_SECRET_ENCRYPTION_KEY="$(openssl rand -hex 32)"
-#     kubectl apply -f anvil.yaml
-#
-# Keep a copy of the secret: without its ANVIL_SECRET_ENCRYPTION_KEY no object can be decrypted. The first tenant
-# and app are made by commands (docs/deploy/cluster.md):  kubectl exec anvil-0 -- anvil admin tenants create --name acme
+# Three nodes on three machines with your own PostgreSQL, as the Helm chart renders them with failureDomain: machine.
+# Create the Secret as docs/deploy/kubernetes.md describes, edit the lines marked CHANGE, and apply this file.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -59,6 +51,17 @@ spec:
   ports:
     - {name: api, port: 50051}
 ---
+# For administrators: the console and the REST API.
+apiVersion: v1
+kind: Service
+metadata:
+  name: anvil-console
+  labels: {app: anvil, serves: console}
+spec:
+  selector: {app: anvil}
+  ports:
+    - {name: console, port: 50052, targetPort: console}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -71,13 +74,29 @@ spec:
     matchLabels: {app: anvil}
   template:
     metadata:
-      labels: {app: anvil}
+      labels:
+        app: anvil
     spec:
       serviceAccountName: anvil
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      volumes:
+        - {name: tmp, emptyDir: {}}
       # Longer than DRAIN_NOTICE_SECONDS and DRAIN_SECONDS, so that in-flight requests can finish.
       terminationGracePeriodSeconds: 60
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
-      # Spread the nodes over machines where possible.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app: anvil
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -86,8 +105,18 @@ spec:
             matchLabels: {app: anvil}
       containers:
         - name: anvil
-          image: anvil # CHANGE: where the cluster pulls it from
+          image: registry.example.com/anvil # CHANGE
           imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          resources:
+            requests:
+              cpu: 250m
+              memory: 1Gi
           env:
             - name: POSTGRES_PASSWORD
               valueFrom: {secretKeyRef: {name: anvil, key: POSTGRES_PASSWORD}}
@@ -97,19 +126,26 @@ spec:
               valueFrom: {secretKeyRef: {name: anvil, key: CLUSTER_SECRET}}
             - name: ANVIL_SECRET_ENCRYPTION_KEY
               valueFrom: {secretKeyRef: {name: anvil, key: ANVIL_SECRET_ENCRYPTION_KEY}}
-            - name: GLOBAL_DATABASE_URL # CHANGE: the server's name, here and below
-              value: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_global
-            - name: REGIONAL_DATABASE_URL
-              value: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_regional
-            - {name: CLUSTER_KUBERNETES_SELECTOR, value: kubernetes.io/service-name=anvil-nodes}
-            - {name: CLUSTER_LISTEN_ADDR, value: /ip4/0.0.0.0/udp/7443/quic-v1}
+            - name: ROOT_USER
+              valueFrom: {secretKeyRef: {name: anvil, key: ROOT_USER, optional: true}}
+            - name: ROOT_PASSWORD
+              valueFrom: {secretKeyRef: {name: anvil, key: ROOT_PASSWORD, optional: true}}
+            - {name: ADMIN_LISTEN_ADDR, value: "0.0.0.0:50052"}
             - {name: API_LISTEN_ADDR, value: "0.0.0.0:50051"}
-            - {name: STORAGE_PATH, value: /data/store}
-            - {name: MIN_PROFILE, value: 1+1} # refuse writes without redundancy; remove it for fewer than three nodes
+            - {name: CLUSTER_KUBERNETES_SELECTOR, value: "kubernetes.io/service-name=anvil-nodes"}
+            - {name: CLUSTER_LISTEN_ADDR, value: "/ip4/0.0.0.0/udp/7443/quic-v1"}
+            - {name: GLOBAL_DATABASE_URL, value: "postgresql://anvil:$(POSTGRES_PASSWORD)@db.example.com/anvil_global"} # CHANGE
+            - {name: MIN_PROFILE, value: "1+1"}
+            - {name: REGIONAL_DATABASE_URL, value: "postgresql://anvil:$(POSTGRES_PASSWORD)@db.example.com/anvil_regional"} # CHANGE
+            - {name: STORAGE_PATH, value: "/data/store"}
             - {name: DRAIN_NOTICE_SECONDS, value: "10"}
             - {name: WORKERS, value: "2"}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            - {name: data, mountPath: /data}
           ports:
             - {name: api, containerPort: 50051}
+            - {name: console, containerPort: 50052}
             - {name: gossip, containerPort: 7443, protocol: UDP}
             - {name: shards, containerPort: 7443, protocol: TCP}
           readinessProbe:
@@ -125,8 +161,6 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          volumeMounts:
-            - {name: data, mountPath: /data}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,40 +1,121 @@
-# The image of the Dockerfile, where the cluster pulls it from.
-image: anvil
-imagePullPolicy: IfNotPresent
+# docs/deploy/kubernetes.md explains how to install and upgrade the chart.
 
-# Nodes. One of three may fail, two of six (docs/design/durability.md).
+# Required. No image is published: build the Dockerfile and push it to your registry.
+image: ""
+imagePullPolicy: IfNotPresent
+# For example: [{name: registry-login}]
+imagePullSecrets: []
+
+# The number of nodes. One of three may fail, or two of six (docs/design/durability.md).
 replicas: 3
-# Disks of a node; each is a store.
+# The volumes of each node. Kubernetes does not allow changing these three values after the installation.
 disks: 1
 diskSize: 100Gi
 storageClass: ""
 
-# A secret with POSTGRES_PASSWORD, JWT_SECRET, CLUSTER_SECRET and ANVIL_SECRET_ENCRYPTION_KEY.
+# A Secret with JWT_SECRET, CLUSTER_SECRET and ANVIL_SECRET_ENCRYPTION_KEY, and with POSTGRES_PASSWORD for your own
+# PostgreSQL. Its optional keys ROOT_USER and ROOT_PASSWORD set the first S3 key and console user.
 secret: anvil
-# $(POSTGRES_PASSWORD) is replaced.
-globalDatabaseUrl: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_global
-regionalDatabaseUrl: postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_regional
 
-# HTTPS on the API and console ports (docs/deploy/tls.md).
+# Either enable cloudNativePG or set both URLs. Kubernetes substitutes $(POSTGRES_PASSWORD), as in
+# postgresql://anvil:$(POSTGRES_PASSWORD)@db.example.com/anvil_global
+globalDatabaseUrl: ""
+regionalDatabaseUrl: ""
+
+# PostgreSQL with synchronous replication and automatic failover. Needs the CloudNativePG operator 1.28 or newer.
+cloudNativePG:
+  enabled: false
+  instances: 3
+  # The image must include pgvector, as the "standard" images do.
+  image: ghcr.io/cloudnative-pg/postgresql:18-standard-trixie
+  diskSize: 20Gi
+  storageClass: ""
+  resources:
+    requests: {cpu: 500m, memory: 2Gi}
+  # Merged over the Cluster's spec, for example: {postgresql: {parameters: {shared_buffers: 2GB}}}
+  spec: {}
+
+bootstrap:
+  # Buckets that exist before a node is ready, for example: [photos, "assets:download"]
+  buckets: []
+  # Shell commands that a Job runs once after the installation, for example: [anvil admin tenants create --name acme]
+  commands: []
+
+# machine: no two nodes share a machine.
+# zone: in addition, nodes and shards are spread over zones. Needs Kubernetes 1.35 or newer.
+# none: nodes may share a machine.
+# The default is machine with cloudNativePG and otherwise none, so that the pods of existing releases stay schedulable.
+failureDomain: ""
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+
+# HTTPS on the nodes' API and console ports (docs/deploy/tls.md).
 tls:
-  # A secret with tls.crt, tls.key and optionally ca.crt, as cert-manager writes it. Renewals need no restart.
+  # A Secret with tls.crt, tls.key and optionally ca.crt, as cert-manager writes it. Renewals need no restart.
   secret: ""
   # If false, the nodes serve plain HTTP too, while clients move to HTTPS.
   required: true
 
-# More options of docs/reference/options.md, as texts: {S3_DOMAINS: s3.example.com}
-# With three or more nodes MIN_PROFILE defaults to 1+1: writes without redundancy are refused.
+# The Service for S3 and gRPC.
+service:
+  # ClusterIP if empty, NodePort or LoadBalancer.
+  type: ""
+  annotations: {}
+
+# The Ingress for S3. It is created if host is set.
+ingress:
+  host: ""
+  className: ""
+  # The Secret with the host's certificate. Without it, the Ingress serves plain HTTP.
+  tlsSecret: ""
+  annotations: {}
+  # Keeps /metrics private. This also makes a bucket named "metrics" unusable through the Ingress.
+  hideMetrics: true
+
+console:
+  # If false, there is no console Service, and the console is reachable only with kubectl port-forward.
+  enabled: true
+  ingress:
+    host: ""
+    className: ""
+    tlsSecret: ""
+    annotations: {}
+
+# Restricts incoming connections. The cluster port then accepts only this release's nodes.
+networkPolicy:
+  enabled: false
+  # The peers that may reach each port, by default all pods of the namespace. An empty list admits none.
+  apiFrom: [{podSelector: {}}]
+  consoleFrom: [{podSelector: {}}]
+
+# Options of docs/reference/options.md, as strings. They override the options that the chart derives.
+# With three or more nodes (two with cloudNativePG), MIN_PROFILE defaults to 1+1: writes without redundancy are refused.
 options:
   WORKERS: "2"
   DRAIN_NOTICE_SECONDS: "10"
-# Of a node: {requests: {cpu: "2", memory: 2Gi}}
+# Environment variables in Kubernetes syntax, for options that come from a Secret.
+extraEnv: []
+# For example, the certificate authority of your database or a backup folder.
+extraVolumes: []
+extraVolumeMounts: []
+
+# The resources of a node. If empty, a node requests 250m CPU and 1Gi of memory, which suits two workers.
 resources: {}
 
-# Adds nodes under load. One that is no longer needed first gives its shards to the others. Its volume stays; when it is
-# needed again, this lets it store shards: anvil admin nodes drain --cancel --node anvil-7
+podAnnotations: {}
+podLabels: {}
+serviceAccountAnnotations: {}
+# Fields that replace those of the chart, which meet the "restricted" Pod Security Standard.
+podSecurityContext: {}
+securityContext: {}
+
+# Adds nodes under load. A node that is no longer needed first moves its shards to the others, and its volume is kept.
+# When the node returns, let it store shards again: anvil admin nodes drain --cancel --node anvil-7
 autoscaling:
   enabled: false
-  # With 4+2 a node can leave while seven are there.
+  # With the profile 4+2, a node can leave only while there are at least seven.
   minReplicas: 7
   maxReplicas: 20
   cpuPercent: 70

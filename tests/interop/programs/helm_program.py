@@ -1,6 +1,6 @@
 """Helm: checks a chart, renders it with the values in the second argument, and validates that for Kubernetes.
 
-Prints what was rendered as a JSON list of documents.
+Prints what was rendered as a JSON list of documents. The third argument is `install` or `upgrade`.
 """
 
 from __future__ import annotations
@@ -14,9 +14,12 @@ from helm_python import Chart, lint
 from scenario import expect
 
 chart, values = sys.argv[1], json.loads(sys.argv[2])
-report = lint(chart, values, strict=True)
-expect(report["errors"], [], "errors that `helm lint --strict` reports")
-rendered = Chart.load(chart).render(values, name="anvil", namespace="storage")
+is_upgrade = sys.argv[3] == "upgrade"
+rendered = Chart.load(chart).render(
+    values, name="anvil", namespace="storage", is_install=not is_upgrade, is_upgrade=is_upgrade
+)
+if not is_upgrade:
+    expect(lint(chart, values, strict=True)["errors"], [], "errors that `helm lint --strict` reports")
 documents = [
     document
     for name, text in rendered.items()
@@ -25,6 +28,6 @@ documents = [
     if document
 ]
 for document in documents:
-    if not document["apiVersion"].startswith("monitoring.coreos.com/"):  # of an operator, not of Kubernetes
+    if document["kind"] not in ("ServiceMonitor", "Cluster"):  # Operators define these kinds.
         kubernetes_validate.validate(document, "1.32", strict=True)
 json.dump(documents, sys.stdout)

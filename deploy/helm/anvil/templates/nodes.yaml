@@ -1,3 +1,4 @@
+{{- /* serviceName, podManagementPolicy, selector and volumeClaimTemplates are immutable: a change breaks upgrades. */ -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -12,56 +13,49 @@ spec:
     matchLabels: {app: {{ .Release.Name }}}
   template:
     metadata:
-      labels: {app: {{ .Release.Name }}}
+      labels:
+        app: {{ .Release.Name }}
+        {{- range $name, $value := .Values.podLabels }}
+        {{- if eq $name "app" }}{{ fail "podLabels.app is reserved for the chart's selectors: use another label" }}{{ end }}
+        {{ quote $name }}: {{ quote $value }}
+        {{- end }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
-      serviceAccountName: {{ .Release.Name }}
+      {{- include "anvil.pod" . | nindent 6 }}
       {{- if .Values.autoscaling.enabled }}
-      # A node that leaves first gives its shards to others: a day for it. A restart does not wait.
+      # A node that leaves has a day to move its shards to the others. A restart does not wait.
       terminationGracePeriodSeconds: 86400
       {{- else }}
       # Longer than DRAIN_NOTICE_SECONDS and DRAIN_SECONDS, so that in-flight requests can finish.
       terminationGracePeriodSeconds: 60
       {{- end }}
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001}
-      # Spread the nodes over machines where possible.
+      {{- with include "anvil.affinity" . }}
+      affinity: {{- . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: {{ .Release.Name }}}
+        {{- if eq (include "anvil.failureDomain" .) "zone" }}
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: {app: {{ .Release.Name }}}
+        {{- end }}
       containers:
         - name: anvil
-          image: {{ .Values.image }}
-          imagePullPolicy: {{ .Values.imagePullPolicy }}
-          env:
-            {{- range list "POSTGRES_PASSWORD" "JWT_SECRET" "CLUSTER_SECRET" "ANVIL_SECRET_ENCRYPTION_KEY" }}
-            - name: {{ . }}
-              valueFrom: {secretKeyRef: {name: {{ $.Values.secret }}, key: {{ . }}}}
-            {{- end }}
-            - {name: GLOBAL_DATABASE_URL, value: {{ .Values.globalDatabaseUrl | quote }}}
-            - {name: REGIONAL_DATABASE_URL, value: {{ .Values.regionalDatabaseUrl | quote }}}
-            - {name: CLUSTER_KUBERNETES_SELECTOR, value: kubernetes.io/service-name={{ .Release.Name }}-nodes}
-            - {name: CLUSTER_LISTEN_ADDR, value: /ip4/0.0.0.0/udp/7443/quic-v1}
-            - {name: API_LISTEN_ADDR, value: "0.0.0.0:50051"}
-            - name: STORAGE_PATH
-              value: {{ range $disk := until (int .Values.disks) }}{{ if $disk }},{{ end }}/data{{ if $disk }}{{ $disk }}{{ end }}/store{{ end }}
-            {{- $nodes := ternary .Values.autoscaling.minReplicas .Values.replicas .Values.autoscaling.enabled }}
-            {{- if and (ge (int $nodes) 3) (not (hasKey .Values.options "MIN_PROFILE")) }}
-            - {name: MIN_PROFILE, value: 1+1}
-            {{- end }}
-            {{- if .Values.tls.secret }}
-            {{- if or (hasKey .Values.options "TLS_DIRECTORY") (hasKey .Values.options "TLS_REQUIRED") }}
-            {{- fail "tls.secret and tls.required set TLS_DIRECTORY and TLS_REQUIRED: remove those from options" }}
-            {{- end }}
-            - {name: TLS_DIRECTORY, value: /etc/anvil/tls}
-            - {name: TLS_REQUIRED, value: {{ .Values.tls.required | quote }}}
-            {{- end }}
-            {{- range $name, $value := .Values.options }}
-            - {name: {{ $name }}, value: {{ $value | quote }}}
+          {{- include "anvil.container" . | nindent 10 }}
+            {{- range $disk := until (int .Values.disks) }}
+            - {name: data{{ if $disk }}{{ $disk }}{{ end }}, mountPath: /data{{ if $disk }}{{ $disk }}{{ end }}}
             {{- end }}
           ports:
             - {name: api, containerPort: 50051}
+            - {name: console, containerPort: {{ include "anvil.consolePort" . }}}
             - {name: gossip, containerPort: 7443, protocol: UDP}
             - {name: shards, containerPort: 7443, protocol: TCP}
           {{- if .Values.autoscaling.enabled }}
@@ -71,34 +65,21 @@ spec:
                 command: [sh, -c, "anvil admin nodes drain --node $HOSTNAME --if-scaled-down {{ .Release.Name }} --wait"]
           {{- end }}
           readinessProbe:
-            httpGet: {path: /ready, port: api{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
+            httpGet: {path: /ready, port: api{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 5
           startupProbe: # migrations can take a while
-            httpGet: {path: /, port: api{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
+            httpGet: {path: /, port: api{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             failureThreshold: 120
           livenessProbe:
-            httpGet: {path: /, port: api{{ if .Values.tls.secret }}, scheme: HTTPS{{ end }}}
+            httpGet: {path: /, port: api{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           {{- if and .Values.autoscaling.enabled (not (dig "requests" "cpu" "" .Values.resources)) }}
           {{- fail "autoscaling compares with resources.requests.cpu: set it" }}
           {{- end }}
-          {{- with .Values.resources }}
-          resources: {{ toJson . }}
-          {{- end }}
-          volumeMounts:
-            {{- range $disk := until (int .Values.disks) }}
-            - {name: data{{ if $disk }}{{ $disk }}{{ end }}, mountPath: /data{{ if $disk }}{{ $disk }}{{ end }}}
-            {{- end }}
-      {{- with .Values.tls.secret }}
-            - {name: tls, mountPath: /etc/anvil/tls, readOnly: true}
-      volumes:
-        - name: tls
-          secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440: readable by fsGroup
-      {{- end }}
   volumeClaimTemplates:
     {{- range $disk := until (int .Values.disks) }}
     - metadata:

@@ -1,0 +1,171 @@
+{{/*
+`helm upgrade --reuse-values` supplies only the values that the previous chart had. Templates therefore read newer
+sections as (.Values.section).key, which tolerates a missing section.
+*/}}
+
+{{/* The image. An upgrade falls back to the default of chart 0.1, as do the database URLs. */}}
+{{- define "anvil.image" -}}
+{{- $image := .Values.image | default (ternary "anvil" "" .Release.IsUpgrade) -}}
+{{- required "image is not set: build the Dockerfile, push the image to your registry, and set image to its name" $image -}}
+{{- end }}
+
+{{- define "anvil.databaseUrl" -}}
+{{- $name := printf "%sDatabaseUrl" .database -}}
+{{- $url := index .root.Values $name -}}
+{{- if (.root.Values.cloudNativePG).enabled -}}
+  {{- if $url }}{{ fail (printf "cloudNativePG.enabled and %s are both set: remove one of them" $name) }}{{ end -}}
+  postgresql://anvil:$(POSTGRES_PASSWORD)@{{ .root.Release.Name }}-db-rw/anvil_{{ .database }}?sslmode=verify-full&sslrootcert=/etc/anvil/database/ca.crt
+{{- else if $url -}}
+  {{ $url }}
+{{- else if .root.Release.IsUpgrade -}}
+  postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_{{ .database }}
+{{- else -}}
+  {{ fail (printf "%s is not set: set it to the URL of your database, or set cloudNativePG.enabled to true" $name) }}
+{{- end -}}
+{{- end }}
+
+{{- define "anvil.failureDomain" -}}
+{{ .Values.failureDomain | default (ternary "none" "machine" (empty (.Values.cloudNativePG).enabled)) }}
+{{- end }}
+
+{{- define "anvil.consolePort" -}}
+{{ .Values.options.ADMIN_LISTEN_ADDR | default ":50052" | splitList ":" | last }}
+{{- end }}
+
+{{- define "anvil.ingressUrl" -}}
+http{{ if .tlsSecret }}s{{ end }}://{{ .host }}
+{{- end }}
+
+{{/* The options that follow from the values. */}}
+{{- define "anvil.derivedOptions" -}}
+GLOBAL_DATABASE_URL: {{ include "anvil.databaseUrl" (dict "root" . "database" "global") | quote }}
+REGIONAL_DATABASE_URL: {{ include "anvil.databaseUrl" (dict "root" . "database" "regional") | quote }}
+CLUSTER_KUBERNETES_SELECTOR: kubernetes.io/service-name={{ .Release.Name }}-nodes
+CLUSTER_LISTEN_ADDR: /ip4/0.0.0.0/udp/7443/quic-v1
+API_LISTEN_ADDR: "0.0.0.0:50051"
+STORAGE_PATH: {{ range $disk := until (int .Values.disks) }}{{ if $disk }},{{ end }}/data{{ if $disk }}{{ $disk }}{{ end }}/store{{ end }}
+{{- if ge (int (ternary .Values.autoscaling.minReplicas .Values.replicas .Values.autoscaling.enabled)) (ternary 3 2 (empty (.Values.cloudNativePG).enabled)) }}
+MIN_PROFILE: 1+1
+{{- end }}
+{{- if (.Values.tls).secret }}
+{{- if or (hasKey .Values.options "TLS_DIRECTORY") (hasKey .Values.options "TLS_REQUIRED") }}
+{{- fail "tls.secret and tls.required set TLS_DIRECTORY and TLS_REQUIRED: remove those from options" }}
+{{- end }}
+TLS_DIRECTORY: /etc/anvil/tls
+TLS_REQUIRED: {{ dig "required" true .Values.tls | quote }}
+{{- end }}
+{{- if (.Values.console).enabled }}
+ADMIN_LISTEN_ADDR: "0.0.0.0:50052"
+{{- end }}
+{{- if ((.Values.console).ingress).host }}
+ADMIN_TRUSTED_ORIGINS: {{ include "anvil.ingressUrl" .Values.console.ingress }}
+{{- end }}
+{{- if (.Values.ingress).host }}
+PUBLIC_API_ADDR: {{ include "anvil.ingressUrl" .Values.ingress }}
+{{- end }}
+{{- with (.Values.bootstrap).buckets }}
+DEFAULT_BUCKETS: {{ join "," . | quote }}
+{{- end }}
+{{- end }}
+
+{{/* Secrets come first, because $(NAME) can refer only to an earlier variable. */}}
+{{- define "anvil.env" -}}
+{{- $overridden := keys .Values.options -}}
+{{- range .Values.extraEnv }}{{ $overridden = append $overridden .name }}{{ end -}}
+env:
+  {{- range list "POSTGRES_PASSWORD" "JWT_SECRET" "CLUSTER_SECRET" "ANVIL_SECRET_ENCRYPTION_KEY" "ROOT_USER" "ROOT_PASSWORD" }}
+  {{- if not (has . $overridden) }}
+  - name: {{ . }}
+    {{- if and (eq . "POSTGRES_PASSWORD") ($.Values.cloudNativePG).enabled }}
+    valueFrom: {secretKeyRef: {name: {{ $.Release.Name }}-db-app, key: password}}
+    {{- else }}
+    valueFrom: {secretKeyRef: {name: {{ $.Values.secret }}, key: {{ . }}{{ if hasPrefix "ROOT_" . }}, optional: true{{ end }}}}
+    {{- end }}
+  {{- end }}
+  {{- end }}
+  {{- if eq (include "anvil.failureDomain" .) "zone" }}
+  {{- if has "CELL" $overridden }}{{ fail "failureDomain: zone sets CELL: remove it from options and extraEnv" }}{{ end }}
+  {{- if semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version }}
+  {{- fail (printf "failureDomain: zone needs Kubernetes 1.35, which labels pods with their zone, but this is %s: use failureDomain: machine" .Capabilities.KubeVersion.Version) }}
+  {{- end }}
+  - name: CELL
+    valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+  {{- end }}
+  {{- range .Values.extraEnv }}
+  {{- if hasKey $.Values.options .name }}{{ fail (printf "%s is in both options and extraEnv: remove one of them" .name) }}{{ end }}
+  - {{ toJson . }}
+  {{- end }}
+  {{- range $name, $value := include "anvil.derivedOptions" . | fromYaml }}
+  {{- if not (has $name $overridden) }}
+  - {name: {{ $name }}, value: {{ $value | quote }}}
+  {{- end }}
+  {{- end }}
+  {{- range $name, $value := .Values.options }}
+  - {name: {{ $name }}, value: {{ $value | quote }}}
+  {{- end }}
+{{- end }}
+
+{{/* The pod fields that the nodes and the bootstrap Job share. */}}
+{{- define "anvil.pod" -}}
+serviceAccountName: {{ .Release.Name }}
+{{- /* Without OnRootMismatch, the kubelet would change the owner of every shard at each start. */}}
+{{- $context := dict "runAsNonRoot" true "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001
+    "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- range $name, $value := .Values.podSecurityContext }}{{ $_ := set $context $name $value }}{{ end }}
+securityContext: {{- toYaml $context | nindent 2 }}
+{{- range $name := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with index $.Values $name }}
+{{ $name }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+volumes:
+  - {name: tmp, emptyDir: {}}
+  {{- with (.Values.tls).secret }}
+  - name: tls
+    secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440: readable by fsGroup
+  {{- end }}
+  {{- if (.Values.cloudNativePG).enabled }}
+  - name: database-ca
+    secret:
+      secretName: {{ .Release.Name }}-db-ca
+      items: [{key: ca.crt, path: ca.crt}] # The Secret also holds the authority's private key.
+  {{- end }}
+  {{- range .Values.extraVolumes }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/* The container fields that they share. volumeMounts comes last, so that the caller can append to it. */}}
+{{- define "anvil.container" -}}
+image: {{ include "anvil.image" . }}
+imagePullPolicy: {{ .Values.imagePullPolicy }}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- range $name, $value := .Values.securityContext }}{{ $_ := set $context $name $value }}{{ end }}
+securityContext: {{- toYaml $context | nindent 2 }}
+{{- /* A default in values.yaml would be merged with the user's limits, and could exceed them. */}}
+resources: {{- .Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "1Gi")) | toYaml | nindent 2 }}
+{{ include "anvil.env" . }}
+volumeMounts:
+  - {name: tmp, mountPath: /tmp}
+  {{- if (.Values.tls).secret }}
+  - {name: tls, mountPath: /etc/anvil/tls, readOnly: true}
+  {{- end }}
+  {{- if (.Values.cloudNativePG).enabled }}
+  - {name: database-ca, mountPath: /etc/anvil/database, readOnly: true}
+  {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/* The user's affinity, plus the rule that keeps the nodes on separate machines. */}}
+{{- define "anvil.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- if ne (include "anvil.failureDomain" .) "none" -}}
+  {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+  {{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "app" .Release.Name)) -}}
+  {{- $anti := $affinity.podAntiAffinity | default dict -}}
+  {{- $_ := set $affinity "podAntiAffinity" (set $anti $key (append (dig $key list $anti) $rule)) -}}
+{{- end -}}
+{{- with $affinity }}{{ toYaml . }}{{ end -}}
+{{- end }}
