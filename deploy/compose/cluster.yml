@@ -1,9 +1,11 @@
-# Six nodes and one PostgreSQL, on one machine for testing, or as a template for six:
+# Six nodes and one PostgreSQL, for testing. The database is a single point of failure; three-nodes.yaml replicates it.
+# Without ANVIL_BIND, S3 and /metrics are published on all interfaces, without TLS.
 #
 #     cd deploy/compose
 #     for name in JWT_SECRET ANVIL_SECRET_ENCRYPTION_KEY CLUSTER_SECRET POSTGRES_PASSWORD; do
 #         echo "$name=$(openssl rand -hex 32)"
 #     done > .env
+#     echo ANVIL_BIND=127.0.0.1 >> .env
 #     docker compose -f cluster.yml up -d
 #
 # Keep .env: without its ANVIL_SECRET_ENCRYPTION_KEY no object can be decrypted. The first tenant and app are made
@@ -36,7 +38,8 @@ x-options: &options
 
 services:
   postgres:
-    image: postgres:18
+    # postgres:18 with pgvector. Keep the Debian release, because its collations determine the order of indexes.
+    image: pgvector/pgvector:pg18-trixie
     environment:
       POSTGRES_USER: anvil
       POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?}
@@ -55,32 +58,32 @@ services:
   anvil1:
     <<: *node
     environment: {<<: *options, INIT_CLUSTER: "true", PUBLIC_CLUSTER_ADDRS: /dns4/anvil1/udp/7443/quic-v1}
-    ports: ["50051:50051"]
+    ports: ["${ANVIL_BIND:+${ANVIL_BIND}:}50051:50051"]
     volumes: ["data1:/data"]
   anvil2:
     <<: *node
     environment: {<<: *options, PUBLIC_CLUSTER_ADDRS: /dns4/anvil2/udp/7443/quic-v1}
-    ports: ["50061:50051"]
+    ports: ["${ANVIL_BIND:+${ANVIL_BIND}:}50061:50051"]
     volumes: ["data2:/data"]
   anvil3:
     <<: *node
     environment: {<<: *options, PUBLIC_CLUSTER_ADDRS: /dns4/anvil3/udp/7443/quic-v1}
-    ports: ["50071:50051"]
+    ports: ["${ANVIL_BIND:+${ANVIL_BIND}:}50071:50051"]
     volumes: ["data3:/data"]
   anvil4:
     <<: *node
     environment: {<<: *options, PUBLIC_CLUSTER_ADDRS: /dns4/anvil4/udp/7443/quic-v1}
-    ports: ["50081:50051"]
+    ports: ["${ANVIL_BIND:+${ANVIL_BIND}:}50081:50051"]
     volumes: ["data4:/data"]
   anvil5:
     <<: *node
     environment: {<<: *options, PUBLIC_CLUSTER_ADDRS: /dns4/anvil5/udp/7443/quic-v1}
-    ports: ["50091:50051"]
+    ports: ["${ANVIL_BIND:+${ANVIL_BIND}:}50091:50051"]
     volumes: ["data5:/data"]
   anvil6:
     <<: *node
     environment: {<<: *options, PUBLIC_CLUSTER_ADDRS: /dns4/anvil6/udp/7443/quic-v1}
-    ports: ["50101:50051"]
+    ports: ["${ANVIL_BIND:+${ANVIL_BIND}:}50101:50051"]
     volumes: ["data6:/data"]
 
 volumes:
