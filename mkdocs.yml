@@ -75,6 +75,8 @@ nav:
       - deploy/run.md
       - deploy/cluster.md
       - deploy/kubernetes.md
+      - deploy/debian.md
+      - deploy/compose.md
       - deploy/postgresql.md
       - deploy/tls.md
       - deploy/reverse-proxy.md

@@ -102,7 +102,7 @@ def client_variables(environ: Mapping[str, str]) -> dict[str, str]:
     """Return the variables with which an S3 client command finds the node of ENV_FILE if it has no other endpoint."""
     from anvil.s3.endpoints import FALLBACK_STORAGE_PATH  # noqa: PLC0415 - only client commands need the S3 client
 
-    return {FALLBACK_STORAGE_PATH: option_text("STORAGE_PATH", environ) or ""}
+    return {FALLBACK_STORAGE_PATH: environ.get(FALLBACK_STORAGE_PATH) or option_text("STORAGE_PATH", environ)}
 
 
 def environment_with_flags(environ: Mapping[str, str], flags: Mapping[str, Any]) -> dict[str, str]:

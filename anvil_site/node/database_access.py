@@ -118,6 +118,7 @@ def install_deployment(options: Options) -> None:
 
 
 def _deployment(options: Options) -> Deployment:
+    from anvil_site.node.cluster.database_report import read_cluster_database  # noqa: PLC0415
     from control.deployment import Deployment, RegionalServices  # noqa: PLC0415
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
     from dataplane.metadata.buckets.bucket_states import RegionalBucketStates  # noqa: PLC0415
@@ -144,6 +145,7 @@ def _deployment(options: Options) -> Deployment:
         explain=explain,
         accountless_tenant=accountless,
         database=lambda: read_database_status(layout),
+        cluster_database=lambda: read_cluster_database(layout),
         sign_in=sign_in_config(options),
     )
 

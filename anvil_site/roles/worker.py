@@ -31,6 +31,7 @@ from anvil_site.databases.database_urls import to_writable
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.databases.migration_state import expected_migrations
 from anvil_site.databases.mirrors.status import read_database_status
+from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
@@ -449,6 +450,7 @@ def _exposition(
         directory=layout.metrics,
         members=lambda: membership.states,
         database=lambda: read_database_status(layout),
+        cluster_database=lambda: read_cluster_database(layout),
         certificate=certificate,
     )
 
