@@ -17,7 +17,7 @@ from dataplane.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from control.apps import ControlConfig
-    from control.embedded_database import EmbeddedDatabase
+    from control.embedded_database import ClusterDatabase, EmbeddedDatabase
     from control.explanations import Explainer
     from control.object_access.port import StoreAccess
     from dataplane.crypto.keys import KeyRing
@@ -30,7 +30,7 @@ def _no_members() -> MembershipView | None:
     return None
 
 
-def _no_database() -> EmbeddedDatabase | None:
+def _no_database() -> None:
     return None
 
 
@@ -72,6 +72,8 @@ class Deployment:
     """A function that renders the node's Prometheus metrics, or None in a process that does not serve them."""
     database: Callable[[], EmbeddedDatabase | None] = _no_database
     """Returns the state of the embedded database and its mirrors, or None unless a node with one runs here."""
+    cluster_database: Callable[[], ClusterDatabase | None] = _no_database
+    """Returns the state of the replicated database, or None unless the cluster manages its own."""
     sign_in: SignInConfig = field(default_factory=SignInConfig)
     vault: VaultTransit | None = None
 

@@ -1,11 +1,14 @@
 """The interfaces through which the node's supervisor process reports the status of the embedded database.
 
 The embedded database is the PostgreSQL server that a node runs itself. Its mirrors are copies on other storage paths.
+After `anvil cluster init`, several nodes replicate it as the cluster database.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
 from typing import Protocol
 
 
@@ -42,3 +45,51 @@ class EmbeddedDatabase(Protocol):
     @property
     def notices(self) -> Sequence[str]:
         """Return a message for each issue that needs an operator's decision but does not reduce redundancy."""
+
+
+class DatabaseMember(Protocol):
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def address(self) -> str: ...
+
+    @property
+    def role(self) -> str:
+        """Return `primary`, `standby`, `starting` or `unreachable`."""
+
+    @property
+    def is_synchronous(self) -> bool: ...
+
+    @property
+    def lag_bytes(self) -> int | None: ...
+
+    @property
+    def is_voter(self) -> bool: ...
+
+    @property
+    def is_leaving(self) -> bool: ...
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterDatabase:
+    """The replicated database as one node sees it."""
+
+    primary: str | None
+    members: Sequence[DatabaseMember]
+    is_strict: bool
+    """Whether commits wait when no standby is available."""
+    tolerated_failures: int
+    not_survived: Sequence[str]
+    """The failures that a cluster of this size does not survive. They do not count as problems."""
+    problems: Sequence[str]
+    certificate_expiries: Mapping[str, datetime]
+    """The expiry of the `node` and `authority` certificates, if they are readable."""
+
+    @property
+    def summary(self) -> str:
+        if self.primary is None:
+            return "The database is unavailable to this node."
+        if not (count := self.tolerated_failures):
+            return "The failure of one database node can stop the cluster."
+        return f"The database tolerates the failure of {count} {'node' if count == 1 else 'nodes'}."

@@ -34,18 +34,23 @@ def open_without_proxy(url: str, timeout_seconds: float, *, verify: bool) -> HTT
     return response
 
 
-def require_local_node() -> RunningNode:
-    """Return the description of the local node. Raise `CommandError` if it is not running."""
+def local_layout() -> StorageLayout:
+    """Return the layout of the local node's primary store. Raise `CommandError` if it cannot be determined."""
     try:
-        paths = load_options(os.environ).storage_paths
-        layout = find_layout(paths)
+        return find_layout(load_options(os.environ).storage_paths)
     except InvalidOptions as error:
         raise CommandError(str(error), returncode=EXIT_USAGE) from error
     except StorageError as error:
         raise CommandError(str(error), returncode=EXIT_FAILURE) from error
+
+
+def require_local_node(layout: StorageLayout | None = None) -> RunningNode:
+    """Return the description of the local node. Raise `CommandError` if it is not running."""
+    layout = layout or local_layout()
     try:
         return read_running_node(layout)
     except (OSError, ValueError) as error:
+        paths = load_options(os.environ).storage_paths
         raise CommandError(_not_running_message(paths, layout, error), returncode=EXIT_FAILURE) from error
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from prometheus_client.metrics_core import Metric
 
     from anvil_site.tls.reloading import CertificateReloader
+    from control.embedded_database import ClusterDatabase
 
 DIRECTORY_VARIABLE = "PROMETHEUS_MULTIPROC_DIR"
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
@@ -99,6 +100,38 @@ NODE_METRICS = (
         "Problems of the embedded database and its mirrors; `anvil cluster status` lists them.",
     ),
     NodeMetric(
+        "anvil_cluster_database_has_primary",
+        "gauge",
+        (),
+        "1 if this node reaches the database primary. Present only after `anvil cluster init` or `join`.",
+    ),
+    NodeMetric(
+        "anvil_cluster_database_member",
+        "gauge",
+        ("member", "role"),
+        "Always 1. The role of each database node as this node sees it: primary, standby, starting or unreachable.",
+    ),
+    NodeMetric("anvil_cluster_database_synchronous_standbys", "gauge", (), "Standbys that can confirm commits."),
+    NodeMetric("anvil_cluster_database_lag_bytes", "gauge", ("member",), "WAL that a standby has not yet flushed."),
+    NodeMetric(
+        "anvil_cluster_database_tolerated_failures",
+        "gauge",
+        (),
+        "Further database nodes that may fail without a lasting outage.",
+    ),
+    NodeMetric(
+        "anvil_cluster_database_problems",
+        "gauge",
+        (),
+        "Problems of the cluster's database and certificates; `anvil cluster status` lists them.",
+    ),
+    NodeMetric(
+        "anvil_cluster_certificate_expiry_timestamp_seconds",
+        "gauge",
+        ("certificate",),
+        "Unix time at which a certificate for traffic within the cluster expires: node or authority.",
+    ),
+    NodeMetric(
         "anvil_tls_certificate_expiry_timestamp_seconds",
         "gauge",
         (),
@@ -140,6 +173,7 @@ class MetricsRenderer:
         directory: Path,
         members: MemberCountsSource,
         database: DatabaseStatusSource,
+        cluster_database: Callable[[], ClusterDatabase | None] = lambda: None,
         certificate: CertificateReloader | None = None,
     ) -> None:
         """Register the collectors. `directory` is the metrics directory that the supervisor prepared."""
@@ -161,6 +195,7 @@ class MetricsRenderer:
                 directory=directory,
                 members=members,
                 database=database,
+                cluster_database=cluster_database,
                 certificate=certificate,
             )
         )
@@ -195,6 +230,7 @@ class NodeCollector:
         directory: Path,
         members: MemberCountsSource,
         database: DatabaseStatusSource,
+        cluster_database: Callable[[], ClusterDatabase | None] = lambda: None,
         certificate: CertificateReloader | None = None,
     ) -> None:
         self._region = region
@@ -202,6 +238,7 @@ class NodeCollector:
         self._directory = directory
         self._members = members
         self._database = database
+        self._cluster_database = cluster_database
         self._certificate = certificate
 
     def collect(self) -> Iterator[Metric]:
@@ -216,6 +253,7 @@ class NodeCollector:
         yield _gauge("anvil_bucket_versions", [([one.tenant, one.bucket], one.versions) for one in usage.buckets])
         yield _gauge("anvil_tenant_bytes", [([one.tenant], one.bytes) for one in usage.tenants])
         yield from _database_metrics(self._database())
+        yield from _cluster_database_metrics(self._cluster_database())
         served = [] if self._certificate is None else [self._certificate]
         expiries = [one.current.not_after.timestamp() for one in served]
         yield _gauge("anvil_tls_certificate_expiry_timestamp_seconds", [([], expiry) for expiry in expiries])
@@ -229,6 +267,21 @@ def _database_metrics(status: DatabaseStatus | None) -> Iterator[Metric]:
     yield _gauge("anvil_database_mirrors", [([state], states.count(state)) for state in get_args(MirrorState)])
     yield _gauge("anvil_database_mirrors_wanted", [([], status.wanted_mirrors)])
     yield _gauge("anvil_database_problems", [([], len(status.problems))])
+
+
+def _cluster_database_metrics(status: ClusterDatabase | None) -> Iterator[Metric]:
+    if status is None:
+        return
+    standbys = [member for member in status.members if member.role == "standby"]
+    lags = [([member.name], member.lag_bytes) for member in standbys if member.lag_bytes is not None]
+    expiries = [([name], expiry.timestamp()) for name, expiry in status.certificate_expiries.items()]
+    yield _gauge("anvil_cluster_database_has_primary", [([], int(status.primary is not None))])
+    yield _gauge("anvil_cluster_database_member", [([member.name, member.role], 1) for member in status.members])
+    yield _gauge("anvil_cluster_database_synchronous_standbys", [([], sum(each.is_synchronous for each in standbys))])
+    yield _gauge("anvil_cluster_database_lag_bytes", lags)
+    yield _gauge("anvil_cluster_database_tolerated_failures", [([], status.tolerated_failures)])
+    yield _gauge("anvil_cluster_database_problems", [([], len(status.problems))])
+    yield _gauge("anvil_cluster_certificate_expiry_timestamp_seconds", expiries)
 
 
 def _gauge(name: str, samples: Sequence[tuple[list[str], float]]) -> Metric:

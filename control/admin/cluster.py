@@ -153,6 +153,7 @@ def _status_context(status: ClusterStatus) -> dict[str, Any]:
         "troubles": [trouble for trouble in status.troubles if trouble != f"{status.healing.pause}."],
         "healing": healing,
         "database": status.database,
+        "cluster_database": status.cluster_database,
         "redundancy": redundancy_row(status.redundancy),
         "to_repair": healing["missing"] + healing["corrupt"] + healing["unreachable"],
         "left": format_duration(status.healing.left_seconds) if left.shards else "None",

@@ -40,6 +40,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context["setup_is_open"] = usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS
     context["redundancy"] = repair_card()
     context["database"] = get_deployment().database()
+    context["cluster_database"] = get_deployment().cluster_database()
     context |= region_charts(request)
     context["last_changes"] = AuditEntry.objects.all()[:LAST_CHANGES]
     return context

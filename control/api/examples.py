@@ -89,6 +89,14 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "Cell": {"name": "rack-1"},
     "ClusterNode": {"name": "node-1", "state": "active", "member": "alive", "held_shards": 120, "held_bytes": 900_000},
     "ClusterStatus": {"well": True, "troubles": [], "lost_stores": []},
+    "ClusterCertificate": {"name": "node"},
+    "ClusterDatabase": {
+        "primary": "anvil1", "summary": "The database tolerates the failure of 1 node.", "strict": True,
+        "tolerated_failures": 1, "not_survived": [], "problems": [],
+    },
+    "DatabaseMember": {
+        "name": "anvil2", "address": "10.0.0.8", "role": "standby", "synchronous": True, "lag_bytes": 0, "voter": True,
+    },
     "DatabaseMirror": {"path": "/data/d2", "state": "current", "size_bytes": 83_000_000},
     "EmbeddedDatabase": {"path": "/data/d1", "wanted_mirrors": 1, "current_mirrors": 1, "problems": [], "notices": []},
     "Credential": {"app": "acme/web"},

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from control.embedded_database import ClusterDatabase
 from control.management.store_rows import database_row, lost_store_row
 from control.services.cluster_status import ClusterStatus, HealingProgress, NodeStatus
 from control.services.repair.redundancy import Redundancy
@@ -75,6 +76,33 @@ def cluster_document(status: ClusterStatus) -> dict[str, Any]:
         "nodes": [node_row(node) for node in status.nodes],
         "lost_stores": [lost_store_row(lost) for lost in status.repair.lost],
         "database": database_row(status.database),
+        "cluster_database": cluster_database_row(status.cluster_database),
+    }
+
+
+def cluster_database_row(database: ClusterDatabase | None) -> dict[str, Any] | None:
+    if database is None:
+        return None
+    return {
+        "primary": database.primary,
+        "summary": database.summary,
+        "members": [
+            {
+                "name": member.name,
+                "address": member.address,
+                "role": member.role,
+                "synchronous": member.is_synchronous,
+                "lag_bytes": member.lag_bytes,
+                "voter": member.is_voter,
+                "leaving": member.is_leaving,
+            }
+            for member in database.members
+        ],
+        "strict": database.is_strict,
+        "tolerated_failures": database.tolerated_failures,
+        "not_survived": list(database.not_survived),
+        "problems": list(database.problems),
+        "certificates": [{"name": name, "expires_at": at} for name, at in database.certificate_expiries.items()],
     }
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from control.deployment import get_deployment
-from control.embedded_database import EmbeddedDatabase
+from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services.repair import repair_status, repair_totals
 from control.services.repair.redundancy import Redundancy, redundancy
@@ -92,6 +92,7 @@ class ClusterStatus:
     repair: RepairStatus
     redundancy: Redundancy
     database: EmbeddedDatabase | None
+    cluster_database: ClusterDatabase | None
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -115,6 +116,8 @@ class ClusterStatus:
         found += [each.text if each.away is None else f"{each.text} {each.advice}" for each in concerns]
         if self.database is not None:
             found += self.database.problems
+        if self.cluster_database is not None:
+            found += self.cluster_database.problems
         if shards := self.healing.short.shards:
             found.append(f"{shards:,} {'shard is' if shards == 1 else 'shards are'} missing, corrupt or unreachable.")
         if text := str(self.redundancy):
@@ -169,7 +172,13 @@ def status() -> ClusterStatus:
     lost, count = [store.number for store in repair.away], shard_counts.last()
     healing = _healing(repair, count, lost)
     return ClusterStatus(
-        found, total_capacity(active_stores), healing, repair, redundancy(lost, count), get_deployment().database()
+        found,
+        total_capacity(active_stores),
+        healing,
+        repair,
+        redundancy(lost, count),
+        get_deployment().database(),
+        get_deployment().cluster_database(),
     )
 
 

@@ -83,6 +83,38 @@ groups:
         annotations:
           summary: "Changes older than two hours are in no metadata snapshot and would be lost with the database. The log says why."
           runbook: docs/operate/troubleshoot.md#metadata-snapshots-are-late
+  - name: anvil-cluster-database
+    rules:
+      - alert: AnvilDatabaseNoPrimary
+        expr: anvil_cluster_database_has_primary == 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} reaches no database primary and cannot serve requests. Run anvil cluster status there."
+          runbook: docs/operate/monitor.md#cluster-database
+      - alert: AnvilDatabaseNoFailover
+        expr: max by (job) (anvil_cluster_database_tolerated_failures) == 0
+        for: 10m
+        annotations:
+          summary: "The failure of one more database node can stop the cluster. Bring back or add database nodes."
+          runbook: docs/operate/monitor.md#cluster-database
+      - alert: AnvilDatabaseStandbyLags
+        expr: max by (job, member) (anvil_cluster_database_lag_bytes) > 64 * 1024 * 1024
+        for: 10m
+        annotations:
+          summary: "The standby {{ $labels.member }} is {{ $value | humanize1024 }}B behind. Check its drive and network."
+          runbook: docs/operate/monitor.md#cluster-database
+      - alert: AnvilClusterDatabaseProblem
+        expr: anvil_cluster_database_problems > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} reports a problem of the cluster's database. Run anvil cluster status there."
+          runbook: docs/operate/monitor.md#cluster-database
+      - alert: AnvilClusterCertificateExpires
+        expr: anvil_cluster_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 15m
+        annotations:
+          summary: "The cluster's {{ $labels.certificate }} certificate on {{ $labels.instance }} expires within 14 days or has expired. Check the node's clock and log."
+          runbook: docs/operate/monitor.md#cluster-database
   - name: anvil-background-work
     rules:
       - alert: AnvilTaskDead

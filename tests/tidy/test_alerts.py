@@ -25,6 +25,13 @@ FIRING = {
     "AnvilStoreLost": ['anvil_store_lost{store="3",node="anvil1",path="/data/d3",reason="missing"} 1'],
     "AnvilDatabaseMirrorsMissing": ['anvil_database_mirrors{state="current"} 1', "anvil_database_mirrors_wanted{} 2"],
     "AnvilDatabaseProblem": ["anvil_database_problems{} 1"],
+    "AnvilDatabaseNoPrimary": ["anvil_cluster_database_has_primary{} 0"],
+    "AnvilDatabaseNoFailover": ["anvil_cluster_database_tolerated_failures{} 0"],
+    "AnvilDatabaseStandbyLags": ['anvil_cluster_database_lag_bytes{member="anvil2"} 70000000'],
+    "AnvilClusterDatabaseProblem": ["anvil_cluster_database_problems{} 1"],
+    "AnvilClusterCertificateExpires": [
+        'anvil_cluster_certificate_expiry_timestamp_seconds{certificate="node"} 1000000'
+    ],
     "AnvilMetadataSnapshotLate": ["anvil_metadata_snapshot_age_seconds{} 7201"],
     "AnvilTaskDead": ['anvil_task_queue_length{kind="RepairBlob",state="dead"} 1'],
     "AnvilTasksLate": ['anvil_task_oldest_seconds{kind="RepairBlob"} 4000'],
@@ -51,6 +58,16 @@ FIRING = {
     "AnvilHealingPaused": ["anvil_healing_paused{} 1"],
     "AnvilOrphansHeld": ['anvil_orphan_files{store="3",kind="held"} 1'],
 }
+SILENT = {
+    "AnvilDatabaseNoPrimary": ["anvil_cluster_database_has_primary{} 1"],
+    "AnvilDatabaseNoFailover": ["anvil_cluster_database_tolerated_failures{} 1"],
+    "AnvilDatabaseStandbyLags": ['anvil_cluster_database_lag_bytes{member="anvil2"} 1000000'],
+    "AnvilClusterDatabaseProblem": ["anvil_cluster_database_problems{} 0"],
+    "AnvilClusterCertificateExpires": [
+        'anvil_cluster_certificate_expiry_timestamp_seconds{certificate="node"} 2000000'
+    ],
+}
+"""The series of a healthy cluster, for which these alerts must not fire."""
 
 
 def rules() -> list[dict[str, Any]]:
@@ -82,6 +99,7 @@ def test_each_alert_can_fire(tmp_path: Path) -> None:
     if promtool is None:
         pytest.skip("promtool is not installed: .ci/system-packages")
     tests = [_test(alert, series) for alert, series in FIRING.items()]
+    tests += [_test(alert, series, firing=False) for alert, series in SILENT.items()]
     asked = {"rule_files": [str(RULES)], "evaluation_interval": "10m", "tests": tests}
     (tmp_path / "tests.yaml").write_text(yaml.safe_dump(asked))
     command = [promtool, "test", "rules", str(tmp_path / "tests.yaml")]
@@ -89,7 +107,7 @@ def test_each_alert_can_fire(tmp_path: Path) -> None:
     assert ran.returncode == 0, ran.stdout + ran.stderr
 
 
-def _test(alert: str, series: list[str]) -> dict[str, Any]:
+def _test(alert: str, series: list[str], *, firing: bool = True) -> dict[str, Any]:
     hours = HOURS.get(alert, 2)
     given = []
     for each in series:
@@ -97,5 +115,9 @@ def _test(alert: str, series: list[str]) -> dict[str, Any]:
         labels = name.replace("{", '{job="anvil",instance="anvil1:50051",').replace(",}", "}")
         given.append({"series": labels, "values": f"{value if '+' in value else f'{value}+0'}x{12 * hours}"})
     expression = f'count(ALERTS{{alertname="{alert}",alertstate="firing"}})'
-    fires = {"expr": expression, "eval_time": f"{hours}h", "exp_samples": [{"labels": "{}", "value": 1}]}
+    fires = {
+        "expr": expression,
+        "eval_time": f"{hours}h",
+        "exp_samples": [{"labels": "{}", "value": 1}] if firing else [],
+    }
     return {"interval": "5m", "input_series": given, "promql_expr_test": [fires]}

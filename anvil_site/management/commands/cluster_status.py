@@ -15,7 +15,9 @@ from django.db import DatabaseError, InterfaceError
 
 from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.management.local_node import local_url, require_local_node
+from anvil_site.databases.mirrors.status import read_database_status
+from anvil_site.management.local_node import local_layout, local_url, require_local_node
+from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
 from anvil_site.node.database_access import (
     configure_django_databases,
@@ -25,12 +27,14 @@ from anvil_site.node.database_access import (
 )
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability.process_statistics import age_seconds
+from anvil_site.storage_layout import StorageLayout
 from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.sizes import in_units
 from gossip.view import MembershipView, MemberView
 
 COLUMNS = ("node", "state", "since", "address", "region", "cell", "stores", "free", "version")
 DATABASE_COLUMNS = ("database", "path", "state", "size")
+MEMBER_COLUMNS = ("database node", "address", "role", "replication", "lag")
 _TIMEOUT_SECONDS = 10.0
 """The timeout for querying the node. A node that has just started contacts its peers before it responds."""
 
@@ -40,13 +44,19 @@ class Command(ControlCommand):
         "Show the members of the cluster as seen by the node on STORAGE_PATH, itself first: alive, suspect (not "
         "answering), dead or left (both for a day). A single node is its only member. Then the number of degraded "
         "objects and of those without redundancy left, the progress of repairs and rebalancing, the embedded database "
-        "and its mirrors, and problems such as lost stores. Exit 0: healthy; 1: there are problems, or no node answers."
+        "and its mirrors, the primary and standbys of the cluster's database, and problems such as lost stores. "
+        "Exit 0: healthy; 1: there are problems, or no node answers."
     )
 
     def run(self, **options: Any) -> None:
-        node = require_local_node()
-        view = _view(node)
-        document = _document()
+        layout = local_layout()
+        try:
+            node = require_local_node(layout)
+            view = _view(node)
+        except CommandError as error:
+            self._write_without_node(layout, str(error), options["format"])
+            raise
+        document = _document(layout)
         members = view.members if view is not None else (_single_member(node, document),)
         if options["format"] == "table":
             self.list([_line(member) for member in members], columns=COLUMNS)
@@ -58,6 +68,24 @@ class Command(ControlCommand):
             self.stderr.write(f"The node is not ready: {waiting}")
         if waiting or not document["well"]:
             sys.exit(EXIT_FAILURE)
+
+    def _write_without_node(self, layout: StorageLayout, reason: str, output_format: str) -> None:
+        """Show the database of a node that does not serve yet, since it may be waiting for a primary."""
+        database = read_cluster_database(layout)
+        if database is None or not database.members:
+            return
+        if output_format == "table":
+            self._write_details(_outage_document(layout))
+        else:
+            self.show({"members": [], **_outage_document(layout, reason)})
+
+    def _write_cluster_database(self, database: dict[str, Any]) -> None:
+        self.stdout.write("")
+        if database["members"]:
+            self.list([_database_member_line(member) for member in database["members"]], columns=MEMBER_COLUMNS)
+        self.stdout.write(database["summary"])
+        for each in database["certificates"]:
+            self.stdout.write(f"The {each['name']} certificate is valid until {each['expires_at']:%Y-%m-%d}.")
 
     def _write_details(self, document: dict[str, Any]) -> None:
         if "healing" in document:
@@ -72,28 +100,55 @@ class Command(ControlCommand):
             self.stdout.write("")
             self.list(_database_lines(database), columns=DATABASE_COLUMNS)
             notices = [f"Notice: {notice}" for notice in database["notices"]]
+        if (replicated := document["cluster_database"]) is not None:
+            self._write_cluster_database(replicated)
+            notices += [f"Notice: {sentence}" for sentence in replicated["not_survived"]]
         if sentences := [*notices, *document["troubles"]]:
             self.stdout.write("\n" + "\n".join(map(printable, sentences)))
 
 
-def _document() -> dict[str, Any]:
+def _document(layout: StorageLayout) -> dict[str, Any]:
     """Return the cluster status from the databases, or a report of the outage if they are unreachable."""
-    from control.deployment import get_deployment
     from control.management.cluster_rows import cluster_document
-    from control.management.store_rows import database_row
     from control.services import cluster_status
 
+    unknown = "The state of repairs is unknown: the database is unreachable"
+    replicated = read_cluster_database(layout)
+    if replicated is not None and replicated.primary is None:
+        return _outage_document(layout, f"{unknown}.")  # A connection would wait for the next primary.
+    os.environ.setdefault("PGCONNECT_TIMEOUT", f"{_TIMEOUT_SECONDS:.0f}")
     given = open_databases(load_options(os.environ), may_create=False)
     configure_django_databases(urls_by_alias(given))
     install_deployment(given)
     try:
         return cluster_document(cluster_status.status())
     except (DatabaseError, InterfaceError) as error:
-        reason = " ".join(str(error).split())
-        database = get_deployment().database()
-        problems = [f"The state of repairs is unknown: the database is unreachable: {reason}"]
-        problems += database.problems if database is not None else ()
-        return {"well": False, "troubles": problems, "database": database_row(database)}
+        return _outage_document(layout, f"{unknown}: {' '.join(str(error).split())}")
+
+
+def _outage_document(layout: StorageLayout, *reasons: str) -> dict[str, Any]:
+    """Return the part of the status that needs no database."""
+    from control.management.cluster_rows import cluster_database_row
+    from control.management.store_rows import database_row
+
+    embedded, replicated = read_database_status(layout), read_cluster_database(layout)
+    return {
+        "well": False,
+        "troubles": [*reasons, *(embedded.problems if embedded else ()), *(replicated.problems if replicated else ())],
+        "database": database_row(embedded),
+        "cluster_database": cluster_database_row(replicated),
+    }
+
+
+def _database_member_line(member: dict[str, Any]) -> dict[str, Any]:
+    replication = "synchronous" if member["synchronous"] else "asynchronous"
+    return {
+        "database node": member["name"],
+        "address": member["address"],
+        "role": member["role"] + (", leaving" if member["leaving"] else ""),
+        "replication": replication if member["role"] == "standby" else None,
+        "lag": None if member["lag_bytes"] is None else in_units(member["lag_bytes"]),
+    }
 
 
 def _database_lines(database: dict[str, Any]) -> list[dict[str, Any]]:

@@ -117,6 +117,34 @@ class EmbeddedDatabaseSerializer(serializers.Serializer[Any]):
     )
 
 
+class DatabaseMemberSerializer(serializers.Serializer[Any]):
+    name = serializers.CharField()
+    address = serializers.CharField()
+    role = serializers.CharField(help_text="primary, standby, starting or unreachable.")
+    synchronous = serializers.BooleanField(help_text="Whether this standby can confirm commits.")
+    lag_bytes = serializers.IntegerField(allow_null=True, help_text="The WAL that a standby has not yet flushed.")
+    voter = serializers.BooleanField(help_text="Whether the member votes in etcd.")
+    leaving = serializers.BooleanField(help_text="Whether the member is handing its role to another node.")
+
+
+class ClusterCertificateSerializer(serializers.Serializer[Any]):
+    name = serializers.CharField(help_text="node (the responding node's certificate) or authority.")
+    expires_at = serializers.DateTimeField()
+
+
+class ClusterDatabaseSerializer(serializers.Serializer[Any]):
+    primary = serializers.CharField(allow_null=True, help_text="null: the responding node reaches no primary.")
+    summary = serializers.CharField()
+    members = DatabaseMemberSerializer(many=True)
+    strict = serializers.BooleanField(help_text="Whether commits wait when no standby is available.")
+    tolerated_failures = serializers.IntegerField(help_text="The number of further database nodes that may fail.")
+    not_survived = serializers.ListField(
+        child=serializers.CharField(), help_text="The failures that a cluster of this size does not survive."
+    )
+    problems = serializers.ListField(child=serializers.CharField(), help_text="These are also among the troubles.")
+    certificates = ClusterCertificateSerializer(many=True)
+
+
 class ClusterStatusSerializer(serializers.Serializer[Any]):
     well = serializers.BooleanField()
     troubles = serializers.ListField(child=serializers.CharField())
@@ -127,6 +155,9 @@ class ClusterStatusSerializer(serializers.Serializer[Any]):
     nodes = ClusterNodeSerializer(many=True)
     lost_stores = LostStoreSerializer(many=True)
     database = EmbeddedDatabaseSerializer(allow_null=True, help_text="null: the node has no embedded database.")
+    cluster_database = ClusterDatabaseSerializer(
+        allow_null=True, help_text="null: the cluster was not created by `anvil cluster init`."
+    )
 
 
 class PauseSerializer(serializers.Serializer[Any]):

@@ -21,6 +21,7 @@ from anvil_site.observability.metrics_endpoint import (
 )
 from anvil_site.observability.process_statistics import age_seconds, node_processes
 from anvil_site.observability.usage_table import BucketUsageEntry, TenantUsageEntry, UsageTable, write_table
+from control.embedded_database import ClusterDatabase
 from dataplane.telemetry.metrics import DEFINITIONS
 
 COUNT = """
@@ -124,6 +125,7 @@ def node_registry(directory: Path) -> CollectorRegistry:
             directory=directory,
             members=lambda: members,
             database=lambda: DATABASE,
+            cluster_database=lambda: ClusterDatabase("anvil1", (), True, 1, (), (), {}),
         )
     )
     return registry
