@@ -89,7 +89,7 @@ def enroll(arguments: Sequence[str]) -> int:
     except (OSError, ValueError) as error:
         sys.exit(f"anvil: The storage path cannot be used: {error}")
     command = [sys.executable, "-P", "-m", "anvil_store", *sys.argv[1:], "--no-start"]
-    if status := subprocess.call(command, preexec_fn=become_service):
+    if status := subprocess.call(command, preexec_fn=become_service):  # noqa: S603 - the caller's own arguments
         return status
     if not configured_storage_path():
         with ENV_FILE.open("a", encoding="utf-8") as file:

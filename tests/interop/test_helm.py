@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import secrets
 import shutil
 import subprocess
 import sys
@@ -61,10 +62,7 @@ def pod_of(found: Documents, kind: str = "StatefulSet", name: str = "anvil") -> 
 
 
 def environment_of(container: Any) -> dict[str, str]:
-    return {
-        each["name"]: each.get("value", "a0" * (32 if each["name"].endswith("_KEY") else 10))
-        for each in container["env"]
-    }
+    return {each["name"]: each.get("value", secrets.token_hex(32)) for each in container["env"]}
 
 
 def options_of(found: Documents) -> Options:
@@ -198,7 +196,10 @@ def test_ingresses_lead_to_the_ports_of_the_nodes(production: Documents) -> None
 def test_zones_and_machines_are_added_to_the_users_affinity() -> None:
     key, own = "requiredDuringSchedulingIgnoredDuringExecution", {"topologyKey": "rack"}
     pod = pod_of(render(failureDomain="zone", affinity={"podAntiAffinity": {key: [own]}}))
-    assert [each["topologyKey"] for each in pod["affinity"]["podAntiAffinity"][key]] == ["rack", "kubernetes.io/hostname"]
+    assert [each["topologyKey"] for each in pod["affinity"]["podAntiAffinity"][key]] == [
+        "rack",
+        "kubernetes.io/hostname",
+    ]
     [zones] = (each for each in pod["topologySpreadConstraints"] if each["whenUnsatisfiable"] == "DoNotSchedule")
     [cell] = (each for each in pod["containers"][0]["env"] if each["name"] == "CELL")
     assert zones["topologyKey"] in cell["valueFrom"]["fieldRef"]["fieldPath"]
@@ -206,7 +207,9 @@ def test_zones_and_machines_are_added_to_the_users_affinity() -> None:
 
 def test_an_empty_list_of_peers_admits_no_clients() -> None:
     policy = render(networkPolicy={"enabled": True, "apiFrom": [], "consoleFrom": []})["NetworkPolicy", "anvil"]
-    admitted = [[peer["podSelector"]["matchLabels"]["app"] for peer in rule["from"]] for rule in policy["spec"]["ingress"]]
+    admitted = [
+        [peer["podSelector"]["matchLabels"]["app"] for peer in rule["from"]] for rule in policy["spec"]["ingress"]
+    ]
     assert admitted == [["anvil"], ["anvil-bootstrap"]]
 
 

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import os
 import re
 import shlex
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -37,7 +39,7 @@ BEHIND_VALUE = re.compile(r"^\s*(?:Environment=)?[A-Z][A-Z0-9_]+=\S*[ \t]+#.*", 
 NODE_VARIABLES = {
     name for option in OPTIONS for variable in option.variables for name in (variable, f"{variable}_FILE")
 }
-COMPOSE_FILES = ("deploy/compose/small.yaml", "deploy/compose/cluster.yml")
+COMPOSE_FILES = ("deploy/compose/small.yaml", "deploy/compose/cluster.yml", "deploy/compose/three-nodes.yaml")
 CREDENTIALS = {
     "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_ENDPOINT_URL",
     "AWS_PROFILE", "AWS_CA_BUNDLE", "AWS_MAX_ATTEMPTS", "AWS_RETRY_MODE",
@@ -46,7 +48,7 @@ CREDENTIALS = {
 OF_OTHER_PROGRAMS = re.compile(
     r"INTEROP_TLS|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|VAULT_SKIP_VERIFY|VAULT_TOKEN|"
     r"STORAGE_PATHS|"  # The manual shows the warning for this misspelling.
-    r"RCLONE_CONFIG_\w+|ANVIL_(SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
+    r"RCLONE_CONFIG_\w+|ANVIL_(BIND|SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
     r"|ANVIL_FAILPOINTS|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
 PROTOCOL_CODES = {code.name for code in (*grpc.StatusCode, *ErrorCodes, *AclPermission)} | set(STORAGE_CLASSES)
@@ -111,10 +113,13 @@ def own_commands_by_name() -> Iterator[tuple[str, str]]:
 def test_compose_files_start_nodes(name: str) -> None:
     """Their services have an image, and the options of those that are nodes go together."""
     text = re.sub(r"\$\{\w+:\?\}", "0123456789abcdef" * 4, repository.text(Path(name)))
+    text = re.sub(r"\$\{\w+:-(.*?)\}$", r'"\1"', text, flags=re.MULTILINE)
     services = yaml.safe_load(text)["services"]
     assert all("image" in service for service in services.values())
     for service in services.values():
-        if service["image"] == "anvil":
+        if service["image"] == "anvil" and "ports" in service:
+            if "command" in service:
+                test_commands_in_documents_parse(name, service["command"])
             options = load_options(service["environment"])
             assert len(services) < 4 or options.min_profile.m, "a cluster must not write without redundancy"
 
@@ -159,11 +164,21 @@ def test_the_image_copies_what_exists_and_leaves_nothing_out() -> None:
 
 
 def test_scripts_can_be_run() -> None:
-    debian = (f"deploy/debian/{name}" for name in ("build", "try", "postinst", "prerm", "postrm"))
+    debian = (f"deploy/debian/{name}" for name in ("anvil", "build", "try", "postinst", "prerm", "postrm"))
     for name in (".ci/run", ".ci/system-packages", *debian):
         path = repository.ROOT / name
         assert path.stat().st_mode & 0o111, path
         subprocess.run(["bash", "-n", str(path)], check=True)
+
+
+@pytest.mark.skipif(shutil.which("systemd-escape") is None, reason="systemd is not installed")
+def test_the_service_waits_for_drives_without_requiring_them(tmp_path: Path) -> None:
+    targets = ("/", "none", "/mnt/disk-1", r"/mnt/disk\0402")
+    (tmp_path / "fstab").write_text("".join(f"/dev/sda {target} xfs nofail 0 2\n" for target in targets))
+    environment = {**os.environ, "SYSTEMD_FSTAB": str(tmp_path / "fstab")}
+    subprocess.run([repository.ROOT / "deploy/systemd/anvil-mounts", tmp_path], env=environment, check=True)
+    written = (tmp_path / "anvil.service.d/mounts.conf").read_text().splitlines()
+    assert written == ["[Unit]", r"After=mnt-disk\x2d1.mount", r"After=mnt-disk\x202.mount"]
 
 
 def test_metrics_in_documents_exist() -> None:
