@@ -29,7 +29,7 @@ def main() -> None:
     from anvil_site import cli
 
     name, *arguments = cli.translate(sys.argv[1:]) or ["help"]
-    if name not in ("anvil_serve", "help") and targets_service():
+    if name not in ("anvil_serve", "server", "help") and targets_service():
         from anvil.s3.endpoints import FALLBACK_STORAGE_PATH
 
         if name in COMMANDS or name.startswith(CLIENT_PREFIXES):
@@ -42,6 +42,10 @@ def main() -> None:
 
 
 def targets_service() -> bool:
+    from anvil_site.server_registry import server_variables
+
+    if server_variables(os.environ):
+        return False
     if any(os.environ.get(name) or os.environ.get(f"{name}_FILE") for name in NODE_VARIABLES):
         return False
     # ./anvil-data is the default storage path of a node that was started by hand.
