@@ -1,0 +1,180 @@
+"""Opens the stores of a cluster member, and moves its database between mirrors and replication.
+
+A member that is the only database node is *standalone*: it runs the embedded server with mirrors, like a single node.
+All other members are *replicated*. The node record holds the mode, so a change takes effect with one atomic write.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+import socket
+import threading
+from pathlib import Path
+
+from anvil_site.cluster.addresses import format_endpoint
+from anvil_site.cluster.database.agent_process import AgentProcess
+from anvil_site.cluster.database.detach import detach_database
+from anvil_site.cluster.database.etcd import prepare_first_member
+from anvil_site.cluster.database.requirements import missing_programs
+from anvil_site.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep, primary_url
+from anvil_site.cluster.database.status import read_cluster_database_status, status_path
+from anvil_site.cluster.membership import ClusterError, MembershipRecord, Role, require_membership
+from anvil_site.cluster.renewal import refresh_before_start
+from anvil_site.databases.mirrors.directory import MirrorDirectory
+from anvil_site.databases.postgres import EmbeddedPostgres
+from anvil_site.drive_calls import call_on_drives
+from anvil_site.durable_files import make_private_directory
+from anvil_site.node.cluster.member_stores import is_replicated
+from anvil_site.node.drives.reserved_space import max_wal_size
+from anvil_site.node.state.node_files import set_aside
+from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
+from anvil_site.node.state.record import REPLICATED, STANDALONE, NodeRecord
+from anvil_site.node.state.survey import StorageSurvey
+from anvil_site.storage_layout import StorageLayout
+from dataplane.runtime.failpoints import hit
+
+logger = logging.getLogger(__name__)
+
+_WATCH_SECONDS = 0.5
+_NEXT_STEPS = {
+    PendingStep.DISCARD: PendingStep.NONE,
+    PendingStep.DETACH: PendingStep.NONE,
+    PendingStep.TAKE_OVER: PendingStep.RESET_MEMBERS,
+    PendingStep.CREATE: PendingStep.AWAIT_SNAPSHOT,
+}
+"""The steps that are carried out while the stores are opened, and the step that follows each."""
+
+
+class MemberStorage(NodeStorage):
+    """The open stores of a cluster member, with its database agent."""
+
+    membership: MembershipRecord
+    _agent: AgentProcess | None = None
+    _listener: socket.socket | None = None
+    _closing: threading.Event | None = None
+    _has_partner = False
+    """Whether another database node is waiting to replicate the standalone database."""
+
+    def database_url(self, name: str) -> str:
+        return primary_url(DatabaseFiles(self.layout).sockets, name)
+
+    def start_agent(self) -> None:
+        """Start the database agent. Raises `ClusterError`, `EmbeddedPostgresError` or OSError."""
+        self.membership = refresh_before_start(self.layout)
+        if self.membership.role == Role.DATABASE and (missing := missing_programs()):
+            raise ClusterError(f"This node runs the cluster's database. {' '.join(missing)}")
+        endpoint = self.membership.listen_host, self.membership.node.postgres_port
+        family = socket.AF_INET6 if ":" in endpoint[0] else socket.AF_INET
+        try:
+            self._listener = socket.create_server(endpoint, family=family)
+        except OSError as error:
+            raise ClusterError(
+                f"Cannot bind the database port {format_endpoint(endpoint)}: {error.strerror}. Free that port."
+            ) from error
+        EmbeddedPostgres(self.layout.postgres).make_directories()
+        make_private_directory(self.layout.run)
+        _remove_status(self.layout.root)
+        self._spawn_agent()
+        self._closing = threading.Event()
+        threading.Thread(target=self._watch_peers, args=(self._closing,), name="database-peers", daemon=True).start()
+
+    def replicate_if_possible(self) -> None:
+        """Hand the standalone database to Patroni once a second database node runs. Raises OSError."""
+        if self.database is None or not self._has_partner:
+            return
+        assert self._agent is not None and self._replicas is not None and self._watch is not None
+        logger.info("Restarting the database under Patroni, because a second database node has started")
+        self._agent.stop(gracefully=True)
+        self.database.stop()
+        self.database, self._watch.has_database = None, False
+        hosts = require_membership(self.layout).database_members
+        dataclasses.replace(DatabaseState.load(self.layout), hosts=hosts).save(self.layout)
+        prepare_first_member(DatabaseFiles(self.layout), self.membership.node)
+        hit("cluster.replication_prepared")
+        self._replicas.record_replication()
+        hit("cluster.replication_recorded")
+        self._spawn_agent()
+
+    def close(self) -> None:
+        self._stop_agent(gracefully=True)
+        super().close()
+
+    def abandon(self) -> NodeRecord | None:
+        self._stop_agent(gracefully=False)
+        return super().abandon()
+
+    def _open_database(
+        self, survey: StorageSurvey, *, accept_loss: bool, failure: StorageFailure | None
+    ) -> NodeRecord | None:
+        primary = survey.primary if survey.primary not in survey.faults else None
+        if not is_replicated(survey) and (primary is None or _step(StorageLayout(primary)) not in _NEXT_STEPS):
+            return super()._open_database(survey, accept_loss=accept_loss, failure=failure)
+        record = self._open_without_database(survey, accept_loss=accept_loss)
+        record = record and record.changed(database="", mirrors={})
+        layout, step = self.layout, DatabaseState.load(self.layout).pending
+        if step in (PendingStep.DISCARD, PendingStep.CREATE) and DatabaseFiles(layout).data.exists():
+            set_aside(layout.root, [layout.postgres])
+        if step in (PendingStep.DETACH, PendingStep.TAKE_OVER):
+            detach_database(layout)
+        elif step != PendingStep.CREATE:
+            DatabaseFiles(layout).etcd_identity.unlink(missing_ok=True) if step else None
+            return record
+        self._is_first_start = True
+        return self._start_database(layout, survey, record)
+
+    def _cluster_mode(self) -> str:
+        return REPLICATED if self.database is None else STANDALONE
+
+    def _finish_pending_step(self) -> None:
+        if (state := DatabaseState.load(self.layout)).pending in _NEXT_STEPS:
+            dataclasses.replace(state, pending=_NEXT_STEPS[state.pending]).save(self.layout)
+
+    def _spawn_agent(self) -> None:
+        assert self._listener is not None
+        if self.database is None:
+            self.layout.database_status.unlink(missing_ok=True)
+        arguments = {
+            "store": str(self.layout.root),
+            "settings": {"max_wal_size": max_wal_size(self.layout.root), **self._settings},
+            "is_standalone": self.database is not None,
+            "listener": self._listener.fileno(),
+            "log_level": self._options.log_level,
+            "log_format": self._options.log_format,
+        }
+        failure = StorageFailure("The cluster's database continues from a single copy.")
+        inherited = [self._listener.fileno(), *self._lock.descriptors]
+        self._agent = AgentProcess(arguments, inherited, lambda: self._on_failure(failure))
+
+    def _stop_agent(self, *, gracefully: bool) -> None:
+        if self._closing is not None:
+            self._closing.set()
+        if self._agent is not None:
+            self._agent.stop(gracefully=gracefully)
+            call_on_drives([self.layout.root], _remove_status)
+        if self._listener is not None:
+            self._listener.close()
+
+    def _watch_peers(self, closing: threading.Event) -> None:
+        """Wait for a second database node, and delete the outdated mirrors when a standby has replaced them."""
+        while not closing.wait(_WATCH_SECONDS):
+            status = read_cluster_database_status(self.layout)
+            members = status.members if status is not None and status.primary else ()
+            self._has_partner = any(member.role == "starting" for member in members)
+            if self.database is None and any(member.is_synchronous for member in members):
+                call_on_drives([store.path for store in self.stores if not store.fault], _delete_mirrors, 600.0)
+                return
+
+
+def _step(layout: StorageLayout) -> PendingStep:
+    return DatabaseState.load(layout).pending
+
+
+def _remove_status(root: Path) -> None:
+    for path in (status_path(StorageLayout(root)), DatabaseFiles(StorageLayout(root)).available):
+        path.unlink(missing_ok=True)
+
+
+def _delete_mirrors(store: Path) -> None:
+    for mirror in MirrorDirectory.all_in(store):
+        mirror.delete()

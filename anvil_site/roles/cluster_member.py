@@ -1,0 +1,138 @@
+"""The additional startup steps of a supervisor whose node belongs to a cluster that manages its own database."""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+import time
+from collections.abc import Callable
+
+import psycopg
+from django import db
+
+from anvil_site.backup.snapshot import open_connection
+from anvil_site.backup.targets.base import BackupFailed
+from anvil_site.cluster.agent import MemberAgent
+from anvil_site.cluster.database.requirements import missing_programs
+from anvil_site.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep
+from anvil_site.cluster.database.status import read_cluster_database_status
+from anvil_site.configuration.options import Options
+from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
+from anvil_site.drive_calls import call_on_drives, describe_os_error
+from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.state.member_storage import MemberStorage
+from anvil_site.node.state.node_storage import StorageFailure
+from anvil_site.node.state.record import NodeRecord
+from anvil_site.snapshots.introspection import tables_with_rows
+from anvil_site.snapshots.recovery.staging import is_in_progress
+from anvil_site.snapshots.start_check import hold_unknown_shards
+from anvil_site.storage_layout import StorageError
+from control.services.origin import AuditOrigin
+from control.services.topology import database_roles, nodes
+from dataplane.metadata.database.timeout_connection import is_connection_lost
+
+logger = logging.getLogger(__name__)
+
+_POLL_SECONDS = 0.25
+_LOG_SECONDS = 15.0
+_MAX_ATTEMPTS = 10
+
+
+class ClusterMemberStorage(MemberStorage):
+    """A member's storage, which also waits for the database and registers the member in it."""
+
+    is_member = True
+    _member_agent: MemberAgent | None = None
+
+    @property
+    def provisions(self) -> bool:
+        return self.membership.is_founder
+
+    def when_available(self, register: Callable[[], RunningNode], wait: Callable[[float], bool]) -> RunningNode | None:
+        self.start_agent()
+        attempts = 0
+        while self._wait_for_database(wait):
+            try:
+                return register()
+            except (db.Error, psycopg.Error, StorageError) as error:
+                attempts += 1
+                if attempts >= _MAX_ATTEMPTS or not _is_interruption(error):
+                    raise
+                logger.warning("The database connection was lost during the start", extra={"reason": str(error)})
+                self._stop_member_agent()
+                db.connections.close_all()
+                wait(2.0)
+        return None
+
+    def finish_start(self, options: Options) -> None:
+        name, origin = self.membership.node.name, AuditOrigin(f"node:{self.identity.node_id}")
+        state = DatabaseState.load(self.layout)
+        is_recovered = state.pending in (PendingStep.RESET_MEMBERS, PendingStep.AWAIT_SNAPSHOT)
+        if state.pending == PendingStep.RESET_MEMBERS:
+            hold_unknown_shards(self.database_url(REGIONAL_DATABASE), list(nodes.stores_of(options.region)))
+            database_roles.make_sole_database_node(name, origin=origin)
+        self._member_agent = MemberAgent(self.layout, options, self.identity.node_id)
+        self._member_agent.start()
+        if is_recovered:
+            dataclasses.replace(state, pending=PendingStep.NONE).save(self.layout)
+        if not missing_programs():
+            database_roles.fill_vacancy(name, self.membership.database_nodes, origin=origin)
+        super().finish_start(options)
+
+    def maintain(self) -> None:
+        try:
+            self.replicate_if_possible()
+        except OSError as error:
+            self._on_failure(StorageFailure(f"The database cannot be replicated: {describe_os_error(error)}."))
+
+    def close(self) -> None:
+        self._stop_member_agent()
+        super().close()
+
+    def abandon(self) -> NodeRecord | None:
+        self._stop_member_agent()
+        return super().abandon()
+
+    def _stop_member_agent(self) -> None:
+        if self._member_agent is not None:
+            self._member_agent.stop()
+
+    def _wait_for_database(self, wait: Callable[[float], bool]) -> bool:
+        """Wait without a time limit, because the other nodes may start much later. Return False on a failure."""
+        root, log_at = self.layout.root, time.monotonic() + _LOG_SECONDS
+        while wait(_POLL_SECONDS):
+            reason = call_on_drives([root], lambda _: self._unavailable_reason())[root]
+            if not reason and self.database is not None and self._awaits_snapshot():
+                reason = "It is empty. Run `anvil recover` on every node, including this one."
+                wait(2.0)
+            if not reason:
+                return True
+            if time.monotonic() >= log_at:
+                log_at = time.monotonic() + _LOG_SECONDS
+                logger.warning("Waiting for the cluster's database", extra={"reason": str(reason)})
+        return False
+
+    def _unavailable_reason(self) -> str:
+        if DatabaseFiles(self.layout).available.exists():
+            return ""
+        status = read_cluster_database_status(self.layout)
+        return " ".join(status.problems if status else ()) or "It is starting or being recovered."
+
+    def _awaits_snapshot(self) -> bool:
+        if DatabaseState.load(self.layout).pending != PendingStep.AWAIT_SNAPSHOT:
+            return False
+        try:
+            with (
+                open_connection(self.database_url(GLOBAL_DATABASE)) as control,
+                open_connection(self.database_url(REGIONAL_DATABASE)) as regional,
+            ):
+                control.autocommit = regional.autocommit = True
+                # The second check covers a recovery that begins after the first.
+                return is_in_progress(regional) or not tables_with_rows(control, ("control_node",)) or is_in_progress(regional)
+        except (BackupFailed, psycopg.OperationalError):
+            return True
+
+
+def _is_interruption(error: BaseException | None) -> bool:
+    """Return whether the error was caused by a lost or refused connection, as during a failover."""
+    return error is not None and (is_connection_lost(error) or _is_interruption(error.__cause__ or error.__context__))
