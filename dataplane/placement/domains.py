@@ -12,6 +12,13 @@ from collections.abc import Iterable, Sequence
 
 from dataplane.contracts.storage import StoreRecord
 
+SMALLEST_CLUSTER = 3
+"""The fewest nodes that keep writing with redundancy when one fails."""
+
+
+def node_count(stores: Iterable[StoreRecord]) -> int:
+    return len({store.node_id for store in stores})
+
 
 def domain_count(stores: Iterable[StoreRecord]) -> int:
     """Return the number of failure domains, which determines the possible erasure coding profiles.

@@ -9,7 +9,7 @@ from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.erasure.profile import candidate_profiles
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
-from dataplane.placement.domains import domain_count, max_shards_per_cell
+from dataplane.placement.domains import domain_count, max_shards_per_cell, node_count
 from dataplane.transport.base import ShardTransport
 
 
@@ -38,14 +38,23 @@ async def choose_stores(
     requested. Raises `StorageFull` or `QuorumNotReached`.
     """
     live = await transport.writable(0)
-    profiles = supported_profiles(live, floor=settings.floor_profile, wanted=wanted or settings.wanted_profile)
+    floor = settings.floor_profile
+    # In a cluster, the minimum redundancy refers to nodes, so the drives of one node cannot satisfy it.
+    needed_nodes = floor.m + 1 if floor is not None and floor.m and transport.spans_nodes else 0
+    if needed_nodes and (nodes := node_count(live)) < needed_nodes:
+        raise QuorumNotReached(
+            nodes,
+            needed_nodes,
+            f"MIN_PROFILE is {floor} and only {nodes} of the nodes can store shards; bring nodes back or lower it",
+        )
+    profiles = supported_profiles(live, floor=floor, wanted=wanted or settings.wanted_profile)
     for profile in profiles:
         with_space = await transport.writable(shard_bytes(size, profile, settings))
-        if domain_count(with_space) >= profile.shards:
+        if domain_count(with_space) >= profile.shards and (not needed_nodes or node_count(with_space) > 1):
             return with_space, profile
     if profiles:
         raise StorageFull(settings.segment_bytes if size is None else size)
-    raise _too_few_stores(live, settings.floor_profile)
+    raise _too_few_stores(live, floor)
 
 
 def supported_profiles(

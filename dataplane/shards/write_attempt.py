@@ -16,7 +16,7 @@ from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
-from dataplane.placement.domains import spread
+from dataplane.placement.domains import node_count, spread
 from dataplane.placement.rendezvous import rank_stores
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
@@ -65,6 +65,7 @@ class WriteAttempt:
         self._ranking = rank_stores(self.blob_id.bytes, stores)
         self._stores = dict(enumerate(spread(self._ranking, profile.shards)))
         self._tried = list(self._stores.values())
+        self._failed_nodes: set[str] = set()
         self._groups: list[WriteGroup] = self._grouped(self._stores)
         self._failures: dict[int, ShardFailure] = {}
 
@@ -121,11 +122,21 @@ class WriteAttempt:
         return self._transport.write_groups(self.blob_id, numbers, self._expected_bytes)
 
     def _replace(self, failures: ShardFailures) -> dict[int, StoreRecord]:
-        """Assign untried stores to the failed shards, as far as any remain, and return the new assignments."""
-        stores = spread(self._ranking, len(failures), self._tried)
-        replaced = dict(zip(failures, stores, strict=False))
-        self._tried += stores
-        self._stores.update(replaced)
+        """Assign untried stores to the failed shards, as far as any remain, and return the new assignments.
+
+        In a cluster, a node never takes a second shard, because losing that node could then lose the blob.
+        """
+        replaced: dict[int, StoreRecord] = {}
+        for shard, failure in failures.items():
+            candidates = self._ranking
+            if node_count(candidates) > 1:
+                if failure.affects_node:
+                    self._failed_nodes.add(self._stores[shard].node_id)
+                excluded = self._failed_nodes | {each.node_id for index, each in self._stores.items() if index != shard}
+                candidates = [store for store in candidates if store.node_id not in excluded]
+            for store in spread(candidates, 1, self._tried):
+                self._stores[shard] = replaced[shard] = store
+                self._tried.append(store)
         return replaced
 
     def _frames(self, index: int, segment: bytes, *, last: bool) -> dict[int, tuple[Buffer, ...]]:

@@ -29,6 +29,9 @@ ShardName = tuple[UUID, int, int]
 class ShardFailure(Exception):
     """A shard could not be read or written. The message gives the cause and the location."""
 
+    affects_node = False
+    """Whether the node's other stores would fail in the same way."""
+
 
 class ShardMissing(ShardFailure):
     """The store is available, but the shard does not exist."""
@@ -210,6 +213,11 @@ class ReadGroup(Protocol):
 
 class ShardTransport(Protocol):
     """Reads, writes and deletes shards on a set of stores, which are addressed by number."""
+
+    @property
+    def spans_nodes(self) -> bool:
+        """Whether several nodes have active stores, whether or not they are available now."""
+        ...
 
     async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
         """Return the available stores that have space for a shard of `needed_bytes`.

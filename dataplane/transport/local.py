@@ -122,6 +122,10 @@ class LocalTransport:
     def _space_probe(self, number: int) -> SpaceProbe:
         return lambda: self._executors[number].read(self._files[number].space)
 
+    @property
+    def spans_nodes(self) -> bool:
+        return False
+
     async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
         if fresh:
             self._probes.invalidate()

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from dataplane.contracts.storage import Peer, StoreCondition, StoreRecord, StoreState
+from dataplane.placement.domains import node_count
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.transport.base import (
     Buffer,
@@ -64,6 +65,7 @@ class RegionTransport:
         self._membership_wait_seconds = membership_wait_seconds
         self._clock = clock
         self._conditions: Mapping[int, StoreCondition] = {}
+        self.spans_nodes = False
         self._links: dict[str, PeerLink] = {}
         self._membership_known = asyncio.Event()
         self._cooldowns = Cooldowns()
@@ -78,6 +80,9 @@ class RegionTransport:
         """Apply the control plane's states of all stores in the region."""
         self._local.apply_store_states(conditions)
         self._conditions = conditions
+        self.spans_nodes = (
+            node_count(each.record for each in conditions.values() if each.state is StoreState.ACTIVE) > 1
+        )
         self._update_writable_remote()
 
     def set_peers(self, peers: Mapping[str, Peer]) -> None:
@@ -144,7 +149,7 @@ class RegionTransport:
         found = own + [
             record for record in with_space if not (self._is_cooling(record.number) or self._is_suspect(record.node_id))
         ]
-        if len({record.node_id for record in found}) > 1:
+        if node_count(found) > 1:
             return found
         # Include live members that have just failed, because a failed write is better than one stored on a single node.
         return own + with_space

@@ -16,6 +16,7 @@ from control.services.origin import AuditOrigin
 from control.services.topology.nodes import weight_of
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
+from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
 from dataplane.shards.store_selection import supported_profiles
 from dataplane.transport.base import StoreSpace
 
@@ -78,8 +79,9 @@ def begin_removal(store: Store, *, force: bool = False, origin: AuditOrigin) -> 
 def check_drainable(node: Node, *, force: bool) -> None:
     """Raise `InvalidArgument` if the other nodes cannot take this node's shards.
 
-    Unless `force` is set, they must be able to do so without any node holding two shards of a blob. Call this in the
-    transaction that marks the stores as leaving.
+    Unless `force` is set, they must be able to do so without any node holding two shards of a blob. The step from four
+    nodes to three is exempt, because it completes the replacement of a node, and every blob still survives the loss
+    of any node. Call this in the transaction that marks the stores as leaving.
     """
     active = _lock_active(node.region)
     remaining = [record for record in active if record.node_id != node.node_id]
@@ -87,8 +89,8 @@ def check_drainable(node: Node, *, force: bool) -> None:
         return
     if not remaining:
         raise InvalidArgument("node", node.node_id, "no other node of the region has a store; add another one before.")
-    if not force:
-        nodes = len({record.node_id for record in remaining})
+    nodes = node_count(remaining)
+    if not force and nodes != SMALLEST_CLUSTER:
         doubled = "those on this node would stay there, or go to nodes that have one already"
         _require_failure_domains("node", node.node_id, active, remaining, domains=nodes, consequence=doubled)
 

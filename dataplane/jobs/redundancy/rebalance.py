@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.recode import BlobRecoder
@@ -25,6 +25,7 @@ from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState
 from dataplane.placement.balance import rebalance_targets
+from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.shard_copy import copy_shard
@@ -127,6 +128,7 @@ class RebalanceJob:
         topology = {str(store.number): f"{store.node_id}/{store.weight:.2g}" for store in stores}
         if self._recode is not None:
             topology[PROFILE] = ",".join(map(str, self._recode.fitting(stores)[:1]))
+            topology |= {str(number): StoreState.LEAVING.value for number in self._stranded_stores(stores)}
         if self._bucket_profiles is not None:
             topology |= await self._bucket_profiles.now()
         if topology != self._seen:
@@ -161,6 +163,14 @@ class RebalanceJob:
     def _stores(self) -> list[StoreRecord]:
         return [each.record for each in self._conditions().values() if each.accepts_shards and not each.away]
 
+    def _stranded_stores(self, stores: Sequence[StoreRecord]) -> set[int]:
+        """Return the leaving stores if just three nodes with one store each remain, and all three accept shards."""
+        states = {number: each.state for number, each in self._conditions().items()}
+        active = sum(state is StoreState.ACTIVE for state in states.values())
+        if not active == len(stores) == node_count(stores) == SMALLEST_CLUSTER:
+            return set()
+        return {number for number, state in states.items() if state is StoreState.LEAVING}
+
     async def _work(self, progress: PassProgress, stores: Sequence[StoreRecord]) -> float | None:
         cursor = progress.state.place
         after = UUID(cursor) if cursor else None
@@ -178,13 +188,20 @@ class RebalanceJob:
     async def _improve_all(
         self, progress: PassProgress, blobs: Iterable[BlobRecord], stores: Sequence[StoreRecord]
     ) -> None:
-        waiting = iter(blobs)
+        waiting, stranded = iter(blobs), self._stranded_stores(stores)
+
+        def new_profiles(recode: BlobRecoder, blob: BlobRecord) -> list[ErasureProfile]:
+            # A blob that was widened while a fourth node was present has a shard that no remaining store can take.
+            is_widened = blob.profile.shards == SMALLEST_CLUSTER + 1 and blob.profile != blob.wanted_profile
+            if is_widened and not stranded.isdisjoint(blob.stores):
+                return recode.fitting(stores)
+            return recode.better(blob, stores)
 
         async def work() -> None:
             for blob in waiting:
                 if not self.wanted:
                     return  # The page is processed again later.
-                if self._recode is not None and (profiles := self._recode.better(blob, stores)):
+                if self._recode is not None and (profiles := new_profiles(self._recode, blob)):
                     done = await self._recode.run(progress.lease, blob, profiles, stores)
                     progress.count("recoded" if done else "left")
                 elif blob.profile.m and (better := rebalance_targets(blob, stores)):

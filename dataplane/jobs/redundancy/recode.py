@@ -21,7 +21,7 @@ from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, OperationAborted
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.objects.digests import ContentHash
-from dataplane.placement.domains import domain_count, spread
+from dataplane.placement.domains import domain_count, node_count, spread
 from dataplane.placement.rendezvous import rank_stores
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import recoded_id
@@ -134,6 +134,8 @@ class BlobRecoder:
             new = replace(new, profile=profile)
             needed_bytes = StripeLayout.of(new).shard_bytes + self._spare_bytes
             writable = [store for store in await self._transport.writable(needed_bytes) if store.number in wanted]
+            if self._transport.spans_nodes and node_count(writable) < 2:
+                continue  # More parity on a single node is no substitute for shards on several nodes.
             if domain_count(writable) >= profile.shards:
                 chosen = spread(rank_stores(new.id.bytes, writable), profile.shards)
                 return replace(new, stores=tuple(store.number for store in chosen))

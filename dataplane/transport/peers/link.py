@@ -64,6 +64,8 @@ _SECONDS = {path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2]) for path 
 class PeerFailed(StoreFailed):
     """The peer is unreachable, timed out or rejected the request. The state of its stores is unknown."""
 
+    affects_node = True
+
 
 _FAILURES = (aiohttp.ClientError, OSError, EOFError, BadMessage, RejectedByPeerError, PeerFailed)
 """The exceptions with which a request can fail. TimeoutError is a subclass of OSError."""

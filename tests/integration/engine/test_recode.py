@@ -16,7 +16,7 @@ import pytest
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import CompletedPart, DeleteItem, ObjectAttributes
 from dataplane.contracts.seals import CustomerKey
-from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
@@ -58,6 +58,7 @@ class Ground:
     bucket: BucketRecord
     profiles: dict[int, str] = field(default_factory=dict)
     """Of buckets that have one of their own."""
+    conditions: dict[int, StoreCondition] = field(default_factory=dict)
 
     def recode(self, *, spare_bytes: int = 0) -> BlobRecoder:
         bench = self.bench
@@ -74,7 +75,9 @@ class Ground:
             bench.rows,
             RepairRows(bench.metadata.pool),
             bench.engine.stores.transport,
-            lambda: {record.number: StoreCondition(record) for record in bench.engine.stores.records},
+            lambda: (
+                self.conditions or {record.number: StoreCondition(record) for record in bench.engine.stores.records}
+            ),
             Throttle(1 << 40),
             passes=PassRunner(bench.leases, LeaseManager(bench.leases, "steward"), clock=bench.clock),
             recode=recode or self.recode(),
@@ -373,3 +376,20 @@ async def test_storage_classes_go_before_their_bucket(databases: Databases, tmp_
             assert (await ground.blob("reduced")).profile == ErasureProfile(2, 1)
             assert (await ground.blob("whole")).profile == ErasureProfile(3, 3)
             await ground.rebalance().run()
+
+
+async def test_a_fourth_node_is_emptied_when_it_leaves_but_not_when_it_is_away(
+    databases: Databases, tmp_path: Path
+) -> None:
+    async with pass_bench(databases, tmp_path, stores=4) as bench:
+        await bench.engine.objects.put(bench.bucket, "key", MemoryBody(data_of("key")), PLAIN)
+        nodes = {each.number: StoreCondition(replace(each, node_id=each.id)) for each in bench.engine.stores.records}
+        ground, fourth = Ground(bench, bench.bucket, conditions=nodes), max(nodes)
+        nodes[fourth] = replace(nodes[fourth], away=True)
+        await ground.rebalance().run()
+        assert (await ground.blob("key")).profile == ErasureProfile(2, 2)
+        nodes[fourth] = replace(nodes[fourth], state=StoreState.LEAVING)
+        await ground.rebalance().run()
+        blob = await ground.blob("key")
+        assert (blob.profile, set(blob.stores)) == (ErasureProfile(2, 1), nodes.keys() - {fourth})
+        assert await ground.read("key") == data_of("key")

@@ -55,6 +55,10 @@ class MemoryTransport:
         """(store number, blob id, shard index) of every shard."""
         return sorted((number, *name) for number, store in self.stores.items() for name in store.shards)
 
+    @property
+    def spans_nodes(self) -> bool:
+        return len({store.record.node_id for store in self.stores.values()}) > 1
+
     async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
         return [s.record for s in self.stores.values() if s.live and s.free_bytes >= needed_bytes]
 

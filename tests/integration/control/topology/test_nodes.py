@@ -191,6 +191,15 @@ def test_shards_need_other_nodes_to_go_to(make_nodes: MakeNodes, origin: AuditOr
         node_lifecycle.drain(nodes[5], force=True, origin=origin)
 
 
+def test_one_of_three_nodes_can_be_drained_once_a_fourth_was_added(make_nodes: MakeNodes, origin: AuditOrigin) -> None:
+    node = make_nodes(3)[0]
+    with pytest.raises(InvalidArgument, match=r"2 nodes would be left.*Add a node"):
+        node_lifecycle.drain(node, origin=origin)
+    make_nodes(4)
+    node_lifecycle.drain(node, origin=origin)
+    assert states(node) == ["leaving", "leaving"]
+
+
 def test_nodes_are_found_as_people_name_them(make_nodes: MakeNodes, region: Region, origin: AuditOrigin) -> None:
     make_nodes(2)
     register_node("abcdefgh", region=region.name, origin=origin, hostname="anvil2")

@@ -13,8 +13,11 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.shards.reader import ShardReader
+from dataplane.shards.store_selection import WriteSettings
+from dataplane.shards.writer import ShardWriter
 from dataplane.tasks.lease_state import HeldLease
 from tests.support.crashes.damage import open_six, write_blob
+from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.engine import RING
 
 LEASE = HeldLease("test", "test", 1, 30.0, 0.0)
@@ -51,3 +54,13 @@ async def test_the_bytes_are_those_that_were_stored(tmp_path: Path, size: int, s
         assert len(stores.shard_files()) == 4
         read = ShardReader(stores.transport, Envelope(RING)).read(row.blob, 0, size)
         assert b"".join([bytes(piece) async for piece in read]) == data
+
+
+async def test_a_blob_on_two_nodes_is_not_re_encoded_onto_one() -> None:
+    transport = MemoryTransport(8, nodes=2)
+    writer = ShardWriter(transport, Envelope(RING), WriteSettings()).begin(4)
+    await writer.write(b"data", last=True)
+    blob = (await writer.finish()).blob
+    one_node = [store.record for store in transport.stores.values() if store.record.node_id == "node-0"]
+    recode = BlobRecoder(Row(), transport, Envelope(RING), Throttle(1 << 40), spare_bytes=0)
+    assert not await recode.run(LEASE, blob, [ErasureProfile(2, 2)], one_node)

@@ -272,3 +272,30 @@ async def test_plain_blobs_have_no_key() -> None:
     written = await write(writer, data)
     assert written.blob.encryption is None
     assert await read(transport, written) == data
+
+
+async def test_the_floor_counts_nodes_in_a_cluster_and_stores_on_a_single_node() -> None:
+    floor, cluster = ErasureProfile(1, 1), MemoryTransport(12, nodes=3)
+    remote = [store for store in cluster.stores.values() if store.record.node_id != "node-0"]
+    for store in remote:
+        store.free_bytes = 0
+    with pytest.raises(StorageFull):
+        await write(writer_over(cluster, floor_profile=floor), b"data")
+    for store in remote:
+        store.live = False
+    with pytest.raises(QuorumNotReached, match=r"MIN_PROFILE is 1\+1 and only 1 of the nodes"):
+        await write(writer_over(cluster, floor_profile=floor), b"data")
+    await write(writer_over(cluster, floor_profile=ErasureProfile(1, 0)), b"data")
+    await write(writer_over(MemoryTransport(4), floor_profile=floor), b"data")
+
+
+async def test_a_failed_shard_never_goes_to_a_node_that_has_another() -> None:
+    transport = MemoryTransport(12, nodes=3)
+    for number in (3, 6, 9):
+        transport.stores[number].fails_from = 0
+    for _ in range(10):
+        written = await write(writer_over(transport), b"data")
+        assert len({transport.stores[number].record.node_id for number in written.blob.stores}) == 3
+    transport.stores[12].fails_from = 0
+    blob = (await write(writer_over(transport), b"data")).blob
+    assert sorted(transport.stores[number].record.node_id for number in blob.stores) == ["node-1", "node-2"]
