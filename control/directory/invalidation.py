@@ -19,10 +19,10 @@ from typing import Any, Final, Protocol
 
 import psycopg
 from psycopg import sql
-from psycopg.rows import TupleRow
 
 from control.directory.orm_threads import replace_connections
 from control.services.invalidations import CHANNEL
+from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
 from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.changes import SNAPSHOT, CommitWatcher
 
@@ -50,7 +50,7 @@ notification_callbacks: Final[dict[str, Callable[[], None]]] = {}
 """Additional callbacks to run in this process when a notification arrives, by notification kind."""
 
 
-class _Connection(psycopg.AsyncConnection[TupleRow]):
+class _Connection(AsyncFailoverConnection):
     """A connection that sleeps until data arrives.
 
     By default psycopg wakes up ten times per second, which only threads need.
@@ -192,7 +192,7 @@ class InvalidationListener:
         try:
             done, _ = await asyncio.wait([ping], timeout=PING_TIMEOUT_SECONDS)
             if not done:
-                # Invalidate now, because psycopg takes another ten seconds to cancel the statement.
+                # Invalidate now, because psycopg takes another five seconds to abandon the statement.
                 self._cache.on_listener_disconnected()
                 raise TimeoutError(f"the database did not answer in {PING_TIMEOUT_SECONDS:g} s")
             [snapshot] = await ping.result().fetchone() or [None]

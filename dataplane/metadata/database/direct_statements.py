@@ -88,6 +88,9 @@ class DirectStatements:
 
     async def rows(self, query: bytes, parameters: Mapping[str, Any]) -> list[TupleRow]:
         """Run a statement in its own transaction and return all rows. Raises psycopg's errors."""
+        if (route := self._connection.route) and not route.server.has_lease:
+            self.rest()
+            await self._connection.require_lease()
         try:
             return await self._rows(query, parameters)
         except (pg.InvalidSqlStatementName, pg.FeatureNotSupported):
@@ -142,7 +145,7 @@ class DirectStatements:
             self._timer = None
 
     async def settle(self) -> None:
-        """Cancel an abandoned statement on the server. Close the connection if that fails."""
+        """Cancel an abandoned read, or wait for an abandoned write. Close the connection if it does not end."""
         self.rest()
         self._pending = self._result = None
         try:
@@ -168,6 +171,7 @@ class DirectStatements:
         result = await self._pending
         if result.status == ExecStatus.FATAL_ERROR:
             raise pg.error_from_result(result)
+        self._connection.commit_warnings.check()
         return result
 
     def _send(self) -> None:

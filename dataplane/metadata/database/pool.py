@@ -157,6 +157,7 @@ class MetadataPool:
         """Yield an autocommit connection, and convert database errors in the block to domain errors."""
         try:
             connection = await self._take()
+            connection.is_cancellable = False
             if connection.direct is not None:
                 connection.direct.rest()
             try:
@@ -213,20 +214,28 @@ class MetadataPool:
             await self._return(self._idle.pop())
 
     async def fetch(
-        self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
+        self,
+        query: bytes,
+        parameters: dict[str, Any],
+        *,
+        timed_as: Histogram = metrics.DATABASE_OTHER,
+        is_read: bool = False,
     ) -> list[TupleRow]:
         """Run a statement in its own transaction and return all rows. Retry if it is a deadlock victim."""
         for _ in range(MAX_ATTEMPTS - 1):
             try:
-                return await self._fetch(query, parameters, timed_as)
+                return await self._fetch(query, parameters, timed_as, is_read)
             except OperationAborted as error:
                 if not _is_retryable(error):
                     raise
-        return await self._fetch(query, parameters, timed_as)
+        return await self._fetch(query, parameters, timed_as, is_read)
 
-    async def _fetch(self, query: bytes, parameters: dict[str, Any], timed_as: Histogram) -> list[TupleRow]:
+    async def _fetch(
+        self, query: bytes, parameters: dict[str, Any], timed_as: Histogram, is_read: bool
+    ) -> list[TupleRow]:
         try:
             connection = await self._take()
+            connection.is_cancellable = is_read
             began = perf_counter()
             try:
                 hit("metadata.before_statement")
@@ -255,13 +264,13 @@ class MetadataPool:
         """
         for attempt in range(2):
             try:
-                return await self.fetch(query, parameters, timed_as=timed_as)
+                return await self.fetch(query, parameters, timed_as=timed_as, is_read=True)
             except MetadataUnavailable as error:
                 if not is_connection_lost(error.__cause__) or (
                     attempt and isinstance(error.__cause__, DatabaseTimeout)
                 ):
                     raise
-        return await self.fetch(query, parameters, timed_as=timed_as)
+        return await self.fetch(query, parameters, timed_as=timed_as, is_read=True)
 
     async def now(self) -> datetime:
         """Return the database's clock, by which versions, uploads and events are dated."""
@@ -308,6 +317,7 @@ class MetadataPool:
 
         try:
             connection = await self._take()
+            connection.is_cancellable = True
             try:
                 if connection.direct is not None:
                     return await both(connection.direct.rows)
@@ -359,7 +369,9 @@ class MetadataPool:
                         async with connection.transaction():
                             if not connection.owns_session:
                                 await connection.execute(session_settings.SET, self._settings)
+                            connection.is_cancellable = True
                             result = await work(connection)
+                            connection.is_cancellable = False
                             hit("metadata.before_commit")
                         hit("metadata.after_commit")
                         return result

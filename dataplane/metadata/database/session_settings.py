@@ -21,6 +21,8 @@ REQUIRED: Final[Mapping[str, str]] = {
     "IntervalStyle": "postgres",
     "bytea_output": "hex",
     "TimeZone": "UTC",
+    # A commit that no standby has confirmed is reported only by a warning.
+    "client_min_messages": "notice",
 }
 
 NO_TIMEOUTS: Final[Mapping[str, str]] = {

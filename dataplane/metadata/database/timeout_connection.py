@@ -12,16 +12,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 import psycopg
 from psycopg.pq import TransactionStatus
-from psycopg.rows import TupleRow
 from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed, PoolTimeout, TooManyRequests
+
+from dataplane.metadata.database.failover_connection import WAKE_SECONDS, AsyncFailoverConnection, FailoverConnection
 
 if TYPE_CHECKING:
     from dataplane.metadata.database.direct_statements import DirectStatements
 
 RESPONSE_TIMEOUT_SECONDS = 35.0
 """The client-side response timeout. It exceeds the server's statement timeout, so that the latter fires first."""
-WAKE_SECONDS: Final = 0.1
-"""The interval at which a waiting thread checks for interrupts. This is psycopg's default."""
 RECONNECT_SECONDS: Final = 5.0
 """The `reconnect_timeout` of a pool, which limits its reconnection backoff.
 
@@ -82,7 +81,7 @@ class DatabaseTimeout(psycopg.OperationalError):
     """The server did not respond within `RESPONSE_TIMEOUT_SECONDS`. Its other connections are presumed dead too."""
 
 
-class TimeoutConnection(psycopg.Connection[TupleRow]):
+class TimeoutConnection(FailoverConnection):
     """A blocking connection that raises `DatabaseTimeout` if the server stops responding."""
 
     def wait(self, gen: Any, interval: float = WAKE_SECONDS, timeout: float | None = None) -> Any:
@@ -93,7 +92,7 @@ class TimeoutConnection(psycopg.Connection[TupleRow]):
             raise
 
 
-class AsyncTimeoutConnection(psycopg.AsyncConnection[TupleRow]):
+class AsyncTimeoutConnection(AsyncFailoverConnection):
     """An asyncio connection that raises `DatabaseTimeout` if the server stops responding."""
 
     owns_session = False
@@ -106,12 +105,12 @@ class AsyncTimeoutConnection(psycopg.AsyncConnection[TupleRow]):
 
     @contextmanager
     def extended_timeout(self, seconds: float) -> Iterator[None]:
-        """Extend the timeout by `seconds` for a statement that is expected to be slow."""
-        self._extra_seconds = seconds
+        """Extend the timeout by `seconds` for slow maintenance, which is cancellable and must not commit user data."""
+        self._extra_seconds, self.is_cancellable = seconds, True
         try:
             yield
         finally:
-            self._extra_seconds = 0.0
+            self._extra_seconds, self.is_cancellable = 0.0, False
 
     async def wait(self, gen: Any, interval: float = RESPONSE_TIMEOUT_SECONDS, timeout: float | None = None) -> Any:
         """Wait for an operation, with a timeout. Unlike a thread, a task does not need to poll for interrupts."""

@@ -16,11 +16,18 @@ from dataplane.metadata.database.tables import INDEX_PASSAGE, statement
 from dataplane.search.model.lexemes import quoted
 from dataplane.search.postgres.document_labels import labels_of
 
-ASYNC_COMMIT = statement("SELECT set_config('synchronous_commit', 'off', true)")
-"""Disables synchronous commit for the transaction.
+ASYNC_COMMIT = statement(
+    """
+    SELECT set_config('synchronous_commit', 'off', true)
+    WHERE current_setting('synchronous_standby_names') = ''
+        OR (inet_server_addr() IS NULL AND current_setting('cluster_name') = '')
+    """
+)
+"""Disables synchronous commit for the transaction, unless the database can fail over to a synchronous standby.
 
 A database crash may lose the newest documents, but only together with the position up to which they were indexed. They
-are then indexed again.
+are then indexed again. After a failover, however, the indexer could record its position on a server that lacks them.
+The second condition identifies the embedded server of a single node, whose standbys are only WAL mirrors.
 """
 
 PUT = statement(

@@ -39,6 +39,20 @@ class _Server(EmbeddedPostgres):
     def local_url(self, database: str) -> str:
         return f"{self.url(database)}&port={self.port}"
 
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Stop all processes of the server inside the block. The kernel keeps its connections open."""
+        assert self.pid is not None
+        os.kill(self.pid, signal.SIGSTOP)
+        children = [int(pid) for pid in Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()]
+        for pid in children:
+            os.kill(pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for pid in (*children, self.pid):
+                os.kill(pid, signal.SIGCONT)
+
     def kill(self) -> None:
         """With all its processes at once. It can be started again."""
         assert self.pid is not None
@@ -92,6 +106,9 @@ class ServerPair:
     def lose_primary(self) -> None:
         """At once and for good; the standby is promoted."""
         self.primary.kill()
+        self.promote()
+
+    def promote(self) -> None:
         with psycopg.connect(self.standby.local_url("postgres"), autocommit=True) as connection:
             assert connection.execute("SELECT pg_promote()").fetchone() == (True,)
 
