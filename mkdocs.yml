@@ -106,6 +106,7 @@ nav:
       - design/request-paths.md
       - design/durability.md
       - design/cluster.md
+      - design/database-failover.md
       - design/crash-recovery.md
       - design/background-work.md
       - Decisions:

@@ -23,12 +23,13 @@ from django.db.models import ForeignKey, ManyToManyField, Model
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
+from anvil_site.databases.database_urls import ENGINE
 from anvil_site.databases.db_router import ALIAS_BY_APP_LABEL, alias_of
 from anvil_site.drive_calls import TIMEOUT_SECONDS, call_on_drives
 from anvil_site.storage_layout import StorageError
 
 TAG = "anvil"
-_POSTGRESQL = "django.db.backends.postgresql"
+_POSTGRESQL = (ENGINE, "django.db.backends.postgresql")
 _MIN_DISTINCT_CHARACTERS = 8
 _KNOWN_SECRETS = ("changeme", "change-me", "change_me", "password", "secret-key", "your-secret", "insecure", "example")
 
@@ -170,7 +171,7 @@ def check_engines(**_: Any) -> list[checks.CheckMessage]:
             f"The database {alias!r} runs on {database['ENGINE']!r}; Anvil runs on PostgreSQL only.", id="anvil.E005"
         )
         for alias, database in settings.DATABASES.items()
-        if database["ENGINE"] != _POSTGRESQL
+        if database["ENGINE"] not in _POSTGRESQL
     ]
 
 

@@ -19,6 +19,7 @@ from psycopg import sql
 
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from dataplane.metadata.database.failover_connection import FailoverConnection
 
 Connection = psycopg.Connection[Any]
 
@@ -67,7 +68,7 @@ def open_connection(url: str) -> Iterator[Connection]:
     Raise `BackupFailed` if the database is unreachable.
     """
     try:
-        with psycopg.connect(url, prepare_threshold=None) as connection:
+        with FailoverConnection.connect(url, prepare_threshold=None) as connection:
             try:
                 yield connection
             finally:

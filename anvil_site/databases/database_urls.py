@@ -15,6 +15,7 @@ Console processes set it because their threads are short-lived; commands need no
 READ_ONLY_VARIABLE = "DJANGO_READS_ONLY"
 """The variable that read-only commands set to start faster, by loading only the apps with Anvil's tables."""
 
+ENGINE: Final = "anvil_site.databases.backend"
 SCHEMES = ("postgresql", "postgres")
 _URL: Final = re.compile(r"(?:([a-z][a-z0-9+.-]*)://)?([^/?]*)/?([^?]*)\??(.*)", re.IGNORECASE | re.DOTALL)
 
@@ -52,7 +53,7 @@ def django_database(url: str, *, pool_size: int = 0) -> dict[str, Any]:
     if pool_size > 0:
         options = _with_pool_options(options, pool_size)
     return {
-        "ENGINE": "django.db.backends.postgresql",
+        "ENGINE": ENGINE,
         "NAME": name,
         "USER": unquote(user) or options.pop("user", ""),
         "PASSWORD": unquote(password) or options.pop("password", ""),

@@ -9,12 +9,14 @@ from dataclasses import dataclass
 import psycopg
 
 from anvil_site.databases.db_router import URL_VARIABLES
+from dataplane.metadata.database.failover_connection import FailoverConnection
 from dataplane.metadata.database.session_settings import MINIMUM_SERVER_VERSION, REQUIRED
 
 logger = logging.getLogger(__name__)
 
 _SETTINGS = (
     "synchronous_commit",
+    "synchronous_standby_names",
     "fsync",
     "full_page_writes",
     "default_transaction_read_only",
@@ -70,6 +72,11 @@ def check_external_databases(urls: Mapping[str, str]) -> None:
             )
         if problem := _version_problem(found):
             logger.warning("Database server is too old", extra={"database": alias, "reason": problem})
+        if found.settings["synchronous_standby_names"] and found.settings["synchronous_commit"] == "local":
+            logger.warning(
+                "Commits do not wait for the standby, so a failover can lose acknowledged writes",
+                extra={"database": alias, "setting": "synchronous_commit", "value": "local"},
+            )
         for name in ("fsync", "full_page_writes"):
             if found.settings[name] == "off":
                 logger.warning(
@@ -126,7 +133,7 @@ def _version_problem(found: _DatabaseInfo) -> str:
 
 def _inspect(variable: str, url: str) -> _DatabaseInfo:
     try:
-        with psycopg.connect(url, autocommit=True, prepare_threshold=None) as connection:
+        with FailoverConnection.connect(url, autocommit=True, prepare_threshold=None) as connection:
             row = connection.execute(_QUERY, [[*_SETTINGS, *_POOLER_SETTINGS]]).fetchone()
             reported_pid = connection.info.backend_pid
     except psycopg.OperationalError as error:

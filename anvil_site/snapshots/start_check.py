@@ -11,8 +11,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-import psycopg
-
 from anvil_site.backup.snapshot import Connection, open_connection
 from anvil_site.backup.targets.base import BackupFailed
 from anvil_site.configuration.options import Options
@@ -26,6 +24,7 @@ from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery.staging import is_in_progress
 from anvil_site.storage_layout import StorageError
 from dataplane.contracts.storage import StoreRecord
+from dataplane.metadata.database.failover_connection import FailoverConnection
 from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
 
 logger = logging.getLogger(__name__)
@@ -108,5 +107,5 @@ def hold_unknown_shards(regional_url: str, stores: Sequence[StoreRecord]) -> Non
     """Protect unknown shards from deletion after an accepted data loss, because a newer database may still be found."""
     from anvil_site.snapshots.recovery import loader  # noqa: PLC0415 - needed in this case only
 
-    with psycopg.connect(regional_url) as connection:
+    with FailoverConnection.connect(regional_url) as connection:
         loader.hold_unknown_shards(connection, [store.number for store in stores])

@@ -25,6 +25,7 @@ from anvil_site.observability.logs import redact_secrets
 from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRenderer
 from anvil_site.observability.process_statistics import age_seconds
 from dataplane.contracts.storage import StoreRecord
+from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
 from dataplane.shards.store_health import StoreProber
 
 CACHE_SECONDS = 1.0
@@ -173,7 +174,7 @@ def database_check(url: str, expected: frozenset[Migration], *, remark: Callable
 
     async def check() -> str:
         try:
-            connection = await psycopg.AsyncConnection.connect(
+            connection = await AsyncFailoverConnection.connect(
                 url, autocommit=True, connect_timeout=CONNECT_TIMEOUT_SECONDS, prepare_threshold=None
             )
         except psycopg.OperationalError as error:

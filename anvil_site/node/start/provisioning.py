@@ -35,6 +35,7 @@ from control.services.topology import nodes, regions, store_faults
 from control.services.topology.stores import record_initial_space
 from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
+from dataplane.metadata.database.failover_connection import FailoverConnection
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 from dataplane.transport.base import StoreSpace
@@ -64,7 +65,7 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
     if not changed:
         return []
     # The lock is transaction-scoped, so it works behind a pooler and is released with this connection.
-    with psycopg.connect(urls[GLOBAL_ALIAS], prepare_threshold=None) as connection:
+    with FailoverConnection.connect(urls[GLOBAL_ALIAS], prepare_threshold=None) as connection:
         # Poll, because waiting in a transaction could occupy a pooled connection that the migrating node needs.
         while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
             connection.rollback()
@@ -93,7 +94,7 @@ def _missing(url: str, alias: str) -> bool:
 
 
 def _applied(url: str) -> list[Migration]:
-    with psycopg.connect(url, autocommit=True, prepare_threshold=None) as connection:
+    with FailoverConnection.connect(url, autocommit=True, prepare_threshold=None) as connection:
         try:
             return [(str(app), str(name)) for app, name in connection.execute(APPLIED_QUERY)]
         except psycopg.errors.UndefinedTable:

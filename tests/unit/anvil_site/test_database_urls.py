@@ -54,7 +54,7 @@ from anvil_site.databases.database_urls import DatabaseUrlError, django_database
 def test_parts(url: str, expected: dict[str, Any]) -> None:
     database = django_database(url)
     assert {name: database[name] for name in expected} == expected
-    assert database["ENGINE"] == "django.db.backends.postgresql"
+    assert database["ENGINE"] == "anvil_site.databases.backend"
     assert database["CONN_MAX_AGE"] == 0
 
 
