@@ -273,6 +273,10 @@ MINUTES ?= 30
 cluster-proof: $(DEV_STAMP) system-packages ## Kill, cut off, add and drain nodes under load, and see that nothing is lost
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_losses.py tests/cluster/proof_of_growth.py tests/cluster/proof_of_node_changes.py $(ARGS)
 
+.PHONY: production-proof
+production-proof: $(DEV_STAMP) system-packages ## Kill, freeze, cut off and wipe each node of a three-node cluster: ARGS="-k frozen"
+	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_production_cluster.py $(ARGS)
+
 # A commit, tag or branch; by default `upgrade` takes all of tests/upgrade/releases.txt, and the others the latest.
 FROM ?=
 .PHONY: upgrade
@@ -316,14 +320,9 @@ search-proof: $(DEV_STAMP) ## Check that text indexes of a failing node agree wi
 opensearch-proof: $(DEV_STAMP) ## Run the tests of OpenSearch against a real one: make opensearch-proof OPENSEARCH_HOME=/opt/opensearch
 	$(BIN)/python -m tests.support.programs.real_open_search $(OPENSEARCH_HOME) $(ARGS)
 
-FAILOVER_VENV := .cache/failover-$(call checksum,requirements/failover.txt)
-
-$(FAILOVER_VENV):
-	@$(PYTHON) -m venv $@ && $@/bin/python $(PIP_INSTALL) -r requirements/failover.txt || { rm -rf $@; exit 1; }
-
 .PHONY: failover-proof
-failover-proof: $(DEV_STAMP) $(FAILOVER_VENV) ## Kill the primary PostgreSQL twice while Patroni watches over it (needs etcd)
-	@PATRONI=$(CURDIR)/$(FAILOVER_VENV)/bin/patroni $(BIN)/pytest -q -s tests/faults/proof_of_failover.py $(ARGS)
+failover-proof: $(DEV_STAMP) ## Kill the primary PostgreSQL twice while Patroni watches over it (needs etcd)
+	@$(BIN)/pytest -q -s tests/faults/proof_of_failover.py $(ARGS)
 
 .PHONY: upload-proof
 upload-proof: $(DEV_STAMP) system-packages ## Upload 2 GiB from Chromium with the network cut once, and compare the bytes
@@ -404,7 +403,6 @@ requirements: $(DEV_STAMP) ## Compile requirements/*.in and npm's lock file; ARG
 	$(UV_COMPILE) $(ARGS) -o requirements/interop.txt requirements/interop.in
 	$(UV_COMPILE) $(ARGS) -o requirements/fuzz.txt requirements/fuzz.in
 	$(UV_COMPILE) $(ARGS) -o requirements/rest-fuzz.txt requirements/rest-fuzz.in
-	$(UV_COMPILE) $(ARGS) -o requirements/failover.txt requirements/failover.in
 	$(UV_COMPILE) $(ARGS) -o tests/upgrade/wagtail.txt tests/upgrade/wagtail.in
 	cd tests/interop && npm $(if $(findstring --upgrade,$(ARGS)),update,install) --package-lock-only
 

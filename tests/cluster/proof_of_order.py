@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import os
 import secrets
-import time
-from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -16,7 +14,6 @@ import pytest
 from tests.support.cluster.cluster import running_cluster
 from tests.support.cluster.nemesis import Nemesis
 from tests.support.cluster.register_clients import BUCKET, RegisterClients
-from tests.support.crashes.linearizability import contradiction
 
 SECONDS = float(os.environ.get("LINEARIZABILITY_SECONDS", "60"))
 SEED = os.environ.get("LINEARIZABILITY_SEED") or secrets.token_hex(4)
@@ -44,18 +41,6 @@ def test_every_history_has_an_order(tmp_path: Path) -> None:
             clients.stop()
         clients.read_all(first)
     print(f"faults: {dict(nemesis.done)}\nanswers: {dict(sorted(clients.answers.items()))}")
-    judge(clients)
-
-
-def judge(clients: RegisterClients) -> None:
-    began, sizes, problems = time.monotonic(), Counter[str](), []
-    for key, history in sorted(clients.histories.items()):
-        sizes["keys"] += 1
-        sizes["operations"] += len(history)
-        if found := contradiction(history):
-            near = [each for each in history if each.began <= found.operation.ended][-30:]
-            problems.append(f"{key}: {found}\n  " + "\n  ".join(map(str, sorted(near, key=lambda each: each.began))))
-    print(f"{dict(sizes)} judged in {time.monotonic() - began:.1f} s")
-    assert clients.violations == []
-    assert not problems, "\n".join(problems)
-    assert sizes["operations"] > 5 * SECONDS, "too few to mean anything"
+    operations = clients.assert_linearizable()
+    print(f"{operations} operations on {len(clients.histories)} keys are linearizable")
+    assert operations > 5 * SECONDS, "too few to mean anything"

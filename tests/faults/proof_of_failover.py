@@ -1,11 +1,11 @@
 """Patroni watches over the databases' servers and promotes the standby by itself, twice: no acknowledged write is lost.
 
-`make failover-proof` installs it.
+Run it with `make failover-proof`.
 """
 
 from __future__ import annotations
 
-import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.timeout(1800)
 def test_no_acknowledged_write_is_lost(tmp_path: Path) -> None:
     tmp_path.chmod(0o755)
     with (
-        patroni_pair(Path(os.environ["PATRONI"]), tmp_path) as servers,
+        patroni_pair(Path(sys.executable).with_name("patroni"), tmp_path) as servers,
         survivor(tmp_path / "node", servers.url) as node,
     ):
         for _ in range(2):

@@ -9,11 +9,12 @@ from __future__ import annotations
 import hashlib
 import http.client
 import json
+import ssl
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 from urllib.parse import parse_qsl, quote
 from xml.etree import ElementTree
@@ -49,6 +50,8 @@ class App:
     session_token: str = ""
     timeout_seconds: float = 60.0
     """Of raw requests."""
+    tls: ssl.SSLContext | None = None
+    """The context for raw requests to an HTTPS URL."""
 
     def client(self, service: str) -> Any:
         """A boto3 client of another service than S3."""
@@ -106,7 +109,8 @@ class App:
         target = quote(path, safe=SAFE + "/")
         if query:
             target += "?" + "&".join(f"{quote(n, safe=SAFE)}={quote(v, safe=SAFE)}" for n, v in query.items())
-        connection = http.client.HTTPConnection(self.url.removeprefix("http://"), timeout=self.timeout_seconds)
+        connect = partial(http.client.HTTPSConnection, context=self.tls) if self.tls else http.client.HTTPConnection
+        connection = connect(self.url.rpartition("//")[2], timeout=self.timeout_seconds)
         try:
             connection.putrequest(method, target, skip_host=True, skip_accept_encoding=True)
             for name, value in lines.items():
@@ -159,7 +163,7 @@ class _Signer(S3SigV4Auth):
 def signed_headers(
     app: App, method: str, path: str, query: Mapping[str, str], *, headers: Mapping[str, str], body: bytes = b""
 ) -> dict[str, str]:
-    host = app.url.removeprefix("http://")
+    host = app.url.rpartition("//")[2]
     lines = {name: value for name, value in headers.items() if name.lower() != "x-amz-content-sha256"}
     if not app.access_key:
         return {"Host": host, **dict(headers)}

@@ -13,8 +13,9 @@ import os
 import shutil
 import subprocess
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
@@ -57,6 +58,15 @@ class Namespace:
     def run(self, *command: str) -> None:
         with self.entered():
             subprocess.run(command, check=True, capture_output=True, text=True)
+
+    def processes(self) -> list[int]:
+        """Return the processes that were started in this namespace, including daemons that have left their parent."""
+        identity, found = os.fstat(self._descriptor), []
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if int(process.name) != os.getpid() and os.path.samestat((process / "ns/net").stat(), identity):
+                    found.append(int(process.name))
+        return found
 
     def close(self) -> None:
         os.close(self._descriptor)

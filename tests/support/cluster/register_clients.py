@@ -16,7 +16,7 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from tests.support.crashes.linearizability import ANYTHING, Anything, Operation, State
+from tests.support.crashes.linearizability import ANYTHING, Anything, Operation, State, contradiction
 from tests.support.requests.client_threads import ClientThreads
 from tests.support.s3_node import App, Reply
 
@@ -33,9 +33,10 @@ MAX_VIOLATIONS = 20
 class RegisterClients(ClientThreads):
     """`count` threads from `start` to `stop`; each request goes to any of `apps`."""
 
-    def __init__(self, apps: Sequence[App], seed: str, *, count: int) -> None:
+    def __init__(self, apps: Sequence[App], seed: str, *, count: int, pause_seconds: float = PAUSE_SECONDS) -> None:
         super().__init__(seed, count)
         self._apps = apps
+        self._pause_seconds = pause_seconds
         self._began = time.monotonic()
         self._numbers = itertools.count(1)
         self.histories: defaultdict[str, list[Operation]] = defaultdict(list)
@@ -45,10 +46,22 @@ class RegisterClients(ClientThreads):
         for key in sorted(self.histories):
             self._read(app, key)
 
+    def assert_linearizable(self) -> int:
+        """Check all histories after `stop`, and return the number of operations."""
+        problems = []
+        for key, history in sorted(self.histories.items()):
+            if found := contradiction(history):
+                near = [each for each in history if each.began <= found.operation.ended][-30:]
+                near.sort(key=lambda each: each.began)
+                problems.append(f"{key}: {found}\n  " + "\n  ".join(map(str, near)))
+        assert not self.violations, self.violations
+        assert not problems, "\n".join(problems)
+        return sum(map(len, self.histories.values()))
+
     def _work(self, seed: str) -> None:
         chance = random.Random(seed)
         steps = [(self._put, 20), (self._swap, 25), (self._claim, 10), (self._delete, 5), (self._read, 40)]
-        while not self._stop.wait(PAUSE_SECONDS * chance.random()):
+        while not self._stop.wait(self._pause_seconds * chance.random()):
             app = chance.choice(self._apps)
             era, number = int((time.monotonic() - self._began) / ERA_SECONDS), chance.randrange(KEYS)
             try:
