@@ -11,6 +11,7 @@ from pathlib import Path
 import psycopg
 
 from anvil_site.databases.postgres import MAJOR_VERSION
+from dataplane.metadata.database.failover_connection import FailoverConnection
 
 _IS_LOADABLE = """
     SELECT current_setting('server_version_num')::int / 10000 = %s
@@ -32,6 +33,6 @@ def load_initial_schema(url: str, alias: str) -> None:
 
     Do nothing unless the database is empty and its server matches the embedded one, which produced the dump.
     """
-    with psycopg.connect(url, prepare_threshold=None) as connection:
+    with FailoverConnection.connect(url, prepare_threshold=None) as connection:
         if connection.execute(_IS_LOADABLE, [MAJOR_VERSION]).fetchone() == (True,):
             connection.execute(dump_path(alias).read_bytes())

@@ -1,0 +1,214 @@
+"""Three machines in network namespaces, set up with the commands of the page "A production cluster"."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from anvil_site.cluster.database.requirements import missing_programs
+from anvil_site.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
+from anvil_site.cluster.membership import Member, load_membership
+from anvil_site.storage_layout import StorageLayout
+from tests.support.cluster.member import API_PORT
+from tests.support.cluster.network import Host, Network, why_not_isolated
+from tests.support.crashes.crashable_drive import CrashableDrive
+from tests.support.manual.blocks import shell_block
+from tests.support.node_process import READY_SECONDS, compile_once, read_credentials
+from tests.support.s3_node import App
+from tests.support.tls import Authority
+from tests.support.waiting import wait_until
+
+_TOKEN = re.compile(r"anvil1-[\w-]+(?=\s)")
+
+
+class ClusterMachine:
+    """A machine with four stores. The page's paths /mnt and /etc are moved below `root`."""
+
+    def __init__(self, host: Host, root: Path, drive: CrashableDrive | None) -> None:
+        assert host.namespace is not None
+        self.host, self.root, self.drive = host, root, drive
+        self.layout = StorageLayout(root / "mnt" / "disk1")
+        self.log = root / "node.log"
+        self._namespace = host.namespace
+        self._process: subprocess.Popen[bytes] | None = None
+        self._start_command = ""
+        self._environment = {
+            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "HOME": str(root),
+            "LANG": "C.UTF-8",
+            "WORKERS": "1",
+            "DELETE_GRACE_SECONDS": "1",  # A shard that is deleted wrongly must be gone before the test reads it.
+        }
+        compile_once(self._environment)
+        self.empty_drives()
+
+    def _shell(self, command: str) -> list[str]:
+        return ["bash", "-c", re.sub(r"(?<=[ =])(?=/mnt/|/etc/)", str(self.root), command)]
+
+    def start(self, command: str = "") -> None:
+        """Start the node. Without `command`, repeat the previous one, as a service manager does at boot."""
+        self._start_command = command or self._start_command
+        with self.host.entered(), self.log.open("ab") as log:
+            self._process = subprocess.Popen(
+                self._shell(f"exec {self._start_command}"),
+                cwd=self.root,
+                env=self._environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+
+    def run(self, command: str, *, check: bool = True) -> subprocess.CompletedProcess[str]:
+        with self.host.entered():
+            done = subprocess.run(
+                self._shell(command),
+                cwd=self.root,
+                env=self._environment,
+                capture_output=True,
+                text=True,
+                check=False,
+                timeout=READY_SECONDS,
+            )
+        assert not check or done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
+        return done
+
+    def anvil(self, arguments: str, *, check: bool = True) -> subprocess.CompletedProcess[str]:
+        return self.run(f"STORAGE_PATH=/mnt/disk{{1...4}} anvil {arguments}", check=check)
+
+    def require_running(self) -> None:
+        assert self._process is not None
+        assert self._process.poll() is None, f"{self.host.name} has exited:\n{self.log.read_text()[-4000:]}"
+
+    @property
+    def member(self) -> Member:
+        record = load_membership(self.layout)
+        assert record is not None
+        return record.node
+
+    @property
+    def database_status(self) -> ClusterDatabaseStatus:
+        self.require_running()
+        return read_cluster_database_status(self.layout) or ClusterDatabaseStatus(None, ())
+
+    def send_signal(self, number: signal.Signals) -> None:
+        """Signal every process of the machine, including those that are forked meanwhile."""
+        signalled: set[int] = set()
+        while pids := set(self._namespace.processes()) - signalled:
+            for pid in pids:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, number)
+            signalled |= pids
+
+    def kill(self) -> None:
+        self.send_signal(signal.SIGSTOP)  # No process may react to the death of another.
+        pids = self._namespace.processes()
+        self.send_signal(signal.SIGKILL)
+        if self._process is not None:
+            self._process.wait()
+        wait_until(lambda: not any(Path(f"/proc/{pid}").exists() for pid in pids), f"{self.host.name} is dead")
+
+    def empty_drives(self) -> None:
+        for number in range(1, 5):
+            store = self.root / "mnt" / f"disk{number}"
+            if store.exists():
+                shutil.rmtree(store)
+            store.mkdir(parents=True)
+
+
+class ProductionCluster:
+    def __init__(self, network: Network, machines: list[ClusterMachine], authority: Authority) -> None:
+        self.network, self.machines, self.authority = network, machines, authority
+        self._credentials: dict[str, str] = {}
+
+    def set_up(self) -> None:
+        first, *others = self.machines
+        for machine in self.machines:
+            self.authority.issue(machine.root / "etc/anvil/tls", machine.host.address)
+        first.start(shell_block("deploy/production-cluster.md", "cluster init"))
+
+        def tokens() -> list[str]:
+            first.require_running()
+            return _TOKEN.findall(first.log.read_text())
+
+        wait_until(lambda: len(tokens()) == 2, "init prints two tokens", READY_SECONDS, 0.2)
+        for machine, token in zip(others, tokens(), strict=True):
+            self.join(machine, token)
+        self.wait_until_complete()
+        status = others[0].run(shell_block("deploy/production-cluster.md", "cluster status"), check=False)
+        assert "The database tolerates the failure of 1 node." in status.stdout, status
+        self._credentials = read_credentials(first.layout.root / "credentials.env")
+
+    def join(self, machine: ClusterMachine, token: str) -> None:
+        machine.start(shell_block("deploy/production-cluster.md", "cluster join", {"TOKEN": token}))
+
+    def app(self, machine: ClusterMachine, timeout_seconds: float = 60.0) -> App:
+        keys = (self._credentials.get(name, "") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
+        url = f"https://{machine.host.address}:{API_PORT}"
+        return App(url, "us-east-1", *keys, timeout_seconds=timeout_seconds, tls=self.authority.client_context())
+
+    def others(self, machine: ClusterMachine) -> list[ClusterMachine]:
+        return [other for other in self.machines if other is not machine]
+
+    @property
+    def primary(self) -> ClusterMachine:
+        name = wait_until(lambda: self.machines[0].database_status.primary, "there is a primary")
+        return next(machine for machine in self.machines if machine.member.name == name)
+
+    def wait_until_complete(self) -> None:
+        """Wait until all nodes are ready, agree on the primary, and report that the database tolerates a failure."""
+
+        def is_complete() -> bool:
+            statuses = [machine.database_status for machine in self.machines]
+            if any(
+                not each.tolerated_failures or each.problems or each.primary != statuses[0].primary for each in statuses
+            ):
+                return False
+            with suppress(OSError):
+                replies = (
+                    self.app(each, 10).raw_signed("GET", "/ready", {"Host": each.host.address}, b"")
+                    for each in self.machines
+                )
+                return all(reply.status == 200 for reply in replies)
+            return False
+
+        wait_until(is_complete, "the cluster is complete", READY_SECONDS, 0.5)
+
+
+@contextmanager
+def production_cluster(directory: Path, *, crashable: bool = False) -> Iterator[ProductionCluster]:
+    """Yield a complete cluster, with the calling thread on its network.
+
+    With `crashable`, the stores of each machine are on a file system that can lose its unflushed writes.
+    """
+    if reason := why_not_isolated() or " ".join(missing_programs()):
+        pytest.skip(reason)
+    directory.chmod(0o755)
+    with ExitStack() as stack:
+        network, machines = Network(), []
+        stack.callback(network.close)
+        for name in ("node1", "node2", "node3"):
+            (directory / name).mkdir()
+            drive = CrashableDrive(directory / name, "mnt") if crashable else None
+            if drive is not None:
+                stack.callback(drive.remove)
+            machines.append(ClusterMachine(network.host(name), directory / name, drive))
+            stack.callback(_keep_logs, machines[-1])
+            stack.callback(machines[-1].kill)
+        stack.enter_context(network.host("clients").entered())
+        cluster = ProductionCluster(network, machines, Authority(directory))
+        cluster.set_up()
+        yield cluster
+
+
+def _keep_logs(machine: ClusterMachine) -> None:
+    for log in machine.layout.root.glob("postgres/*.log"):
+        shutil.copy(log, machine.root)
