@@ -126,6 +126,12 @@ def adopting_orphans() -> Iterator[None]:
         _check(_libc.prctl(_PR_SET_CHILD_SUBREAPER, previous.value, 0, 0, 0))
 
 
+def python_environment() -> dict[str, str]:
+    """Return the environment with this code on PYTHONPATH, so that children start from any working directory."""
+    paths = [str(Path(__file__).resolve().parents[1]), os.environ.get("PYTHONPATH", "")]
+    return {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}
+
+
 def switch_account(account: UnixAccount) -> None:
     """Permanently switch this process from root to `account`. Raise OSError."""
     _drop_privileges(account, keep_search=False)

@@ -75,6 +75,7 @@ usage: anvil COMMAND ...
   search             find objects by their words, key, size, time, tags and metadata
   index create       make the text index of a bucket; also show, delete
   cluster init       create a cluster that survives the loss of a machine; also join, token
+  cluster remove     remove a running or lost node; also move-database, recover
   cluster status     show the nodes of the cluster and their health
   repair status      show degraded objects, scrubs, and what needs attention
   repair run         scan for damage now, and repair it

@@ -214,6 +214,10 @@ class EmbeddedPostgres:
             self._process = None
         self.stop()
 
+    def make_directories(self) -> None:
+        """Create the server's directories without starting it. Raise `EmbeddedPostgresError` on failure."""
+        self._make_directories(self._account())
+
     # Startup steps
 
     def _account(self) -> UnixAccount | None:

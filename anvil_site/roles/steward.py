@@ -137,7 +137,8 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         ]
         tune_gc()
         notify_ready(arguments.ready_fd)
-        log = WalActivity(find_layout(options.storage_paths).postgres) if node.embedded_database else None
+        is_local = node.embedded_database and not node.is_member
+        log = WalActivity(find_layout(options.storage_paths).postgres) if is_local else None
         await _run_jobs(TaskRows(pool, holder), tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
 
 

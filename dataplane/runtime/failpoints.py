@@ -58,6 +58,8 @@ FAILPOINTS: Mapping[str, str] = {
     "recovery.unpacked": "a mirror's files are copied under a name that is not used, and not replayed",
     "recovery.replayed": "the database is rebuilt under a name that is not used, and no record names its store",
     "recovery.recorded": "the record names the new primary store, whose database does not have its name",
+    "cluster.replication_prepared": "the mirrored database is stopped, and the record does not assign it to Patroni",
+    "cluster.replication_recorded": "the record assigns the database to Patroni, and etcd has never run",
     "node.databases_made": "the databases exist, their tables do not",
     "node.credentials_written": "credentials.env is durable, its rows are not made",
 }

@@ -104,7 +104,14 @@ MIRROR_POINTS = ("mirror.base_backup_writing", "mirror.base_backup_written", "mi
 
 RECOVERY_POINTS = ("recovery.unpacked", "recovery.replayed", "node.record_written", "recovery.recorded")
 """Hit by the supervisor while it rebuilds the database from a mirror."""
+REPLICATION_POINTS = ("cluster.replication_prepared", "cluster.replication_recorded")
+"""Hit by the supervisor of a cluster's first node while it hands its database to Patroni."""
 
 
 def covered() -> set[str]:
-    return {case.point for case in ENGINE_CASES} | {*START_POINTS, *MIRROR_POINTS, *RECOVERY_POINTS}
+    return {case.point for case in ENGINE_CASES} | {
+        *START_POINTS,
+        *MIRROR_POINTS,
+        *RECOVERY_POINTS,
+        *REPLICATION_POINTS,
+    }

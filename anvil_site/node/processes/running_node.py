@@ -35,6 +35,8 @@ class RunningNode:
     stores: tuple[StoreRecord, ...]
     cluster_addresses: tuple[str, ...] = ()
     """The multiaddrs at which peers reach the node, in order of preference. A standalone node has none."""
+    is_member: bool = False
+    """Whether the node belongs to a cluster that manages its own database, whose primary may be on another node."""
 
     @property
     def scheme(self) -> str:
@@ -44,6 +46,8 @@ class RunningNode:
     def write(self, layout: StorageLayout) -> None:
         make_private_directory(layout.run)
         document = dataclasses.asdict(self)
+        if not self.is_member:
+            del document["is_member"]  # The commands of earlier versions reject unknown fields.
         write_private(layout.running_node, json.dumps(document, indent=1).encode() + b"\n")
 
 

@@ -37,6 +37,8 @@ def format_banner(
         "Large reads": slow_reads_reason(options),
         "Python": "" if is_optimized() else "built without optimizations: small requests take a quarter more CPU time",
     }
+    if node.is_member and database is None:
+        lines["Database"] = "embedded PostgreSQL, replicated by the cluster (`anvil cluster status`)"
     width = max(map(len, lines)) + 2
     text = "".join(f"  {name + ':':<{width}} {value}\n" for name, value in lines.items() if value)
     state = "is ready"
