@@ -131,6 +131,11 @@ class ClusterFiles:
         return self.directory / "initial-tokens.json"
 
     @property
+    def database_state(self) -> Path:
+        """The generation and the hosts of the cluster's database."""
+        return self.directory / "database.json"
+
+    @property
     def joining(self) -> Path:
         """A marker that exists while `anvil cluster join` writes the other files."""
         return self.directory / "joining"
@@ -138,7 +143,8 @@ class ClusterFiles:
     @property
     def all(self) -> tuple[Path, ...]:
         """The files that must survive the loss of the primary store. They may change while the node runs."""
-        return self.ca_certificate, self.ca_key, self.key, self.certificate, self.secrets, self.record
+        certificates = self.ca_certificate, self.ca_key, self.key, self.certificate
+        return *certificates, self.secrets, self.database_state, self.record
 
 
 def load_membership(layout: StorageLayout) -> MembershipRecord | None:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from anvil_site.cluster.membership import ClusterFiles
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.sign_in_options import sign_in_config
@@ -25,8 +26,9 @@ from anvil_site.databases.postgres import (
     running_socket_dir,
     socket_url,
 )
-from anvil_site.node.cluster.member_stores import export_member_options
-from anvil_site.node.state.primary_store import find_layout
+from anvil_site.node.cluster.member_stores import export_member_options, is_replicated
+from anvil_site.node.state.primary_store import find_layout, survey_for_command
+from anvil_site.node.state.startup_checks import refuse_lost_membership
 from anvil_site.storage_layout import StorageLayout
 
 if TYPE_CHECKING:
@@ -52,11 +54,24 @@ def open_databases(options: Options, *, may_create: bool = False) -> Options:
     if not options.embedded_database:
         os.environ.update(_urls_by_variable(options))
         return options
-    layout = find_layout(options.storage_paths)
+    survey = survey_for_command(options.storage_paths)
+    layout = StorageLayout(survey.primary or options.storage_paths[0])
+    if is_replicated(survey):
+        if not ClusterFiles(layout).record.exists():
+            refuse_lost_membership(survey)
+        return _use_cluster_database(layout)
     socket_dir = running_socket_dir(layout.postgres)
     if socket_dir is None:
         layout, socket_dir = _run_database(options, may_create=may_create)
     return use_embedded(layout, socket_url(socket_dir, GLOBAL_DATABASE), socket_url(socket_dir, REGIONAL_DATABASE))
+
+
+def _use_cluster_database(layout: StorageLayout) -> Options:
+    from anvil_site.cluster.database.command_access import find_router  # noqa: PLC0415 - only for cluster members
+    from anvil_site.cluster.database.state import primary_url  # noqa: PLC0415
+
+    router = find_router(layout)
+    return use_embedded(layout, primary_url(router, GLOBAL_DATABASE), primary_url(router, REGIONAL_DATABASE))
 
 
 def _run_database(options: Options, *, may_create: bool) -> tuple[StorageLayout, Path]:

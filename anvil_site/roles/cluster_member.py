@@ -127,8 +127,7 @@ class ClusterMemberStorage(MemberStorage):
                 open_connection(self.database_url(REGIONAL_DATABASE)) as regional,
             ):
                 control.autocommit = regional.autocommit = True
-                # The second check covers a recovery that begins after the first.
-                return is_in_progress(regional) or not tables_with_rows(control, ("control_node",)) or is_in_progress(regional)
+                return not tables_with_rows(control, ("control_node",)) or is_in_progress(regional)
         except (BackupFailed, psycopg.OperationalError):
             return True
 

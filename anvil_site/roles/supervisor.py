@@ -21,11 +21,12 @@ from pathlib import Path
 from types import FrameType
 
 import psycopg
-from django.conf import settings
 from django.core.checks import run_checks
 from django.db import DatabaseError, connections
 
 from anvil_site import checks
+from anvil_site.child_process import python_environment
+from anvil_site.cluster.membership import ClusterError
 from anvil_site.configuration.option_checks import variables_with_comments
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options, option_text
@@ -33,14 +34,11 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
 from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_site.databases.mirrors.primary import reports_damage
-from anvil_site.databases.postgres import (
-    GLOBAL_DATABASE,
-    REGIONAL_DATABASE,
-    EmbeddedPostgresError,
-)
+from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError
 from anvil_site.drive_calls import call_on_drive
 from anvil_site.durable_files import make_private_directory
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
+from anvil_site.node.cluster.member_stores import is_member
 from anvil_site.node.database_access import configure_django_databases, install_deployment, urls_by_alias, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
@@ -115,6 +113,7 @@ class Supervisor:
         self._environ = dict(os.environ)
         self._accept_loss = accept_loss
         self._storage: NodeStorage | None = None
+        self._storage_type: type[NodeStorage] = NodeStorage
         self._layout: StorageLayout | None = None
         self._failure: StorageFailure | None = None
         self._lost_paths: list[str] = []
@@ -146,6 +145,7 @@ class Supervisor:
             return self._serve()
         except (
             StorageError,
+            ClusterError,
             BindFailed,
             TlsFileError,
             EmbeddedPostgresError,
@@ -177,7 +177,8 @@ class Supervisor:
                 self._fail_if_storage_failed(error, failure)
             else:
                 self._starting = False
-                self._supervise(node)
+                if node is not None:
+                    self._supervise(node)
             if (failure := self._failure) is None:
                 return 0
             logger.error("Recovering from a storage failure", extra={"reason": failure.reason})
@@ -209,6 +210,10 @@ class Supervisor:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
             raise NodeStartFailed("\n  ".join(["The node refuses to start:", *lines]))
         self._lock = StorageLock(self._options.storage_paths)
+        if is_member(self._options):
+            from anvil_site.roles.cluster_member import ClusterMemberStorage  # noqa: PLC0415 - only for members
+
+            self._storage_type = ClusterMemberStorage
         self._certificate = open_certificate(self._options.tls_directory, required=self._options.tls_required)
         wait_for_server_keys(self._options)  # The ports stay closed meanwhile, so that clients try other nodes.
         api = bind(self._options.api_listen, "API_LISTEN_ADDR")
@@ -219,17 +224,24 @@ class Supervisor:
             self._cluster = open_cluster_port(self._options.cluster_listen, self._options.public_cluster_addrs)
             self._listening.append(self._cluster.shards)
 
-    def _prepare(self, failure: StorageFailure | None, record: NodeRecord | None) -> RunningNode:
-        """Open the storage and databases and register the node. The arguments are passed to `NodeStorage.open`."""
+    def _prepare(self, failure: StorageFailure | None, record: NodeRecord | None) -> RunningNode | None:
+        """Open the storage with these arguments and register the node. Return None if the storage fails meanwhile."""
         wait_for_server_keys(self._options)  # After a storage failure, the options have been loaded again.
         storage = self._open_storage(failure, record)
+        return storage.when_available(lambda: self._register(storage, failure), self._pause)
+
+    def _pause(self, seconds: float) -> bool:
+        self._wait(seconds)
+        return self._failure is None
+
+    def _register(self, storage: NodeStorage, failure: StorageFailure | None) -> RunningNode:
         layout, identity, stores = storage.layout, storage.identity, storage.stores
         api, admin = self._listening[:2]
         self._open_databases(storage)
         origin = AuditOrigin(f"node:{identity.node_id}")
         api_url = self._options.public_api or api.url(self._certificate)
         admin_url = f"{admin.url(self._certificate)}/admin/"
-        if storage.database is not None:
+        if storage.provisions:
             provisioning.provision(
                 layout,
                 endpoints=provisioning.NodeEndpoints(api_url, admin_url, self._options.region),
@@ -261,11 +273,12 @@ class Supervisor:
             admin_url=admin_url,
             socket_dir=str(self._make_socket_dir(layout)),
             redundancy="" if self._cluster else str(choose_profile(len(records)) or "none"),
-            embedded_database=storage.database is not None,
+            embedded_database=storage.database is not None or storage.is_member,
+            is_member=storage.is_member,
             stores=records,
             cluster_addresses=cluster_addresses,
         )
-        storage.finish_start()
+        storage.finish_start(self._options)
         node.write(layout)
         connections.close_all()  # The supervisor needs no connections after this point.
         return node
@@ -282,8 +295,8 @@ class Supervisor:
                 self._failure = found
                 self._wakeup_writer.send(b"\0")
 
-        storage = NodeStorage(options, self._lock, {**tuned, "max_connections": str(max(100, sessions))}, on_failure)
-        self._storage = storage
+        settings = {**tuned, "max_connections": str(max(100, sessions))}
+        storage = self._storage = self._storage_type(options, self._lock, settings, on_failure)
         storage.open(accept_loss=self._accept_loss and failure is None, failure=failure, remembered=record)
         layout = self._layout = storage.layout
         make_private_directory(layout.logs)
@@ -308,13 +321,13 @@ class Supervisor:
 
     def _open_databases(self, storage: NodeStorage) -> None:
         """Connect Django to the databases and apply migrations."""
-        if storage.database is not None:
-            server = storage.database.server
-            self._options = use_embedded(storage.layout, server.url(GLOBAL_DATABASE), server.url(REGIONAL_DATABASE))
+        if is_embedded := storage.database is not None or storage.is_member:
+            url = storage.database_url
+            self._options = use_embedded(storage.layout, url(GLOBAL_DATABASE), url(REGIONAL_DATABASE))
             wait_for_server_keys(self._options)  # The key file may hold a ciphertext.
         warn_of_unprotected_keys(self._options)
         urls = urls_by_alias(self._options)
-        if storage.database is None:
+        if not is_embedded:
             check_external_databases(urls)
         refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
         configure_django_databases(urls)
@@ -374,7 +387,7 @@ class Supervisor:
         return False
 
     def _start_child(self, child: ChildProcess) -> None:
-        child.start(_child_environment(), export_unwrapped_keys())
+        child.start(python_environment(), export_unwrapped_keys())
         assert child.ready_fd is not None
         self._selector.register(child.ready_fd, selectors.EVENT_READ, child)
         logger.info("Process started", extra={"child": child.name, "child_pid": child.pid})
@@ -386,14 +399,14 @@ class Supervisor:
         assert self._storage is not None
         workers, steward = self._define_workers(), self._define_steward()
         self._children = [*workers, steward]
-        preloader = prefork(self._children, _child_environment(), export_unwrapped_keys(), self._wait_readable)
+        preloader = prefork(self._children, python_environment(), export_unwrapped_keys(), self._wait_readable)
         self._remove_gauges(preloader)
         for child in workers:
             self._start_child(child)
         serving = False
         while self._failure is None:
             due = [child.restart_at for child in self._children if child.restart_at is not None]
-            signals = self._wait(min([5.0, *(at - time.monotonic() for at in due)]))
+            signals = self._wait(min([1.0 if node.is_member else 5.0, *(at - time.monotonic() for at in due)]))
             if signals.intersection(_STOP_SIGNALS):
                 logger.info("Draining", extra={"drain_seconds": self._options.drain_seconds})
                 self._failure = None
@@ -401,6 +414,8 @@ class Supervisor:
             if signal.SIGHUP in signals:
                 self._reload()
             self._restart_postgres(self._storage.database)
+            if steward.was_ready and self._failure is None:
+                self._storage.maintain()
             if self._failure is not None:
                 return
             self._reap_orphans()
@@ -568,9 +583,3 @@ class Supervisor:
 def _remove_status_files(root: Path) -> None:
     for path in (StorageLayout(root).running_node, StorageLayout(root).database_status):
         path.unlink(missing_ok=True)
-
-
-def _child_environment() -> dict[str, str]:
-    """Return the environment with this code on PYTHONPATH, so that children start from any working directory."""
-    paths = [str(settings.BASE_DIR), os.environ.get("PYTHONPATH", "")]
-    return {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in paths if path)}

@@ -24,7 +24,9 @@ _STOP_STEPS = ((signal.SIGTERM, 29.0), (signal.SIGQUIT, 4.0), (signal.SIGKILL, 1
 class AgentProcess:
     """The agent's process. It has a thread because it must also be restarted while the supervisor awaits a query."""
 
-    def __init__(self, arguments: Mapping[str, object], inherited: Sequence[int], on_reopen: Callable[[], None]) -> None:
+    def __init__(
+        self, arguments: Mapping[str, object], inherited: Sequence[int], on_reopen: Callable[[], None]
+    ) -> None:
         self._command = [sys.executable, "-P", "-m", "anvil_site.cluster.database", json.dumps(arguments)]
         self._environment = python_environment()
         self._inherited = inherited

@@ -12,7 +12,8 @@ from typing import Any
 from anvil_site.cluster.database.tunnel import TlsContexts
 from anvil_site.cluster.membership import Member
 
-_TIMEOUT_SECONDS = 2.0
+_TIMEOUT_SECONDS = 1.5
+"""This allows several attempts during an election in etcd before the primary's gate closes."""
 
 
 class ServiceError(Exception):
@@ -61,12 +62,20 @@ class EtcdClient:
         self._tls = tls
         self._servers = servers
         self._prefix = f"/service/{scope}/"
+        self._server: Member | None = None
         self._current: HttpsClient | None = None
 
     def get(self, name: str) -> tuple[str, str]:
         """Read one of Patroni's keys with a quorum. Return its value and lease ID, which are empty if it is absent."""
         found = self._find_server(name).get("kvs", [{}])[0]
         return base64.b64decode(found.get("value", "")).decode(), found.get("lease", "")
+
+    def find_working_server(self) -> Member:
+        """Return the first server that has a quorum."""
+        self._current = None
+        self.get("leader")
+        assert self._server is not None
+        return self._server
 
     def get_document(self, name: str) -> dict[str, Any]:
         return dict(json.loads(self.get(name)[0] or "{}"))
@@ -98,9 +107,9 @@ class EtcdClient:
 
     def _find_server(self, name: str) -> dict[str, Any]:
         failure = ServiceError("no etcd server is known")
-        fresh = [HttpsClient(self._tls, server.address, server.etcd_client_port) for server in self._servers()]
-        for client in filter(None, (self._current, *fresh)):
-            self._current = client
+        for server in filter(None, (self._server if self._current else None, *self._servers())):
+            self._server = server
+            self._current = self._current or HttpsClient(self._tls, server.address, server.etcd_client_port)
             try:
                 return self._call("kv/range", key=_encode(self._prefix + name))
             except ServiceError as error:

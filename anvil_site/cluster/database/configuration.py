@@ -15,7 +15,7 @@ _PLANNED_NODES = 6
 
 
 def shared_settings(
-    current: Mapping[str, Any], record: MembershipRecord, node_connections: int, *, standbys: int = 0
+    current: Mapping[str, Any], record: MembershipRecord, node_connections: int, *, standbys: int = 0, voters: int = 1
 ) -> dict[str, Any]:
     """Return the settings for etcd. Strict mode and the connection limit are never lowered."""
     nodes = -(-record.member_count // _PLANNED_NODES) * _PLANNED_NODES
@@ -31,7 +31,7 @@ def shared_settings(
         "primary_stop_timeout": 15,
         "synchronous_mode": "quorum",
         "synchronous_mode_strict": bool(current.get("synchronous_mode_strict")) or standbys >= 2,
-        "synchronous_node_count": max(1, (len(record.database_members) - 1) // 2),
+        "synchronous_node_count": max(1, (voters - 1) // 2),
         "check_timeline": True,
         # The quorum protects acknowledged commits. Unacknowledged WAL on a lost primary must not prevent a failover.
         "maximum_lag_on_failover": 1 << 50,
@@ -49,11 +49,12 @@ def node_configuration(
     hosts: Sequence[Member],
     settings: Mapping[str, str],
     *,
+    etcd: Member,
     may_lead: bool,
 ) -> dict[str, Any]:
     """Return the node's configuration. It has no `bootstrap` section, so Patroni never creates an empty database."""
     node, certificate, authority = record.node, str(files.certificate), str(files.ca_certificate)
-    servers = [host.endpoint(host.etcd_client_port) for host in dict.fromkeys([node, *hosts])]
+    servers = [host.endpoint(host.etcd_client_port) for host in dict.fromkeys([etcd, node, *hosts])]
     etcd_tls = {"protocol": "https", "cacert": authority, "cert": certificate, "key": certificate}
     return {
         "scope": scope,
@@ -88,6 +89,7 @@ def node_configuration(
                 **settings,
                 "unix_socket_directories": str(files.sockets),
                 "max_slot_wal_keep_size": settings["max_wal_size"],
+                "client_connection_check_interval": "2s",  # This ends abandoned queries, but not a wait for a standby.
                 "restart_after_crash": "off",
                 "wal_sender_timeout": "10s",
                 "wal_receiver_timeout": "10s",

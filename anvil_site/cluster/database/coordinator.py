@@ -35,12 +35,15 @@ class Coordinator:
     gate: PrimaryGate
     node_connections: int
 
-    def observe(self, record: MembershipRecord, hosts: tuple[Member, ...], reachable: Collection[Member]) -> AgentReport:
+    def observe(
+        self, record: MembershipRecord, hosts: tuple[Member, ...], reachable: Collection[Member]
+    ) -> AgentReport:
         """Update the shared settings, and return the state of replication with the hosts for the next round."""
         names = {host.name for host in hosts}
         standbys = [row for row in self.session.query(_STANDBYS) if row[0] in names]
+        voters = [member.name for member in self.etcd.members() if not member.is_learner]
         current = self.etcd.get_document("config")
-        settings = shared_settings(current, record, self.node_connections, standbys=len(standbys))
+        settings = shared_settings(current, record, self.node_connections, standbys=len(standbys), voters=len(voters))
         if settings != current:
             self.etcd.put_document("config", settings)
         confirmed = (self.etcd.get_document("sync").get("sync_standby") or "").split(",")
@@ -52,7 +55,7 @@ class Coordinator:
             hosts=hosts,
             problems=problems,
             is_strict=settings["synchronous_mode_strict"],
-            voters=[member.name for member in self.etcd.members() if not member.is_learner],
+            voters=voters,
             lag_bytes={name: lag for name, lag, _ in standbys},
             synchronous=[name for name, _, is_synchronous in standbys if is_synchronous and name in confirmed],
         )

@@ -40,6 +40,7 @@ class DatabaseHost:
         self._scope = scope
         self._settings = settings
         self._hosts: tuple[Member, ...] = ()
+        self._first_etcd = node
         self._certificate = b""
         self._maintain_at = 0.0
 
@@ -49,7 +50,7 @@ class DatabaseHost:
         self._client = EtcdClient(tls, servers, scope)
         self.gate = PrimaryGate(node.name, files.sockets, EtcdClient(tls, servers, scope))
         self._etcd = EtcdServer(files, record, scope, self._client)
-        self._patroni = PatroniServer(files, HttpsClient(tls, node.address, node.patroni_port), self._etcd.program)
+        self._patroni = PatroniServer(files, HttpsClient(tls, node.address, node.patroni_port, 3.0), self._etcd.program)
         self._coordinator = Coordinator(
             self._client,
             EtcdClient(tls, lambda: [node], scope),
@@ -76,11 +77,13 @@ class DatabaseHost:
             self._client.put_document("config", shared_settings({}, record, self._coordinator.node_connections))
             self._etcd.finish_founding()
         is_member = self._etcd.is_member
-        if primary is None and not is_member and not self._files.data.exists() and not self._client.get("leader")[0]:
-            return  # There is nothing to copy yet.
+        if self._patroni.program.pid is None:
+            self._first_etcd = self._client.find_working_server()  # Patroni exits if its first server is unreachable.
         is_streaming = primary is not None and name in primary.lag_bytes
         self._patroni.keep_running(
-            node_configuration(self._files, record, self._scope, hosts, self._settings, may_lead=is_member),
+            node_configuration(
+                self._files, record, self._scope, hosts, self._settings, etcd=self._first_etcd, may_lead=is_member
+            ),
             is_behind=primary is not None and not is_streaming and not self.gate.is_open(),
         )
         if is_streaming and self._files.outdated_data.exists():

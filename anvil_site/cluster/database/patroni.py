@@ -126,10 +126,11 @@ class PatroniServer:
         if self._stalled_checks >= (_MAX_STALLED_CHECKS if self._files.control_file.exists() else 3):
             logger.error("The local copy of the database cannot follow the primary and is copied again")
             self.stop(0)
-            if self._files.outdated_data.exists():
-                shutil.rmtree(self._files.data)
-            else:
+            if self._files.control_file.exists():  # Keep a complete copy until its replacement streams.
+                shutil.rmtree(self._files.outdated_data, ignore_errors=True)
                 self._files.data.rename(self._files.outdated_data)
+            else:
+                shutil.rmtree(self._files.data)
             self._stalled_checks, self._last_segment = 0, ""
 
     def _is_catching_up(self) -> bool:

@@ -48,7 +48,10 @@ class Program:
         return f"{self._name} exits repeatedly; see {self._log}." if self.failures > 1 else ""
 
     def start(self, command: Sequence[str], environment: Mapping[str, str], inherited: Sequence[int] = ()) -> None:
-        account, needed = unprivileged_account(), (self._log, Path(command[0]), Path(sys.prefix, "lib"), find_binaries())
+        account, needed = (
+            unprivileged_account(),
+            (self._log, Path(command[0]), Path(sys.prefix, "lib"), find_binaries()),
+        )
         search = account is not None and not all(can_traverse(path, account) for path in needed)
         with open(self._log, "ab", opener=_open_private) as log:
             self._process = subprocess.Popen(  # noqa: S603 - the command is built from the node's own configuration

@@ -68,7 +68,9 @@ def _unpack(point: RestorePoint, data: Path) -> None:
     point.base.extract(data)
     for number, segment in wal.segments_in(point.mirror.wal).items():
         if number >= point.base.start // wal.SEGMENT_BYTES:
-            shutil.copy(segment, data / "pg_wal" / wal.segment_name(number))
+            shutil.copy(segment, data / "pg_wal" / segment.name.removesuffix(wal.PARTIAL_SUFFIX))
+    for history in point.mirror.wal.glob("*.history"):  # A database that was once replicated has one.
+        shutil.copy(history, data / "pg_wal")
     if (account := unprivileged_account()) is not None:
         for path in (data, *data.rglob("*")):
             os.chown(path, account.uid, account.gid)

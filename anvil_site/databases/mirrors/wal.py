@@ -57,7 +57,7 @@ def segments_in(directory: Path) -> dict[int, Path]:
     """Return the segment files by segment number. A file that was never padded to its full size holds no WAL."""
     return {
         int(path.name[8:16], 16) << 8 | int(path.name[16:24], 16): path
-        for path in directory.iterdir()
+        for path in sorted(directory.iterdir())  # The latest timeline of a segment wins.
         if _SEGMENT_NAME.fullmatch(path.name) and (path.suffix != PARTIAL_SUFFIX or not is_unpadded(path))
     }
 
@@ -75,15 +75,16 @@ def valid_end(segments: Mapping[int, Path], start: int) -> int:
     first = following = start // SEGMENT_BYTES
     if first not in segments:
         return 0
+    timeline = int(segments[first].name[:8], 16)
     with _scratch_directory() as name:
         # pg_waldump does not read partial segments, and gives no summary if it runs into a missing file.
         links = Path(name)
         while following in segments:
-            (links / segment_name(following)).symlink_to(segments[following])
+            (links / segment_name(following, timeline)).symlink_to(segments[following])
             following += 1
-        with (links / segment_name(following)).open("wb") as empty:
+        with (links / segment_name(following, timeline)).open("wb") as empty:
             empty.truncate(SEGMENT_BYTES)
-        bounds = (segment_name(first), segment_name(following))
+        bounds = (segment_name(first, timeline), segment_name(following, timeline))
         summary = capture_output("pg_waldump", "--stats", "--path", links, "--start", format_position(start), *bounds)
     found = re.search(r"^WAL statistics between \S+ and (\S+):$", summary, re.MULTILINE)
     return parse_position(found[1]) if found else 0
@@ -100,9 +101,9 @@ def _scratch_directory() -> tempfile.TemporaryDirectory[str]:
         return tempfile.TemporaryDirectory(prefix="anvil-wal-", dir="/dev/shm")
 
 
-def segment_name(number: int) -> str:
-    """Return the file name of a segment. The embedded server never leaves timeline 1."""
-    return f"00000001{number >> 8:08X}{number & 0xFF:08X}"
+def segment_name(number: int, timeline: int = 1) -> str:
+    """Return the file name of a segment. The timeline never changes while a server has mirrors."""
+    return f"{timeline:08X}{number >> 8:08X}{number & 0xFF:08X}"
 
 
 def is_clean_end(segments: Mapping[int, Path], end: int) -> bool:

@@ -16,8 +16,10 @@ from anvil_site.cluster.option_defaults import (
     seed_variables,
 )
 from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.options import Options
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
 from anvil_site.node.state import startup_checks
+from anvil_site.node.state.record import REPLICATED
 from anvil_site.node.state.survey import StorageSurvey, survey_storage
 from anvil_site.storage_layout import StorageError, StorageLayout
 
@@ -68,9 +70,24 @@ def find_member(survey: StorageSurvey) -> MemberConfiguration | None:
     return _decode(files, primary)
 
 
+def is_member(options: Options) -> bool:
+    """Return whether a node with the options from `member_environment` is a cluster member. Raises `StorageError`."""
+    if not options.embedded_database or options.cluster_secret is None:
+        return False
+    return find_member(survey_storage(options.storage_paths, START_TIMEOUT_SECONDS)) is not None
+
+
+def is_replicated(survey: StorageSurvey) -> bool:
+    """Return whether the node must reach the database through its cluster, and may never start one by itself."""
+    if survey.record is not None:
+        return survey.record.cluster == REPLICATED
+    return (member := find_member(survey)) is not None and not member.record.is_founder
+
+
 def layout_for_new_cluster(survey: StorageSurvey) -> StorageLayout:
     """Return the primary store of empty stores or of a working single node. Raises `ClusterError` or `StorageError`."""
     startup_checks.refuse_mixed_stores(survey)
+    startup_checks.refuse_lost_membership(survey)
     if not _used_paths(survey):
         return layout_for_joining(survey)
     primary = survey.primary

@@ -112,13 +112,13 @@ class MemberStorage(NodeStorage):
             return super()._open_database(survey, accept_loss=accept_loss, failure=failure)
         record = self._open_without_database(survey, accept_loss=accept_loss)
         record = record and record.changed(database="", mirrors={})
-        layout, step = self.layout, DatabaseState.load(self.layout).pending
-        if step in (PendingStep.DISCARD, PendingStep.CREATE) and DatabaseFiles(layout).data.exists():
+        layout, step = self.layout, _step(self.layout)
+        files = DatabaseFiles(layout)
+        if step in (PendingStep.DISCARD, PendingStep.CREATE) and (files.data.exists() or files.etcd_identity.exists()):
             set_aside(layout.root, [layout.postgres])
         if step in (PendingStep.DETACH, PendingStep.TAKE_OVER):
             detach_database(layout)
         elif step != PendingStep.CREATE:
-            DatabaseFiles(layout).etcd_identity.unlink(missing_ok=True) if step else None
             return record
         self._is_first_start = True
         return self._start_database(layout, survey, record)

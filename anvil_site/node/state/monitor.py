@@ -48,7 +48,7 @@ class NodeStateMonitor:
         """Read the node's identity and secret files and distribute their shares to the stores. Raises OSError."""
         self._replicas = replicas
         self._layout = StorageLayout(replicas.primary)
-        self._has_database = has_database
+        self.has_database = has_database
         self._on_failure = on_failure
         self._files = read_all_files(self._layout)
         self._files_lock = threading.Lock()
@@ -89,7 +89,7 @@ class NodeStateMonitor:
         if self._stopping.is_set():
             return
         diverged = [path for path, error in self._replicas.faults.items() if isinstance(error, SplitBrainError)]
-        if diverged and self._has_database:
+        if diverged and self.has_database:
             self._on_failure(f"The store {diverged[0]} has run the database without the other stores.")
         has_failed = self._failed_rounds >= _FAILED_ROUNDS or self._hung_rounds >= _HUNG_ROUNDS
         if fault is not None and has_failed and self._can_recover():
@@ -118,7 +118,7 @@ class NodeStateMonitor:
 
     def _require_files(self, _: Path) -> None:
         layout = self._layout
-        for path in (layout.identity, *([layout.control_file] if self._has_database else [])):
+        for path in (layout.identity, *([layout.control_file] if self.has_database else [])):
             if not path.exists():
                 raise OSError(errno.ENOENT, f"the file {path.relative_to(layout.root)} is gone")
 
@@ -129,4 +129,4 @@ class NodeStateMonitor:
         probes = call_on_drives(self._replicas.usable().keys() - {self._layout.root}, probe_writes)
         working = [path for path, error in probes.items() if error is None]
         mirrors = (Path(record.stores[store_id]) for store_id in record.mirrors.values())
-        return len(working) >= record.quorum and (not self._has_database or any(path in working for path in mirrors))
+        return len(working) >= record.quorum and (not self.has_database or any(path in working for path in mirrors))

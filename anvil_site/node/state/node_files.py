@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
+from anvil_site.cluster.membership import ClusterFiles
 from anvil_site.configuration.options import Options
 from anvil_site.durable_files import make_private_directory, write_private
 from anvil_site.node.state.secret_shares import NodeFiles
@@ -27,13 +28,13 @@ def read_all_files(layout: StorageLayout) -> NodeFiles:
 def refresh_files(layout: StorageLayout, earlier: NodeFiles) -> NodeFiles:
     """Return `earlier` with the present contents of the files that change while the node runs. Raises OSError.
 
-    A file that has vanished is kept, because a failing drive must not empty the copies. The exception is
-    `credentials.env`, which operators delete on purpose.
+    A file that has vanished is kept, because a failing drive must not empty the copies. The exceptions are
+    `credentials.env` and the key of a cluster's certificate authority, which are deleted on purpose.
     """
     files = {**earlier, **_read(layout, _mutable_paths(layout))}
-    others = (layout.root / name for name in earlier if name != layout.credentials.name)
-    if not layout.credentials.exists() and all(path.exists() for path in others):
-        files.pop(layout.credentials.name, None)
+    missing = {name for name in earlier if not (layout.root / name).exists()}
+    if missing <= {layout.credentials.name, _name(layout, ClusterFiles(layout).ca_key)}:
+        return {name: content for name, content in files.items() if name not in missing}
     return files
 
 
@@ -109,11 +110,11 @@ def retire_primary(store: Path) -> None:
     for directory in (layout.run, layout.logs):
         shutil.rmtree(directory, ignore_errors=True)
     # `node` goes last: a store that still has it is retired again after a crash.
-    set_aside(store, (layout.postgres, layout.secrets, layout.credentials, layout.node))
+    set_aside(store, (layout.postgres, layout.secrets, layout.credentials, ClusterFiles(layout).directory, layout.node))
 
 
 def _mutable_paths(layout: StorageLayout) -> tuple[Path, ...]:
-    return layout.credentials, layout.known_stores, layout.known_mounts, layout.known_members
+    return layout.credentials, layout.known_stores, layout.known_mounts, layout.known_members, *ClusterFiles(layout).all
 
 
 def _read(layout: StorageLayout, paths: Iterable[Path]) -> dict[str, bytes]:

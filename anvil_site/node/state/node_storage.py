@@ -16,6 +16,7 @@ from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
 from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.drives.stores import LocalStore, NodeIdentity, load_identity, prepare_stores
+from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.start.secret_files import ensure_secrets
 from anvil_site.node.state import startup_checks
 from anvil_site.node.state.mirrored_server import MirroredServer
@@ -56,6 +57,8 @@ class NodeStorage:
     layout: StorageLayout
     identity: NodeIdentity
     stores: list[LocalStore]
+    is_member = False
+    """Whether the node belongs to a cluster that manages its own database."""
 
     def __init__(
         self,
@@ -101,7 +104,24 @@ class NodeStorage:
             place = f" {error.filename}" if error.filename else ""
             raise StorageError(f"The node cannot write its state{place}: {describe_os_error(error)}.") from error
 
-    def finish_start(self) -> None:
+    @property
+    def provisions(self) -> bool:
+        """Whether this node creates the first tenant and the console user."""
+        return self.database is not None
+
+    def database_url(self, name: str) -> str:
+        """Return the URL of a database that Anvil runs itself."""
+        assert self.database is not None
+        return self.database.server.url(name)
+
+    def when_available(self, register: Callable[[], RunningNode], wait: Callable[[float], bool]) -> RunningNode | None:
+        """Call `register` once the databases can be used. Return None if `wait` returns False first."""
+        return register()
+
+    def maintain(self) -> None:
+        """Do periodic work that needs the main thread. Only cluster members have any."""
+
+    def finish_start(self, options: Options) -> None:
         """Copy the credentials that the start has written, and give a new database its mirrors before it is used."""
         assert self._watch is not None
         try:
@@ -134,6 +154,8 @@ class NodeStorage:
         self, survey: StorageSurvey, *, accept_loss: bool, failure: StorageFailure | None
     ) -> NodeRecord | None:
         """Start the database, after a recovery if it needs one, and return the record that describes it."""
+        if not self.is_member:
+            startup_checks.refuse_lost_membership(survey)
         if survey.record is None:
             layout = StorageLayout(survey.primary or survey.paths[0])
             startup_checks.refuse_empty_start(survey, layout)
@@ -199,7 +221,7 @@ class NodeStorage:
             try:
                 record = PrimaryRecovery(survey, record, self._placement, accept_loss).move_node_files()
             except PrimaryRecoveryFailed as error:
-                if record.database or primary is not None:
+                if record.database or record.cluster or primary is not None:
                     raise StorageError(f"{reason} {error}") from error
                 logger.warning("The node starts with a new identity", extra={"reason": reason})
                 record, primary = None, None
@@ -229,10 +251,12 @@ class NodeStorage:
             record = NodeRecord(self.identity.node_id, primary, paths)
         mirrors = {mirror_id: store_id for mirror_id, store_id in record.mirrors.items() if store_id in paths}
         identifier = database.system_identifier if database is not None else record.database
+        mode = self._cluster_mode() or record.cluster
         self._replicas = NodeStateReplicas(
-            record.changed(stores=paths, database=identifier, mirrors=mirrors), survey.paths
+            record.changed(stores=paths, database=identifier, mirrors=mirrors, cluster=mode), survey.paths
         )
         self._replicas.synchronize(START_TIMEOUT_SECONDS)
+        self._finish_pending_step()
         plaintext_keys = PlaintextKeyRemoval(self._options, self.stores)
         plaintext_keys.replace_files(layout)
         self._watch = NodeStateMonitor(
@@ -246,6 +270,12 @@ class NodeStorage:
             database.mirror(self._replicas, self._maintenance_settings())
             create_databases(database.server.url("postgres"))
             hit("node.databases_made")
+
+    def _cluster_mode(self) -> str:
+        return ""
+
+    def _finish_pending_step(self) -> None:
+        """Let a cluster member update its files after the node record is written and before they are shared."""
 
     def _maintenance_settings(self) -> MirrorMaintenance:
         def on_damage(damage: str) -> None:

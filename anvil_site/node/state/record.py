@@ -21,6 +21,10 @@ from anvil_site.storage_layout import StorageError
 
 RECOVERY_DIRECTORY = "recovery"
 FORMAT = 1
+CLUSTER_FORMAT = 2
+"""The format of a cluster member's record. Versions that would start its database as a single node refuse it."""
+STANDALONE = "standalone"
+REPLICATED = "replicated"
 _FILE = "node.json"
 _OUTDATED_FILE = "node.outdated"
 
@@ -43,6 +47,8 @@ class NodeRecord:
     """The last serial number of each earlier generation, by generation id."""
     epoch: int = 0
     """The number of times an operator has accepted data loss. A higher epoch overrides all earlier records."""
+    cluster: str = ""
+    """`STANDALONE` for the only database node of a cluster, `REPLICATED` for other members, and otherwise empty."""
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -104,10 +110,10 @@ def decode_record(content: bytes, path: Path) -> NodeRecord | None:
             return None
     except (ValueError, KeyError, AttributeError, TypeError, RecursionError):
         return None
-    if (found := document.pop("format", None)) != FORMAT:
+    if (found := document.pop("format", None)) not in (FORMAT, CLUSTER_FORMAT):
         raise StorageError(
-            f"{path} has the format {found}, and this version of Anvil reads the format {FORMAT}. Start the version "
-            "that wrote it."
+            f"{path} has the format {found}, and this version of Anvil reads the formats up to {CLUSTER_FORMAT}. "
+            "Start the version that wrote it."
         )
     return NodeRecord(**document)
 
@@ -115,7 +121,9 @@ def decode_record(content: bytes, path: Path) -> NodeRecord | None:
 def write_record(store: Path, record: NodeRecord) -> None:
     """Replace the store's record. If that fails, as on a full drive, mark the old one as outdated. Raises OSError."""
     directory = store / RECOVERY_DIRECTORY
-    document = {"format": FORMAT, **dataclasses.asdict(record)}
+    document = {"format": CLUSTER_FORMAT if record.cluster else FORMAT, **dataclasses.asdict(record)}
+    if not record.cluster:
+        del document["cluster"]
     content = json.dumps({**document, "checksum": _checksum(document)}, indent=1).encode() + b"\n"
     try:
         write_private(directory / _FILE, content, inherit_owner=True)

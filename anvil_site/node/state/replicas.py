@@ -20,7 +20,7 @@ from anvil_site.databases.mirrors.mirror_set import MirrorStoreInfo
 from anvil_site.databases.mirrors.placement import tolerated_losses
 from anvil_site.drive_calls import DriveTimeout, call_on_drive, call_on_drives, probe_writes
 from anvil_site.node.state.node_files import retire_primary, set_aside
-from anvil_site.node.state.record import RECOVERY_DIRECTORY, NodeRecord, write_record
+from anvil_site.node.state.record import RECOVERY_DIRECTORY, REPLICATED, NodeRecord, write_record
 from anvil_site.node.state.secret_shares import NodeFiles, ShareSet, read_shares, split_files, write_share
 from anvil_site.node.state.survey import StoragePathInfo, inspect_path
 from anvil_site.storage_layout import StorageLayout
@@ -93,9 +93,16 @@ class NodeStateReplicas:
         call_on_drive(self.primary, self._require_working_database, _TIMEOUT_SECONDS)
         with self._lock:
             ids = {Path(path): store_id for store_id, path in self.record.stores.items()}
-            if not self._is_closed:
+            if not self._is_closed and self.record.cluster != REPLICATED:
                 self.record = self.record.changed(mirrors={mirror.id: ids[mirror.store] for mirror in mirrors})
             self._synchronize(_TIMEOUT_SECONDS)
+            self._require_enough_copies()
+
+    def record_replication(self) -> None:
+        """Record that Patroni manages the database, so that it is never rebuilt from a mirror. Raises OSError."""
+        with self._lock:
+            self.record = self.record.changed(cluster=REPLICATED, database="", mirrors={})
+            self._synchronize(_SLOW_STORE_SECONDS)
             self._require_enough_copies()
 
     def usable(self) -> Mapping[Path, MirrorStoreInfo]:

@@ -90,6 +90,16 @@ def refuse_empty_start(survey: StorageSurvey, layout: StorageLayout) -> None:
             raise StorageError(f"The storage path {path} cannot be used: {describe_os_error(error)}.")
 
 
+def refuse_lost_membership(survey: StorageSurvey) -> None:
+    """Raise `StorageError` if the stores are those of a cluster member. Call this if no membership record was found."""
+    if survey.record is not None and survey.record.cluster:
+        raise StorageError(
+            "The stores belong to a cluster member, but its file cluster/membership.json is missing. Mount any drive "
+            "that is absent, and start the node with `anvil serve` to restore the file. If that fails, replace the "
+            "node: see docs/operate/cluster-database.md."
+        )
+
+
 def refuse_missing_key(layout: StorageLayout) -> None:
     """Raise `StorageError` if the generated server key of an existing database is gone."""
     if not layout.secret_encryption_key.exists():

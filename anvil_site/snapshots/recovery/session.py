@@ -18,10 +18,13 @@ from anvil_site.node.drives.stores import load_identity
 from anvil_site.node.state.command_database import start_database
 from anvil_site.node.state.disaster_recovery import abandon_lost_database
 from anvil_site.node.state.primary_store import survey_for_command
+from anvil_site.node.state.record import REPLICATED
+from anvil_site.node.state.startup_checks import refuse_lost_membership
 from anvil_site.snapshots.local_files import StorePath
 from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_site.snapshots.recovery.procedure import RecoveryRequest, SnapshotRecovery, no_snapshot_error
 from anvil_site.snapshots.recovery.selection import select_snapshot
+from anvil_site.storage_layout import StorageLayout
 
 
 @contextmanager
@@ -32,6 +35,10 @@ def open_recovery(
 
     Raises `StorageError` if the node is running, and `BackupFailed` if there is nothing to recover from.
     """
+    if options.embedded_database and (layout := _member_layout(options)) is not None:
+        # A member that runs meanwhile only waits for the database, so its stores need no lock.
+        yield _connect(options, load_identity(layout).node_id, stores, request, notify)
+        return
     # In a cluster, a node without a snapshot still has shards to report, and the others wait for it.
     is_standalone = options.embedded_database or options.cluster_secret is None
     if not stores or (is_standalone and not finished_prefixes(LocalShardFiles(stores))):
@@ -45,12 +52,34 @@ def open_recovery(
         node_id = load_identity(layout).node_id  # From here on, commands find the node's database in this store.
         if options.embedded_database:
             start_database(layout, survey_for_command(options.storage_paths))
-        opened = open_databases(options)
-        urls = urls_by_alias(opened)
-        if not options.embedded_database:
-            check_external_databases(urls)
-        configure_django_databases(urls)
-        install_deployment(opened)
-        yield SnapshotRecovery(opened, node_id, stores, request, notify)
+        yield _connect(options, node_id, stores, request, notify)
     finally:
         lock.release()
+
+
+def _connect(
+    options: Options, node_id: str, stores: Sequence[StorePath], request: RecoveryRequest, notify: Callable[[str], None]
+) -> SnapshotRecovery:
+    opened = open_databases(options)
+    urls = urls_by_alias(opened)
+    if not options.embedded_database:
+        check_external_databases(urls)
+    configure_django_databases(urls)
+    install_deployment(opened)
+    return SnapshotRecovery(opened, node_id, stores, request, notify)
+
+
+def _member_layout(options: Options) -> StorageLayout | None:
+    """Return the primary store of a member that recovers into the cluster's database. Raises `StorageError`."""
+    survey = survey_for_command(options.storage_paths)
+    if survey.record is None or not survey.record.cluster:
+        return None
+    from anvil_site.cluster.database.state import DatabaseState, PendingStep  # noqa: PLC0415 - only for members
+
+    if survey.primary is None:
+        if survey.record.cluster == REPLICATED:
+            refuse_lost_membership(survey)
+        return None
+    layout = StorageLayout(survey.primary)
+    is_waiting = DatabaseState.load(layout).pending == PendingStep.AWAIT_SNAPSHOT
+    return layout if is_waiting or survey.record.cluster == REPLICATED else None

@@ -73,7 +73,7 @@ def admit(
 
     A machine whose join was interrupted is recognized by its key, and may present the same token or a new one.
     """
-    with _locked():
+    with membership_lock():
         member = member_with_key(details.public_key)
         token = _usable_token(digest, member)
         if member is None:
@@ -99,7 +99,7 @@ def register_member(
 
     An empty table belongs to a new or recovered database, and is first filled with `database_members`.
     """
-    with _locked():
+    with membership_lock():
         if not ClusterMember.objects.exists():
             for each in database_members:
                 ClusterMember.objects.create(role=MemberRole.DATABASE, **dataclasses.asdict(each))
@@ -116,7 +116,7 @@ def register_member(
 
 def set_role(name: str, role: str, *, origin: AuditOrigin) -> ClusterMember:
     """Change the role of a member. Raises `NoSuchResource` if there is no such member or it was removed."""
-    with _locked():
+    with membership_lock():
         member = ClusterMember.objects.filter(name=name, removed_at=None).first()
         if member is None:
             raise NoSuchResource("cluster member", name)
@@ -129,7 +129,7 @@ def set_role(name: str, role: str, *, origin: AuditOrigin) -> ClusterMember:
 
 def remove_member(name: str, *, origin: AuditOrigin) -> ClusterMember:
     """Mark a member as removed, so that it can neither start nor renew its certificate. The call is idempotent."""
-    with _locked():
+    with membership_lock():
         member = ClusterMember.objects.filter(name=name).first()
         if member is None:
             raise NoSuchResource("cluster member", name)
@@ -141,7 +141,7 @@ def remove_member(name: str, *, origin: AuditOrigin) -> ClusterMember:
 
 
 @contextmanager
-def _locked() -> Iterator[None]:
+def membership_lock() -> Iterator[None]:
     """Open a transaction that excludes all other changes to the membership."""
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtext('anvil cluster members'))")

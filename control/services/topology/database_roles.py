@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from control.models import ClusterMember, MemberRole, Node, NodeState
+from control.services import audit
 from control.services.origin import AuditOrigin
-from control.services.topology.cluster_members import active_members, membership_lock, set_role
+from control.services.topology.cluster_members import active_members, membership_lock, remove_member, set_role
 from dataplane.errors import InvalidArgument
 
 
@@ -65,6 +66,28 @@ def release_role(
         if successor is not None:
             set_role(successor, MemberRole.DATABASE, origin=origin)
         return successor
+
+
+def remove_with_node(node: Node, *, origin: AuditOrigin) -> None:
+    """Remove the node's member, if it has one. Raises `InvalidArgument` if it still has the database role."""
+    for member in ClusterMember.objects.filter(node_id=node.node_id, removed_at=None):
+        if member.role == MemberRole.DATABASE:
+            advice = f"it runs the cluster's database. Use `anvil cluster remove {member.name}`."
+            raise InvalidArgument("node", node.node_id, advice)
+        remove_member(member.name, origin=origin)
+
+
+def readmit_with_node(node: Node, *, origin: AuditOrigin) -> None:
+    """Undo the removal of the node's member. Raises `InvalidArgument` if another member has taken its address."""
+    for member in ClusterMember.objects.filter(node_id=node.node_id).exclude(removed_at=None):
+        with membership_lock():
+            for other in active_members():
+                if (other.address, other.port) == (member.address, member.port):
+                    advice = f"the member {other.name} now has its address. Remove that member first."
+                    raise InvalidArgument("node", node.node_id, advice)
+            member.removed_at, member.role = None, MemberRole.STORAGE.value
+            member.save(update_fields=["removed_at", "role"])
+            audit.record(origin, "cluster_member.readmit", member.name)
 
 
 def _database_members() -> list[str]:

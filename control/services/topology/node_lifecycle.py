@@ -9,7 +9,7 @@ from control.models import Node, NodeState, Store
 from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
-from control.services.topology import shard_counts, stores
+from control.services.topology import database_roles, shard_counts, stores
 from control.sizes import in_units
 from dataplane.contracts.storage import StoreState
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NoSuchResource
@@ -62,6 +62,7 @@ def cancel_drain(node: Node, *, origin: AuditOrigin) -> Node:
         locked = _locked(node)
         if locked.state == NodeState.ACTIVE:
             return locked
+        database_roles.readmit_with_node(locked, origin=origin)
         _set_state(locked, NodeState.ACTIVE, "node.keep", origin)
         for store in _stores_of(locked).filter(left_with_node=True):
             stores.reactivate_with_node(store, origin=origin)
@@ -77,6 +78,7 @@ def remove(node: Node, *, origin: AuditOrigin) -> Node:
         remaining = [store for store in _stores_of(locked) if store.state != StoreState.REMOVED]
         if remaining:
             raise NodeNotEmpty(_name(locked), _describe_remaining(remaining), _advice(locked))
+        database_roles.remove_with_node(locked, origin=origin)
         _set_state(locked, NodeState.REMOVED, "node.remove", origin)
     return locked
 

@@ -1,0 +1,54 @@
+"""Lets one node continue with the cluster's database after the majority of the database nodes is lost."""
+
+from __future__ import annotations
+
+import os
+from argparse import ArgumentParser
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
+
+
+class Command(ControlCommand):
+    help = (
+        "Make this stopped node the only database node, after the majority of them is lost for good. Run it on one "
+        "node, then start that node. Writes that only the lost nodes had are lost."
+    )
+
+    def arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument(
+            "--accept-data-loss", action="store_true", help="confirm the recovery; without it, nothing is changed"
+        )
+        parser.add_argument(
+            "--from-snapshot",
+            action="store_true",
+            help="no node has a usable copy: start an empty database that `anvil recover` fills",
+        )
+
+    def run(self, **given: Any) -> None:
+        from anvil_site.cluster.membership import ClusterError
+        from anvil_site.configuration.option_definition import InvalidOptions
+        from anvil_site.configuration.option_sources import load_options
+        from anvil_site.node.state.majority_loss import prepare_takeover
+        from anvil_site.snapshots.local_files import find_stores
+        from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
+        from anvil_site.storage_layout import StorageError
+
+        from_snapshot = given["from_snapshot"]
+        try:
+            paths = load_options(os.environ).storage_paths
+            if from_snapshot and not finished_prefixes(LocalShardFiles(find_stores(paths)[0])):
+                raise ClusterError(
+                    "The stores in STORAGE_PATH hold no metadata snapshot. Use another database node, or restore a "
+                    "backup (docs/operate/back-up.md)."
+                )
+            name = prepare_takeover(paths, from_snapshot=from_snapshot, is_confirmed=given["accept_data_loss"])
+        except InvalidOptions as error:
+            raise CommandError(str(error), returncode=EXIT_USAGE) from error
+        except (ClusterError, StorageError, OSError) as error:
+            raise CommandError(str(error), returncode=EXIT_FAILURE) from error
+        self.show({"database_nodes": [name], "source": "snapshot" if from_snapshot else "local copy"})
+        following = "run `anvil recover` on every node" if from_snapshot else "remove and replace the lost nodes"
+        self.stderr.write(f"Start this node with `anvil serve` now. Then {following}.", style_func=str)
