@@ -81,7 +81,11 @@ class MemberCommand(anvil_serve.Command, ABC):
         super().add_arguments(parser)
 
     @abstractmethod
-    def enroll(self, survey: StorageSurvey, options: Options, flags: Flags) -> None:
+    def primary_store(self, survey: StorageSurvey) -> StorageLayout:
+        """Return the store for the membership record, or raise `ClusterError` if the stores are unsuitable."""
+
+    @abstractmethod
+    def enroll(self, layout: StorageLayout, options: Options, flags: Flags) -> None:
         """Make the stores a member of a cluster, or raise `ClusterError`."""
 
     @abstractmethod
@@ -154,9 +158,10 @@ class MemberCommand(anvil_serve.Command, ABC):
             if (member := find_member(survey)) is not None:
                 self._repeat(member.record, survey, options, flags)
                 return
-            if not any(facts.was_used for facts in survey.found.values()):
-                lock.claim(survey.paths[0])
-            self.enroll(survey, options, flags)
+            layout = self.primary_store(survey)
+            lock.claim(layout.root)
+            self.enroll(layout, options, flags)
+            lock.claim(layout.root)  # Now that the record exists, this also locks out earlier versions.
         finally:
             lock.release()
 

@@ -169,7 +169,7 @@ def read_credentials(path: Path) -> dict[str, str]:
     return found
 
 
-def _wait_until_ready(url: str, process: subprocess.Popen[bytes], log: Path) -> None:
+def wait_until_ready(url: str, process: subprocess.Popen[bytes], log: Path) -> None:
     deadline = time.monotonic() + READY_SECONDS
     while time.monotonic() < deadline:
         if process.poll() is not None:
@@ -219,7 +219,7 @@ def running_node(
             stderr=subprocess.STDOUT,
         )
     try:
-        _wait_until_ready(f"http://127.0.0.1:{port}", process, log)
+        wait_until_ready(f"http://127.0.0.1:{port}", process, log)
         credentials = read_credentials(storage[0] / "credentials.env")
         yield RunningNode(port, admin_port, process.pid, storage, log, credentials, environment, software)
     finally:

@@ -15,6 +15,7 @@ from anvil_site.management.member_command import Flags, MemberCommand, add_ttl_a
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
     from anvil_site.node.state.survey import StorageSurvey
+    from anvil_site.storage_layout import StorageLayout
 
 
 class Command(MemberCommand):
@@ -43,11 +44,15 @@ class Command(MemberCommand):
                 f"The cluster was created with --database-nodes {record.database_nodes}, which is fixed."
             )
 
-    def enroll(self, survey: StorageSurvey, options: Options, flags: Flags) -> None:
-        from anvil_site.cluster.enrollment import create_cluster
+    def primary_store(self, survey: StorageSurvey) -> StorageLayout:
         from anvil_site.node.cluster.member_stores import layout_for_new_cluster
 
-        candidate = self.candidate(layout_for_new_cluster(survey), options, flags)
+        return layout_for_new_cluster(survey)
+
+    def enroll(self, layout: StorageLayout, options: Options, flags: Flags) -> None:
+        from anvil_site.cluster.enrollment import create_cluster
+
+        candidate = self.candidate(layout, options, flags)
         if candidate.missing_programs:
             raise ClusterError(f"This machine cannot run the cluster's database. {candidate.missing_programs}")
         expires_at, files = datetime.now(UTC) + timedelta(seconds=flags["ttl"]), flags["token_file"] or ()

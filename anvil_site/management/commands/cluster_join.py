@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from anvil_site.cluster.tokens import JoinToken
     from anvil_site.configuration.options import Options
     from anvil_site.node.state.survey import StorageSurvey
+    from anvil_site.storage_layout import StorageLayout
 
 _POLL_SECONDS = 0.2
 
@@ -50,11 +51,14 @@ class Command(MemberCommand):
                 f"{record.cluster_id}. Start the node with `anvil serve`, or pass empty storage paths."
             )
 
-    def enroll(self, survey: StorageSurvey, options: Options, flags: Flags) -> None:
-        from anvil_site.cluster.enrollment import join_cluster
+    def primary_store(self, survey: StorageSurvey) -> StorageLayout:
         from anvil_site.node.cluster.member_stores import layout_for_joining
 
-        layout = layout_for_joining(survey)
+        return layout_for_joining(survey)
+
+    def enroll(self, layout: StorageLayout, options: Options, flags: Flags) -> None:
+        from anvil_site.cluster.enrollment import join_cluster
+
         token = _given_token(flags) or self._wait_for_token(flags)
         candidate = self.candidate(layout, options, flags, token.endpoints)
         record = join_cluster(candidate, token, wait_seconds=flags["wait"], report=self._report)

@@ -9,11 +9,13 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from anvil_site.cluster.membership import ClusterFiles
 from anvil_site.drive_calls import call_on_drives
 from anvil_site.durable_files import make_private_directory
-from anvil_site.storage_layout import StorageError
+from anvil_site.storage_layout import StorageError, StorageLayout
 
 _LOCK_FILE = "node.lock"
+_LOCK_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW
 _WAIT_SECONDS = 20.0
 """How long the children of a killed supervisor, or a command that runs the database, may take to end."""
 
@@ -58,7 +60,11 @@ class StorageLock:
         try:
             make_private_directory(primary)
             self.lock_stores([primary])
-            pid_file = self._take(*_open(primary / _LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW), primary)
+            pid_file = self._take(*_open(_lock_file(primary), _LOCK_FLAGS), primary)
+            if ClusterFiles(StorageLayout(primary)).record.exists() and not (primary / _LOCK_FILE).is_dir():
+                (primary / _LOCK_FILE).unlink()
+                make_private_directory(primary / _LOCK_FILE)
+                pid_file = self._take(*_open(_lock_file(primary), _LOCK_FLAGS), primary)
         except OSError as error:
             raise StorageError(f"The storage path {primary} cannot be used: {error.strerror}.") from error
         with contextlib.suppress(OSError):  # On a full drive, the lock still works without the PID.
@@ -108,6 +114,16 @@ def is_claimed(paths: Sequence[Path]) -> bool:
     return any(found is True for found in call_on_drives(paths, is_locked).values())
 
 
+def _lock_file(store: Path) -> Path:
+    """Return the file that holds the node's PID.
+
+    On a cluster member, `node.lock` is a directory. Versions that read no node record cannot lock it, and so refuse to
+    serve the member's copy of the database as a single node.
+    """
+    path = store / _LOCK_FILE
+    return path / "cluster-member" if path.is_dir() else path
+
+
 def _open(path: Path, flags: int) -> tuple[int, tuple[int, int]]:
     descriptor = os.open(path, flags, 0o600)
     status = os.fstat(descriptor)
@@ -123,7 +139,7 @@ def _try_lock(descriptor: int, mode: int) -> bool:
 
 
 def _pid_in_locked_file(path: Path) -> str:
-    with (path / _LOCK_FILE).open("rb") as file:
+    with _lock_file(path).open("rb") as file:
         return "" if _try_lock(file.fileno(), fcntl.LOCK_SH) else file.read(32).decode(errors="replace").strip()
 
 

@@ -1,0 +1,134 @@
+"""A single node with data becomes a cluster by `anvil cluster init` and two simultaneous joins."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from anvil_site.cluster.database.requirements import missing_programs
+from anvil_site.cluster.database.status import read_cluster_database_status
+from anvil_site.node.state.primary_store import find_layout
+from tests.support.cluster.enrollment import s3_client
+from tests.support.node_process import (
+    PRESENT,
+    READY_SECONDS,
+    STOP_SECONDS,
+    Software,
+    node_environment,
+    read_credentials,
+    wait_until_ready,
+)
+from tests.support.programs.local_cluster import PORTS_APART, free_port_block
+from tests.support.waiting import PATIENCE_SECONDS, wait_until
+from tests.upgrade.checkout import releases, software_or_skip
+
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.timeout(1800),
+    pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed"),
+]
+
+
+class Machine:
+    def __init__(self, directory: Path, port: int, drives: int) -> None:
+        self.port = port
+        self.stores = [directory / f"d{number}" for number in range(drives)]
+        self.flags = [
+            f"--api-listen-addr=127.0.0.1:{port}",
+            f"--admin-listen-addr=127.0.0.1:{port + 1}",
+            f"--cluster-listen-addr=/ip4/127.0.0.1/udp/{port + 2}/quic-v1",
+            "--workers=1",
+        ]
+        self.log = directory.with_suffix(".log")
+        self._environment = node_environment() | {"STORAGE_PATH": ",".join(map(str, self.stores))}
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def run(self, *arguments: str, software: Software = PRESENT) -> subprocess.CompletedProcess[str]:
+        command, environment = software.command(*arguments), self._environment
+        return subprocess.run(
+            command, env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS
+        )
+
+    def start(self, *arguments: str) -> None:
+        with self.log.open("ab") as log:
+            self._process = subprocess.Popen(PRESENT.command(*arguments), env=self._environment, stdout=log, stderr=log)
+
+    def wait_until_ready(self) -> None:
+        assert self._process is not None
+        wait_until_ready(f"http://127.0.0.1:{self.port}", self._process, self.log)
+
+    def tolerates_a_failure(self) -> bool:
+        status = read_cluster_database_status(find_layout(self.stores))
+        return status is not None and status.tolerated_failures > 0
+
+    def stop(self) -> None:
+        if self._process is not None:
+            self._process.terminate()
+            self._process.wait(STOP_SECONDS)
+
+
+@pytest.fixture
+def machines(tmp_path: Path) -> Iterator[list[Machine]]:
+    port = free_port_block(4)
+    machines = [Machine(tmp_path / f"m{n}", port + n * PORTS_APART, drives) for n, drives in enumerate((1, 3, 1, 1))]
+    yield machines
+    for machine in reversed(machines):
+        machine.stop()
+
+
+def test_a_single_node_becomes_a_cluster_and_a_member_survives_its_primary_store(
+    machines: list[Machine], tmp_path: Path
+) -> None:
+    first, second, third, fourth = machines
+    first.start("serve", *first.flags, "--region=eu-west-1")
+    first.wait_until_ready()
+    credentials, body = read_credentials(first.stores[0] / "credentials.env"), os.urandom(1 << 20)
+    s3 = s3_client(first.port, credentials)
+    s3.create_bucket(Bucket="photos", CreateBucketConfiguration={"LocationConstraint": "eu-west-1"})
+    s3.put_object(Bucket="photos", Key="before", Body=body)
+    assert "runs on the storage path" in first.run("cluster", "init", *first.flags).stderr
+    first.stop()
+
+    tokens = [f"--token-file={tmp_path / name}" for name in ("second.token", "third.token")]
+    second.start("cluster", "join", tokens[0], *second.flags)
+    third.start("cluster", "join", tokens[1], *third.flags)
+    first.start("cluster", "init", *tokens, *first.flags, "--region=eu-west-1")
+    for machine in (first, second, third):
+        machine.wait_until_ready()
+    wait_until(first.tolerates_a_failure, "the database is replicated", READY_SECONDS, 0.5)
+    reused = fourth.run("cluster", "join", tokens[0], *fourth.flags)
+    assert (reused.returncode, "has already been used" in reused.stderr) == (1, True), reused.stderr
+
+    second.stop()
+    shutil.rmtree(second.stores[0])
+    assert "eu-west-1" in second.run("config").stdout
+    second.start("serve")
+    second.wait_until_ready()
+    assert s3_client(second.port, credentials).get_object(Bucket="photos", Key="before")["Body"].read() == body
+    wait_until(second.tolerates_a_failure, "the database is replicated again", READY_SECONDS, 0.5)
+
+    token = second.run("cluster", "token").stdout.strip()
+    first.stop()
+    joined = fourth.run("cluster", "join", token, "--no-start", *fourth.flags)
+    assert "as the storage node" in joined.stdout, joined.stderr
+
+
+def test_the_drives_of_a_member_are_refused_by_the_last_release_and_without_the_record(machines: list[Machine]) -> None:
+    released, machine = software_or_skip(releases()[-1]), machines[0]
+    for _ in range(2):
+        machine.start("cluster", "init", *machine.flags)
+        machine.wait_until_ready()
+        machine.stop()
+    assert machine.log.read_text().count("Created the cluster") == 1
+    control_file = find_layout(machine.stores).control_file
+    before = control_file.read_bytes()
+    assert "cannot be used" in machine.run("serve", *machine.flags, software=released).stderr
+    shutil.rmtree(machine.stores[0] / "cluster")
+    for command in (["serve"], ["cluster", "init"]):
+        assert "membership" in machine.run(*command, *machine.flags).stderr
+    assert control_file.read_bytes() == before
