@@ -90,6 +90,7 @@ nav:
       - operate/quotas.md
       - operate/limits.md
       - operate/back-up.md
+      - operate/cluster-database.md
       - operate/recover.md
       - operate/upgrade.md
       - operate/troubleshoot.md
@@ -127,6 +128,7 @@ nav:
           - decisions/http-server.md
           - decisions/tls.md
           - decisions/cluster-enrollment.md
+          - decisions/cluster-database.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/cli-transport.md

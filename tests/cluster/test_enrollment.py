@@ -4,27 +4,21 @@ from __future__ import annotations
 
 import os
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.database.status import read_cluster_database_status
 from anvil_site.node.state.primary_store import find_layout
 from tests.support.cluster.enrollment import s3_client
+from tests.support.cluster.loopback_machine import Machine
 from tests.support.node_process import (
-    PRESENT,
     READY_SECONDS,
-    STOP_SECONDS,
-    Software,
-    node_environment,
     read_credentials,
-    wait_until_ready,
 )
 from tests.support.programs.local_cluster import PORTS_APART, free_port_block
-from tests.support.waiting import PATIENCE_SECONDS, wait_until
+from tests.support.waiting import wait_until
 from tests.upgrade.checkout import releases, software_or_skip
 
 pytestmark = [
@@ -32,44 +26,6 @@ pytestmark = [
     pytest.mark.timeout(1800),
     pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed"),
 ]
-
-
-class Machine:
-    def __init__(self, directory: Path, port: int, drives: int) -> None:
-        self.port = port
-        self.stores = [directory / f"d{number}" for number in range(drives)]
-        self.flags = [
-            f"--api-listen-addr=127.0.0.1:{port}",
-            f"--admin-listen-addr=127.0.0.1:{port + 1}",
-            f"--cluster-listen-addr=/ip4/127.0.0.1/udp/{port + 2}/quic-v1",
-            "--workers=1",
-        ]
-        self.log = directory.with_suffix(".log")
-        self._environment = node_environment() | {"STORAGE_PATH": ",".join(map(str, self.stores))}
-        self._process: subprocess.Popen[bytes] | None = None
-
-    def run(self, *arguments: str, software: Software = PRESENT) -> subprocess.CompletedProcess[str]:
-        command, environment = software.command(*arguments), self._environment
-        return subprocess.run(
-            command, env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS
-        )
-
-    def start(self, *arguments: str) -> None:
-        with self.log.open("ab") as log:
-            self._process = subprocess.Popen(PRESENT.command(*arguments), env=self._environment, stdout=log, stderr=log)
-
-    def wait_until_ready(self) -> None:
-        assert self._process is not None
-        wait_until_ready(f"http://127.0.0.1:{self.port}", self._process, self.log)
-
-    def tolerates_a_failure(self) -> bool:
-        status = read_cluster_database_status(find_layout(self.stores))
-        return status is not None and status.tolerated_failures > 0
-
-    def stop(self) -> None:
-        if self._process is not None:
-            self._process.terminate()
-            self._process.wait(STOP_SECONDS)
 
 
 @pytest.fixture

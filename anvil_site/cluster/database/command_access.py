@@ -29,6 +29,7 @@ def find_router(layout: StorageLayout) -> Path:
     directory = Path(tempfile.mkdtemp(prefix="anvil-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     router = Router(TlsContexts(ClusterFiles(layout)), directory, DatabaseState.load(layout).generation)
+    atexit.register(router.close)
     router.configure(known_hosts(layout), {})
     deadline = time.monotonic() + HOLD_SECONDS
     while router.primary is None:

@@ -84,7 +84,7 @@ class DatabaseHost:
             node_configuration(
                 self._files, record, self._scope, hosts, self._settings, etcd=self._first_etcd, may_lead=is_member
             ),
-            is_behind=primary is not None and not is_streaming and not self.gate.is_open(),
+            is_behind=primary is not None and bool(primary.voters) and not is_streaming and not self.gate.is_open(),
         )
         if is_streaming and self._files.outdated_data.exists():
             shutil.rmtree(self._files.outdated_data)

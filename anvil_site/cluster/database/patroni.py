@@ -29,6 +29,8 @@ _CHECK_SECONDS = 5.0
 _MAX_FAILED_CHECKS = 5
 _MAX_STALLED_CHECKS = 18
 """The number of checks without progress after which a standby that cannot stream is copied again."""
+_WORKING = re.compile(r"/pg_basebackup |/pg_rewind | --single |walreceiver +streaming")
+"""The command lines of processes that bring a standby up to date."""
 _PYTHON_VARIABLES = ("PYTHONPATH", "PYTHONPYCACHEPREFIX", "LD_LIBRARY_PATH")
 
 
@@ -140,7 +142,7 @@ class PatroniServer:
                 titles += " ".join(process.cmdline()) + "\n"
         previous = self._last_segment
         self._last_segment = max([previous, *re.findall(r"recovering ([0-9A-F]{24})", titles)])
-        return self._last_segment != previous or bool(re.search(r"/pg_basebackup |/pg_rewind | --single ", titles))
+        return self._last_segment != previous or bool(_WORKING.search(titles))
 
     def _descendants(self) -> list[psutil.Process]:
         return [process for process in psutil.Process().children(recursive=True) if process.pid != self._etcd.pid]

@@ -60,7 +60,9 @@ class Router:
         self._sessions: dict[asyncio.StreamWriter, Member] = {}
         self._tasks: set[object] = set()
         self._loop = uvloop.new_event_loop()
-        threading.Thread(target=self._loop.run_forever, name="database-router", daemon=True).start()
+        self._server: asyncio.Server | None = None
+        self._thread = threading.Thread(target=self._loop.run_forever, name="database-router", daemon=True)
+        self._thread.start()
 
     def configure(self, watched: Iterable[Member], peers: Mapping[Member, int]) -> None:
         """Poll the `watched` members, and offer a numbered socket for replication with each of `peers`."""
@@ -72,6 +74,12 @@ class Router:
         server = asyncio.start_server(self._local.serve, sock=listener, ssl=self._tls.server, backlog=_BACKLOG)
         self._server = self._call(server)
 
+    def close(self) -> None:
+        self._call(self._close())
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join()
+        self._loop.close()
+
     @property
     def has_polled_all(self) -> bool:
         """Whether every watched member has responded or failed at least once."""
@@ -79,6 +87,14 @@ class Router:
 
     def _call(self, work: Coroutine[Any, Any, _T]) -> _T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+
+    async def _close(self) -> None:
+        for server in filter(None, (self._server, *self._listeners.values())):
+            server.close()
+        tasks = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _configure(self, watched: set[Member], peers: Mapping[Member, int]) -> None:
         self._watched = watched
@@ -103,25 +119,30 @@ class Router:
             self._pollers[member] = asyncio.create_task(self._poll(member))
 
     async def _poll(self, member: Member) -> None:
-        stream: Stream | None = None
         while member in self._members():
-            report = None
             try:
-                if self._local is not None and member == self._local.node:
-                    report = self._local.report()
-                else:
-                    stream = stream or await open_tunnel(self._tls, member, "report")
-                    report = await request_report(stream)
+                await self._follow(member)
             except CONNECTION_ERRORS:
-                if stream is not None:
-                    stream[1].transport.abort()
-                stream = None
-            self._record(member, report)
-            await asyncio.sleep(_POLL_SECONDS if self.primary else _SEARCH_SECONDS)
-        if stream is not None:
-            stream[1].close()
+                self._record(member, None)
+                await self._pause()
         del self._pollers[member]
         self._record(member, None)
+
+    async def _follow(self, member: Member) -> None:
+        if self._local is not None and member == self._local.node:
+            self._record(member, self._local.report())
+            await self._pause()
+            return
+        stream = await open_tunnel(self._tls, member, "report")
+        try:
+            while member in self._members():
+                self._record(member, await request_report(stream))
+                await self._pause()
+        finally:
+            stream[1].transport.abort()
+
+    async def _pause(self) -> None:
+        await asyncio.sleep(_POLL_SECONDS if self.primary else _SEARCH_SECONDS)
 
     def _record(self, member: Member, report: AgentReport | None) -> None:
         others = {other: found for other, found in self.reports.items() if other != member}
@@ -136,7 +157,7 @@ class Router:
     async def _serve(self, peer: Member | None, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._tasks.add(task := asyncio.current_task())  # The event loop holds only a weak reference.
         try:
-            with contextlib.closing(writer), contextlib.suppress(*CONNECTION_ERRORS):
+            with contextlib.closing(writer), contextlib.suppress(*CONNECTION_ERRORS, asyncio.CancelledError):
                 header = await reader.readexactly(4)
                 startup = header + await reader.readexactly(min(int.from_bytes(header), _MAX_STARTUP_BYTES) - 4)
                 if startup[4:8] == _CANCEL_REQUEST:

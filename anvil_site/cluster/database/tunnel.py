@@ -22,7 +22,8 @@ from anvil_site.cluster.membership import ClusterFiles, Member
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 TIMEOUT_SECONDS = 6.0
-CONNECTION_ERRORS = (OSError, EOFError, ValueError)
+CONNECTION_ERRORS = (OSError, EOFError, ValueError, RuntimeError)
+"""uvloop raises RuntimeError for a write to a closed connection."""
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 5), (socket.TCP_KEEPINTVL, 2), (socket.TCP_KEEPCNT, 3))
 
 
@@ -106,8 +107,6 @@ async def open_tunnel(tls: TlsContexts, member: Member, service: str, generation
 
 
 async def request_report(stream: Stream) -> AgentReport:
-    if stream[1].is_closing():
-        raise ConnectionResetError
     stream[1].write(b"\n")
     async with asyncio.timeout(TIMEOUT_SECONDS):
         return AgentReport.decode(await stream[0].readline())

@@ -51,7 +51,7 @@ class MembershipFeed:
         for listener in list(self._listeners):
             if listener.transport.get_write_buffer_size() > MAX_LINE_BYTES:
                 listener.transport.abort()  # The subscriber has stopped reading. It reconnects if it is alive.
-            else:
+            elif not listener.is_closing():
                 listener.write(line)
 
     @asynccontextmanager

@@ -1,0 +1,272 @@
+"""The procedures of docs/operate/cluster-database.md. Network faults are in proof_of_production_cluster.py."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import signal
+import socket
+import ssl
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import psutil
+import pytest
+from botocore.exceptions import BotoCoreError, ClientError
+
+from anvil_site.cluster.certificates import CertificateAuthority, load_key
+from anvil_site.cluster.database.requirements import missing_programs
+from anvil_site.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
+from anvil_site.cluster.database.tunnel import TlsContexts
+from anvil_site.cluster.membership import ClusterFiles, require_membership
+from anvil_site.databases.mirrors.status import read_database_status
+from anvil_site.durable_files import write_private
+from anvil_site.node.state.primary_store import find_layout
+from tests.faults.kill_cases import REPLICATION_POINTS
+from tests.support.cluster.enrollment import s3_client
+from tests.support.cluster.loopback_machine import Machine
+from tests.support.manual.blocks import shell_block
+from tests.support.node_process import READY_SECONDS, is_alive, read_credentials
+from tests.support.programs.local_cluster import PORTS_APART, free_port_block
+from tests.support.waiting import wait_until
+
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.timeout(1800),
+    pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed"),
+]
+
+
+def eventually(condition: Callable[[], Any], what: str) -> Any:
+    return wait_until(condition, what, READY_SECONDS, 0.5)
+
+
+class Node(Machine):
+    @property
+    def name(self) -> str:
+        return self.log.stem
+
+    @property
+    def status(self) -> ClusterDatabaseStatus:
+        return read_cluster_database_status(find_layout(self.stores)) or ClusterDatabaseStatus(None, ())
+
+    def has_mirror(self) -> bool:
+        status = read_database_status(find_layout(self.stores))
+        return status is not None and status.current_mirrors > 0
+
+    def command(self, line: str, expected_status: int = 0) -> str:
+        result = self.run(*shlex.split(line)[1:])
+        assert result.returncode == expected_status, result.stdout + result.stderr
+        return result.stdout + result.stderr
+
+    def descendants(self) -> list[psutil.Process]:
+        assert self.process is not None
+        return list(psutil.Process(self.process.pid).children(recursive=True))
+
+    def kill(self) -> None:
+        """Kill only the supervisor, and check that no process outlives it."""
+        if self.process is not None and self.process.poll() is None:
+            descendants = self.descendants()
+            self.process.kill()
+            self.process.wait()
+            wait_until(lambda: not any(is_alive(each.pid) for each in descendants), "all processes end", 60, 0.2)
+
+
+class Cluster:
+    def __init__(self, directory: Path) -> None:
+        port = free_port_block(4)
+        self.nodes = [Node(directory / f"node{n + 1}", port + n * PORTS_APART, 1 if n else 3) for n in range(4)]
+        self._tokens = [f"--token-file={directory / node.name}.token" for node in self.nodes[1:]]
+        self._objects: dict[str, bytes] = {}
+
+    def initialize(self) -> None:
+        first = self.nodes[0]
+        first.start("cluster", "init", "--name=node1", *self._tokens, *first.flags)
+        first.wait_until_ready()
+        self._credentials = read_credentials(first.stores[0] / "credentials.env")
+        self.s3(first).create_bucket(Bucket="photos")
+        self.check(first)
+
+    def join(self, node: Node) -> None:
+        node.start("cluster", "join", f"--name={node.name}", self._tokens[self.nodes.index(node) - 1], *node.flags)
+
+    def form(self) -> None:
+        self.initialize()
+        for node in self.nodes[1:3]:
+            self.join(node)
+        self.settle(*self.nodes[:3])
+
+    def settle(self, *nodes: Node) -> None:
+        for node in nodes:
+            node.wait_until_ready()
+        eventually(lambda: all(node.tolerates_a_failure() for node in nodes), "the database tolerates a failure")
+
+    def s3(self, node: Node) -> Any:
+        return s3_client(node.port, self._credentials)
+
+    def check(self, node: Node, size: int = 100) -> None:
+        """Wait until the node accepts a write, and read all acknowledged objects."""
+        s3, key, body = self.s3(node), str(len(self._objects)), os.urandom(size)
+
+        def write() -> bool:
+            try:
+                return bool(s3.put_object(Bucket="photos", Key=key, Body=body))
+            except (BotoCoreError, ClientError):
+                return False
+
+        eventually(write, f"{node.name} accepts a write")
+        self._objects[key] = body
+        assert {key: s3.get_object(Bucket="photos", Key=key)["Body"].read() for key in self._objects} == self._objects
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[Cluster]:
+    cluster = Cluster(tmp_path)
+    yield cluster
+    for node in cluster.nodes:
+        node.kill()
+
+
+def test_a_node_that_is_alone_before_and_after_replication_survives_a_drive(cluster: Cluster) -> None:
+    first, second = cluster.nodes[:2]
+    first.environment["ANVIL_FAILPOINTS"] = f"{REPLICATION_POINTS[0]}=kill"
+    cluster.initialize()
+    assert first.has_mirror()
+    assert "only on node1" in first.status.not_survived[0]
+    cluster.join(second)
+    for following in (f"{REPLICATION_POINTS[1]}=kill", ""):
+        assert first.process is not None
+        assert first.process.wait(READY_SECONDS) == -signal.SIGKILL
+        first.environment["ANVIL_FAILPOINTS"] = following
+        first.start("serve")
+    second.wait_until_ready()
+    eventually(lambda: any(member.is_synchronous for member in first.status.members), "the standby confirms commits")
+    assert "no automatic failover" in first.status.not_survived[0]
+    cluster.check(second)
+
+    second.kill()
+    cluster.check(first)
+    first.command(shell_block("operate/cluster-database.md", "remove node3", {"node3": "node2"}))
+    eventually(first.has_mirror, "the database has a mirror again")
+    cluster.check(first)
+    assert "was removed from its cluster" in second.command("anvil serve", 1)
+    first.kill()
+    shutil.rmtree(first.stores[0])
+    first.start("serve")
+    cluster.check(first)
+    eventually(first.has_mirror, "the rebuilt database has a mirror")
+
+
+def test_roles_move_and_the_cluster_recovers_from_the_loss_of_its_majority(cluster: Cluster) -> None:
+    first, second, third, fourth = cluster.nodes
+    cluster.form()
+    check_renewal(second)
+    move = shell_block("operate/cluster-database.md", "move-database node1")
+    assert "must be a running storage node" in second.run(*shlex.split(move)[1:]).stderr
+    cluster.join(fourth)
+    cluster.check(fourth)
+    assert not (fourth.stores[0] / "postgres" / "data").exists()
+    second.command(move)
+    cluster.settle(*cluster.nodes)
+    eventually(lambda: not (first.stores[0] / "postgres" / "data").exists(), "the former primary deletes its copy")
+    assert {member.name for member in first.status.members} == {"node2", "node3", "node4"}
+    cluster.check(first)
+
+    eventually(lambda: all(each.lag_bytes == 0 for each in first.status.standbys), "the standbys are current")
+    recover = shell_block("operate/cluster-database.md", "recover --accept-data-loss")
+    fourth.stop()
+    assert "node1" in fourth.command("anvil cluster remove unknown", 2), "commands work on a stopped node"
+    assert "needs no recovery" in fourth.command(recover, 1)
+    second.kill()
+    third.kill()
+    assert "nothing was changed" in fourth.command("anvil cluster recover", 1)
+    fourth.command(recover)
+    fourth.start("serve")
+    eventually(lambda: fourth.status.standbys, "the storage node takes a vacant role")
+    cluster.check(fourth)
+    second.start("serve")
+    cluster.settle(first, second, fourth)
+    assert list(second.stores[0].glob("set-aside/*/postgres/data/PG_VERSION"))
+    cluster.check(second)
+
+
+def test_restarts_a_restore_and_the_removal_of_a_running_node(cluster: Cluster, tmp_path: Path) -> None:
+    first, second, third, fourth = cluster.nodes
+    cluster.form()
+    cluster.check(third, 1 << 20)
+    second.command(f"anvil backup create {tmp_path / 'backup'}")
+    s3 = cluster.s3(first)
+    for item in s3.list_objects_v2(Bucket="photos")["Contents"]:
+        s3.delete_object(Bucket="photos", Key=item["Key"])
+    third.command(f"anvil backup restore {tmp_path / 'backup'} --bucket photos")
+
+    first.stop()
+    wait_until(lambda: second.status.primary in ("node2", "node3"), "a switchover before the lease expires", 17, 0.2)
+    cluster.check(second)
+    first.start("serve")
+    cluster.settle(first, second, third)
+    for module in ("patroni", "anvil_site.cluster.database"):
+        primary = next(node for node in cluster.nodes if node.name == first.status.primary)
+        server = int((primary.stores[0] / "postgres" / "data" / "postmaster.pid").read_text().split()[0])
+        next(each for each in primary.descendants() if module in each.cmdline()).kill()
+        wait_until(lambda pid=server: not is_alive(pid), "PostgreSQL ends before the lease", 17, 0.2)  # type: ignore[misc]
+        cluster.check(primary)
+        cluster.settle(first, second, third)
+
+    (third.stores[0] / "postgres" / "data" / "global" / "pg_control").unlink()
+    third.kill()
+    third.start("serve")
+    cluster.join(fourth)
+    cluster.settle(*cluster.nodes)
+    assert "Stop the node node2" in first.command(shell_block("operate/cluster-database.md", "remove node2"))
+    second.kill()
+    cluster.settle(first, third, fourth)
+    cluster.check(fourth)
+
+
+def test_a_snapshot_replaces_the_database_when_every_copy_is_lost(cluster: Cluster) -> None:
+    first, second = nodes = cluster.nodes[:2]
+    for node in nodes:
+        node.environment["METADATA_SNAPSHOT_INTERVAL_SECONDS"] = "2"
+    cluster.initialize()
+    cluster.join(second)
+    eventually(lambda: second.status.standbys, "the second node has a copy")
+    wait_until(lambda: " finished" in second.command("anvil recover --list"), "a snapshot", READY_SECONDS, 15)
+    for node in nodes:
+        node.kill()
+        shutil.rmtree(node.stores[0] / "postgres")
+    first.start("serve")
+    eventually(lambda: "no primary" in "".join(first.status.problems), "the founder waits")
+    assert "add --from-snapshot" in second.command("anvil cluster recover --accept-data-loss", 1)
+    second.command(shell_block("operate/cluster-database.md", "--from-snapshot"))
+    assert not (first.stores[0] / "postgres" / "data").exists(), "the founder creates no empty database"
+    first.kill()
+    second.start("serve")
+    eventually(lambda: second.status.primary == "node2", "the empty database runs")
+    second.command("anvil recover", 3)
+    first.command("anvil recover")
+    first.start("serve")
+    eventually(lambda: second.status.standbys, "the first node has a copy again")
+    cluster.check(first)
+
+
+def check_renewal(node: Node) -> None:
+    files = ClusterFiles(find_layout(node.stores))
+    member, context = require_membership(files.layout).node, TlsContexts(files).client
+    renewed = CertificateAuthority.load(files).issue(member, load_key(files.key).public_key())
+    write_private(files.certificate, renewed)
+
+    def presents_it(port: int) -> bool:
+        try:
+            with (
+                socket.create_connection((member.address, port), 10) as plain,
+                context.wrap_socket(plain, server_hostname=member.address) as connection,
+            ):
+                return connection.getpeercert(binary_form=True) == ssl.PEM_cert_to_DER_cert(renewed.decode())
+        except OSError:
+            return False
+
+    ports = member.postgres_port, member.patroni_port, member.etcd_client_port, member.etcd_peer_port
+    wait_until(lambda: all(map(presents_it, ports)), "all services present the new certificate", 60, 1)

@@ -1,0 +1,132 @@
+"""The tunnel and the router, between a real client and a real PostgreSQL server."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+import ssl
+import tempfile
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+
+from anvil_site.cluster.certificates import CertificateAuthority, ensure_key
+from anvil_site.cluster.database.report import AgentReport
+from anvil_site.cluster.database.router import Router
+from anvil_site.cluster.database.state import SERVER_PORT, primary_url, socket_path
+from anvil_site.cluster.database.tunnel import CONNECTION_ERRORS, TlsContexts, TunnelServer, open_tunnel
+from anvil_site.cluster.membership import ClusterFiles, Member
+from anvil_site.databases.postgres import EmbeddedPostgres
+from anvil_site.storage_layout import StorageLayout
+from tests.support.waiting import wait_until
+
+GENERATION = 7
+# Closing a router abandons the TLS connections that are still shutting down.
+pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning")
+
+
+def certify(directory: Path, member: Member) -> ClusterFiles:
+    files = ClusterFiles(StorageLayout(directory))
+    files.directory.mkdir()
+    files.certificate.write_bytes(CertificateAuthority.create(files).issue(member, ensure_key(files.key).public_key()))
+    return files
+
+
+class Tunnel:
+    def __init__(self, directory: Path, port: int) -> None:
+        self.directory = directory
+        self.member = Member("first", "127.0.0.1", port - 2)
+        self.files = certify(directory, self.member)
+        self.has_lease = self.reports_primary = True
+
+    def report(self) -> AgentReport:
+        return AgentReport(GENERATION, is_primary=self.reports_primary)
+
+    def connect(self) -> psycopg.Connection[Any]:
+        self.has_lease = self.reports_primary = True
+        return psycopg.connect(primary_url(self.directory, "postgres"), autocommit=True)
+
+
+@pytest.fixture(scope="module")
+def tunnel() -> Iterator[Tunnel]:
+    with tempfile.TemporaryDirectory() as name, socket.create_server(("127.0.0.1", 0)) as listener:
+        tunnel = Tunnel(Path(name), listener.getsockname()[1])
+        server, tls = EmbeddedPostgres(tunnel.directory / "postgres"), TlsContexts(tunnel.files)
+        server.start()
+        path = socket_path(server.socket_dir, SERVER_PORT)
+        entrance = TunnelServer(tunnel.member, path, tunnel.report, lambda: tunnel.has_lease)
+        with (
+            closing(Router(tls, server.socket_dir, GENERATION, entrance)) as remote,
+            closing(Router(tls, tunnel.directory, GENERATION)) as local,
+        ):
+            remote.accept(listener.dup())
+            local.configure([tunnel.member], {})
+            yield tunnel
+        server.stop()
+
+
+def test_large_values_arrive_intact(tunnel: Tunnel) -> None:
+    value = os.urandom(16 << 20)
+    with tunnel.connect() as connection:
+        assert connection.execute("SELECT %b", [value], binary=True).fetchone() == (value,)
+
+
+def test_a_primary_without_a_lease_answers_no_read(tunnel: Tunnel) -> None:
+    with tunnel.connect() as connection:
+        tunnel.has_lease = False
+        with pytest.raises(psycopg.OperationalError):
+            connection.execute("SELECT 1")
+
+
+def test_a_waiting_client_is_disconnected_from_a_former_primary(tunnel: Tunnel) -> None:
+    with tunnel.connect() as connection:
+        tunnel.reports_primary = False
+        with pytest.raises(psycopg.OperationalError):
+            connection.execute("SELECT pg_sleep(60)")
+
+
+def test_a_cancel_request_does_not_publish_an_unreplicated_commit(tunnel: Tunnel) -> None:
+    with tunnel.connect() as writer, tunnel.connect() as reader, ThreadPoolExecutor() as pool:
+        notices: list[object] = []
+        writer.add_notice_handler(notices.append)
+        reader.execute("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
+        reader.execute("SELECT pg_reload_conf()")
+        wait_until(lambda: writer.execute("SHOW synchronous_standby_names").fetchone() == ("absent",), "the reload")
+        reader.execute("CHECKPOINT")  # The checkpointer applies the setting.
+        commit = pool.submit(writer.execute, "CREATE TABLE unconfirmed ()")
+        try:
+            waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+            wait_until(lambda: reader.execute(waiting).fetchone(), "the commit waits")
+            writer.cancel_safe()
+            assert reader.execute("SELECT to_regclass('unconfirmed')").fetchone() == (None,)
+        finally:
+            reader.execute("ALTER SYSTEM RESET synchronous_standby_names")
+            reader.execute("SELECT pg_reload_conf()")
+        commit.result()
+        assert not notices
+
+
+@pytest.mark.parametrize("fault", ["none", "no certificate", "other cluster", "old generation", "former member"])
+def test_only_current_members_are_admitted(tunnel: Tunnel, tmp_path: Path, fault: str) -> None:
+    tls = TlsContexts(certify(tmp_path, tunnel.member) if fault == "other cluster" else tunnel.files)
+    if fault == "no certificate":
+        tls.client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.client.load_verify_locations(tunnel.files.ca_certificate)
+    member = replace(tunnel.member, name="former") if fault == "former member" else tunnel.member
+
+    async def is_admitted() -> bool:
+        try:
+            _, writer = await open_tunnel(tls, member, "replication", GENERATION - (fault == "old generation"))
+        except CONNECTION_ERRORS:
+            return False
+        writer.transport.abort()
+        return True
+
+    assert asyncio.run(is_admitted()) == (fault == "none")
