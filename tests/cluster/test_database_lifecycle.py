@@ -9,6 +9,7 @@ import signal
 import socket
 import ssl
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -124,9 +125,10 @@ class Cluster:
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
     cluster = Cluster(tmp_path)
-    yield cluster
-    for node in cluster.nodes:
-        node.kill()
+    with ExitStack() as stack:
+        for node in cluster.nodes:
+            stack.callback(node.kill)
+        yield cluster
 
 
 def test_a_node_that_is_alone_before_and_after_replication_survives_a_drive(cluster: Cluster) -> None:

@@ -72,6 +72,7 @@ class DatabaseAgent:
         self._host: DatabaseHost | None = None
         self._published: tuple[ClusterDatabaseStatus | None, float] = None, 0.0
         self._failures, self._problem = 0, ""
+        self._stop: _Stopped | None = None
         self._tls = TlsContexts(ClusterFiles(layout))
         server_socket = socket_path(self._files.sockets, SERVER_PORT)
         local = TunnelServer(self._record.node, server_socket, self._report, self._is_primary)
@@ -81,11 +82,13 @@ class DatabaseAgent:
         """Run until a signal arrives or the supervisor must reopen the database. Return the exit status."""
         try:
             try:
-                signal.signal(signal.SIGTERM, _raise_stopped)
-                signal.signal(signal.SIGQUIT, _raise_stopped)
+                signal.signal(signal.SIGTERM, self._on_signal)
+                signal.signal(signal.SIGQUIT, self._on_signal)
                 self._router.accept(listener)
                 while True:
                     self._try_round()
+                    if self._stop is not None:  # Python discards an exception inside a finalizer or a fork hook.
+                        raise self._stop
                     self._pause()
             except _Stopped as stop:
                 signal.signal(signal.SIGTERM, signal.SIG_IGN)
@@ -98,6 +101,11 @@ class DatabaseAgent:
             signal.signal(signal.SIGQUIT, signal.SIG_IGN)
             if self._host is not None:
                 self._host.stop(gracefully=False)
+
+    def _on_signal(self, number: int, _frame: object) -> None:
+        signal.signal(number, signal.SIG_IGN)  # The parent-death signal may arrive once for each thread of the parent.
+        self._stop = _Stopped(gracefully=number == signal.SIGTERM)
+        raise self._stop
 
     @property
     def _hosts(self) -> tuple[Member, ...]:
@@ -214,11 +222,6 @@ class DatabaseAgent:
         is_joining = self._record.role == Role.DATABASE and not self._state.generation
         will_restart = primary.is_standalone and (is_joining or self._record.node in primary.hosts)
         return self._is_standalone or not (primary.is_recovering or will_restart)
-
-
-def _raise_stopped(number: int, _frame: object) -> None:
-    signal.signal(number, signal.SIG_IGN)  # The parent-death signal may arrive once for each thread of the parent.
-    raise _Stopped(gracefully=number == signal.SIGTERM)
 
 
 def main() -> None:

@@ -114,7 +114,7 @@ class EtcdClient:
                 return self._call("kv/range", key=_encode(self._prefix + name))
             except ServiceError as error:
                 self._current, failure = None, error
-        raise failure
+        raise ServiceError(f"no etcd server with a quorum responds (last error: {failure})")
 
     def _call(self, path: str, **document: object) -> dict[str, Any]:
         if self._current is None:

@@ -43,7 +43,9 @@ class Coordinator:
         standbys = [row for row in self.session.query(_STANDBYS) if row[0] in names]
         voters = [member.name for member in self.etcd.members() if not member.is_learner]
         current = self.etcd.get_document("config")
-        settings = shared_settings(current, record, self.node_connections, standbys=len(standbys), voters=len(voters))
+        # Strict mode would close the gate until Patroni has named a synchronous standby.
+        usable = len(standbys) if any(is_synchronous for _, _, is_synchronous in standbys) else 0
+        settings = shared_settings(current, record, self.node_connections, standbys=usable, voters=len(voters))
         if settings != current:
             self.etcd.put_document("config", settings)
         confirmed = (self.etcd.get_document("sync").get("sync_standby") or "").split(",")

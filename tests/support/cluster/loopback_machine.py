@@ -9,12 +9,12 @@ from anvil_site.cluster.database.status import read_cluster_database_status
 from anvil_site.node.state.primary_store import find_layout
 from tests.support.node_process import (
     PRESENT,
+    READY_SECONDS,
     STOP_SECONDS,
     Software,
     node_environment,
     wait_until_ready,
 )
-from tests.support.waiting import PATIENCE_SECONDS
 
 
 class Machine:
@@ -34,7 +34,7 @@ class Machine:
     def run(self, *arguments: str, software: Software = PRESENT) -> subprocess.CompletedProcess[str]:
         command, environment = software.command(*arguments), self.environment
         return subprocess.run(
-            command, env=environment, capture_output=True, text=True, check=False, timeout=PATIENCE_SECONDS
+            command, env=environment, capture_output=True, text=True, check=False, timeout=READY_SECONDS
         )
 
     def start(self, *arguments: str) -> None:
