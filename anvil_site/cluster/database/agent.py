@@ -11,6 +11,7 @@ import dataclasses
 import json
 import logging
 import os
+import resource
 import signal
 import socket
 import sys
@@ -227,6 +228,8 @@ class DatabaseAgent:
 def main() -> None:
     given = json.loads(sys.argv[1])
     layout = StorageLayout(Path(given["store"]))
+    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))  # Each connection of the cluster needs two descriptors.
     signal.signal(signal.SIGHUP, lambda *_: None)
     logs.configure(given["log_level"], process="database-agent", form=given["log_format"], folder=layout.logs)
     with adopting_orphans():

@@ -39,6 +39,8 @@ _SEARCH_SECONDS = 0.25
 _CANCEL_REQUEST = struct.pack("!I", 80877102)
 _MAX_STARTUP_BYTES = 10000
 _BACKLOG = 1024
+_MAX_HANDSHAKES = 2
+"""After a failover all pools reconnect at once. A busy primary would finish no handshake before its timeout."""
 
 
 class Router:
@@ -59,6 +61,7 @@ class Router:
         self._listeners: dict[tuple[Member | None, int], asyncio.Server] = {}
         self._sessions: dict[asyncio.StreamWriter, Member] = {}
         self._tasks: set[object] = set()
+        self._handshakes = asyncio.Semaphore(_MAX_HANDSHAKES)
         self._loop = uvloop.new_event_loop()
         self._server: asyncio.Server | None = None
         self._thread = threading.Thread(target=self._loop.run_forever, name="database-router", daemon=True)
@@ -149,7 +152,7 @@ class Router:
         self.reports = others if report is None else {**others, member: report}
         self._polled.add(member)
         if (primary := find_primary(self.reports, self._generation)) != self.primary:
-            self.primary = primary
+            self.primary, self._handshakes = primary, asyncio.Semaphore(_MAX_HANDSHAKES)
             for writer in [writer for writer, target in self._sessions.items() if target != primary]:
                 writer.transport.abort()
         self._start_pollers()
@@ -194,7 +197,10 @@ class Router:
         else:
             # A command follows a newer generation. A node must restart first, because its caches are outdated.
             generation = self.reports[primary].generation if self._local is None else self._generation
-            server = await open_tunnel(self._tls, primary, "primary", generation)
+            async with self._handshakes:
+                if client[0].at_eof() or primary != self.primary:
+                    raise ConnectionAbortedError
+                server = await open_tunnel(self._tls, primary, "primary", generation)
         self._sessions[client[1]] = primary
         server[1].write(startup)
         await (relay(client, server) if local is None else relay(client, server, local.is_primary))
