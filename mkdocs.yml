@@ -126,6 +126,7 @@ nav:
           - decisions/native-modules.md
           - decisions/cli-transport.md
           - decisions/launcher.md
+          - decisions/fast-start.md
           - decisions/package-boundaries.md
   - Reference:
       - reference/options.md

@@ -9,6 +9,7 @@ from __future__ import annotations
 import secrets
 from dataclasses import dataclass, field
 
+from django.contrib.auth.hashers import PBKDF2PasswordHasher
 from django.db import connection, transaction
 
 from control.models import AdminUser, Role, Tenant
@@ -22,6 +23,7 @@ DEFAULT_TENANT = "default"
 DEFAULT_APP = "root"
 DEFAULT_USER = "admin"
 
+_RANDOM_PASSWORD_ITERATIONS = 1000
 _LOCK = 0x616E76696C_70  # This advisory lock ("anvilp" in ASCII) lets only one node provision at a time.
 
 
@@ -36,6 +38,8 @@ class InitialSecrets:
     client_secret: str = field(repr=False)
     admin_username: str
     admin_password: str = field(repr=False)
+    is_generated: bool = False
+    """Whether the password is known to be random, so that it needs no slow hash."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +59,7 @@ def new_initial_secrets() -> InitialSecrets:
         client_secret=new_secret_key(),
         admin_username=DEFAULT_USER,
         admin_password=secrets.token_urlsafe(18),
+        is_generated=True,
     )
 
 
@@ -79,7 +84,12 @@ def provision_defaults(
             )
             grants.grant(issued.credential.app, action="*", resource="*", origin=origin)
         makes_user = not AdminUser.objects.exists()
-        if makes_user:
+        if makes_user and given.is_generated:
+            hasher = PBKDF2PasswordHasher()
+            encoded = hasher.encode(given.admin_password, hasher.salt(), _RANDOM_PASSWORD_ITERATIONS)
+            user = AdminUser(username=given.admin_username, password=encoded, role=Role.SUPER_ADMIN)
+            admin_users.insert(user, origin=origin)
+        elif makes_user:
             admin_users.create(
                 given.admin_username, password=given.admin_password, role=Role.SUPER_ADMIN, origin=origin
             )

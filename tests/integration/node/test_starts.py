@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
+import signal
 import socket
 import stat
 import urllib.parse
@@ -14,6 +16,7 @@ import pytest
 
 from anvil_site.databases.postgres import find_binaries
 from tests.integration.node.conftest import StartNode
+from tests.support.node_process import is_alive
 from tests.support.waiting import wait_until
 
 
@@ -166,3 +169,23 @@ def test_as_root_nothing_outside_the_storage_path_changes(start_node: StartNode,
     assert "0" not in uids[1].split()
     assert node.stop() == 0
     assert outside() == before
+
+
+@pytest.mark.parametrize("victim", ["preloader", "supervisor"])
+def test_a_signal_while_the_code_is_preloaded(start_node: StartNode, victim: str) -> None:
+    node = start_node(environ={"WORKERS": "1"})
+
+    def find_preloader() -> int | None:
+        with contextlib.suppress(OSError):
+            for pid in node.children().values():
+                if "--prefork" in Path(f"/proc/{pid}/cmdline").read_text():
+                    return pid
+        return None
+
+    preloader = wait_until(find_preloader, "the preloader runs", 120)
+    if victim == "preloader":
+        os.kill(preloader, signal.SIGKILL)
+        node.wait_ready()
+        wait_until(lambda: "anvil-steward" in node.children(), "the steward runs", 120)
+    assert node.stop() == 0
+    wait_until(lambda: not is_alive(preloader), "the preloader has exited")
