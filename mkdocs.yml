@@ -133,6 +133,7 @@ nav:
           - decisions/native-modules.md
           - decisions/cli-transport.md
           - decisions/launcher.md
+          - decisions/fast-start.md
           - decisions/package-boundaries.md
   - Reference:
       - reference/options.md
