@@ -116,6 +116,8 @@ def main(argv: Sequence[str] | None = None) -> None:
         os.environ.update(server_variables(os.environ))
     if arguments[0] != "server":  # It does this once it has found its directories.
         _drop_container_root(arguments)
+    if needs_database(arguments) or arguments[0] in ("config", "recover", "server_key_wrap"):
+        _inherit_member_options()
     if arguments[0] not in ("anvil_serve", "server", "cluster_init", "cluster_join"):  # They first read their flags.
         _trust_authorities()
     if needs_database(arguments):
@@ -153,6 +155,17 @@ def _drop_container_root(arguments: Sequence[str], storage_path: str = "") -> No
         drop_container_root(parse_paths(option_text("STORAGE_PATH", environ)), prepare=arguments[0] in _NODE_COMMANDS)
     except StorageError as error:
         _exit(FAILED, error)
+
+
+def _inherit_member_options() -> None:
+    """On a cluster member, add the options from its membership record to the environment."""
+    from anvil_site.configuration.option_definition import InvalidOptions  # noqa: PLC0415
+    from anvil_site.node.cluster.member_stores import variables_for_command  # noqa: PLC0415
+
+    try:
+        os.environ.update(variables_for_command(os.environ))
+    except InvalidOptions as error:
+        _exit(USAGE, error)
 
 
 def _trust_authorities() -> None:

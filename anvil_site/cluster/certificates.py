@@ -22,7 +22,7 @@ _CA_LIFETIME = timedelta(days=100 * 365)
 _BACKDATING = timedelta(hours=1)
 """How long before its creation a certificate becomes valid, to allow for clock skew."""
 _PEM = serialization.Encoding.PEM
-_RESTORE_ADVICE = "Move the file away and restart the node: a node with several stores restores it from them."
+_RESTORE_ADVICE = "A node with several stores restores it when it starts. Otherwise, replace the node."
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +81,14 @@ def load_certificate(path: Path) -> x509.Certificate:
         return x509.load_pem_x509_certificate(path.read_bytes())
     except ValueError as error:
         raise ClusterError(f"The certificate {path} is damaged. {_RESTORE_ADVICE}") from error
+
+
+def validate_pem(content: bytes, *, is_key: bool) -> None:
+    """Raise ValueError unless the content is a private key or a certificate, as requested."""
+    if is_key:
+        serialization.load_pem_private_key(content, password=None)
+    else:
+        x509.load_pem_x509_certificate(content)
 
 
 def remaining_validity(path: Path) -> timedelta:

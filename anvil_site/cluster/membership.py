@@ -179,8 +179,8 @@ def decode_membership(content: bytes, path: Path) -> MembershipRecord:
         return MembershipRecord(node=Member(**document.pop("node")), database_members=members, **document)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise StorageError(
-            f"The membership record {path} is damaged ({error}). Move it away: a node with several stores restores it "
-            "from them. Otherwise replace the node."
+            f"The membership record {path} is damaged ({error}). A node with several stores restores it when it "
+            "starts. Otherwise, replace the node."
         ) from error
 
 

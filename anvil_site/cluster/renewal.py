@@ -7,8 +7,16 @@ import logging
 import time
 from datetime import timedelta
 
+from cryptography.hazmat.primitives.serialization import Encoding
+
 from anvil_site.cluster import protocol
-from anvil_site.cluster.certificates import LIFETIME, CertificateAuthority, load_key, remaining_validity
+from anvil_site.cluster.certificates import (
+    LIFETIME,
+    CertificateAuthority,
+    load_certificate,
+    load_key,
+    remaining_validity,
+)
 from anvil_site.cluster.membership import (
     ClusterError,
     ClusterFiles,
@@ -92,7 +100,8 @@ def update_members(layout: StorageLayout, description: Message) -> None:
 
 
 def _request_renewal(files: ClusterFiles, record: MembershipRecord) -> Message:
-    key, ca_certificate, reasons = load_key(files.key), files.ca_certificate.read_text(), []
+    key, reasons = load_key(files.key), []
+    ca_certificate = load_certificate(files.ca_certificate).public_bytes(Encoding.PEM).decode()
     for member in record.database_members:
         request = protocol.sign(key, {"operation": "renew"})
         try:

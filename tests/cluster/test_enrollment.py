@@ -12,6 +12,7 @@ import pytest
 
 from anvil_site.cluster.database.requirements import missing_programs
 from anvil_site.cluster.database.status import read_cluster_database_status
+from anvil_site.cluster.membership import ClusterFiles
 from anvil_site.node.state.primary_store import find_layout
 from tests.support.cluster.enrollment import s3_client
 from tests.support.node_process import (
@@ -118,9 +119,12 @@ def test_a_single_node_becomes_a_cluster_and_a_member_survives_its_primary_store
     assert "as the storage node" in joined.stdout, joined.stderr
 
 
-def test_the_drives_of_a_member_are_refused_by_the_last_release_and_without_the_record(machines: list[Machine]) -> None:
-    released, machine = software_or_skip(releases()[-1]), machines[0]
-    for _ in range(2):
+def test_a_member_restores_damaged_files_and_never_starts_as_a_single_node(machines: list[Machine]) -> None:
+    released, machine = software_or_skip(releases()[-1]), machines[1]
+    files = ClusterFiles(find_layout(machine.stores))
+    for damaged in ((), (files.record, files.key, files.ca_key, files.ca_certificate)):
+        for path in damaged:
+            path.write_bytes(bytes(100))
         machine.start("cluster", "init", *machine.flags)
         machine.wait_until_ready()
         machine.stop()
@@ -128,7 +132,8 @@ def test_the_drives_of_a_member_are_refused_by_the_last_release_and_without_the_
     control_file = find_layout(machine.stores).control_file
     before = control_file.read_bytes()
     assert "cannot be used" in machine.run("serve", *machine.flags, software=released).stderr
-    shutil.rmtree(machine.stores[0] / "cluster")
+    for directory in (files.directory, *machine.stores[1:]):
+        shutil.rmtree(directory)
     for command in (["serve"], ["cluster", "init"]):
         assert "membership" in machine.run(*command, *machine.flags).stderr
     assert control_file.read_bytes() == before

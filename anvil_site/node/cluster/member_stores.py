@@ -15,10 +15,12 @@ from anvil_site.cluster.option_defaults import (
     member_variables,
     seed_variables,
 )
+from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
 from anvil_site.node.state import startup_checks
+from anvil_site.node.state.primary_store import survey_for_command
 from anvil_site.node.state.record import REPLICATED
 from anvil_site.node.state.survey import StorageSurvey, survey_storage
 from anvil_site.storage_layout import StorageError, StorageLayout
@@ -44,6 +46,19 @@ def member_environment(environ: Mapping[str, str]) -> dict[str, str]:
     return dict(environ)
 
 
+def variables_for_command(environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the options that a command inherits from a member. Raises `InvalidOptions` if they conflict.
+
+    The command itself reports invalid options and unusable stores.
+    """
+    try:
+        options = load_options(environ)
+        member = find_member(survey_for_command(options.storage_paths)) if options.embedded_database else None
+    except (InvalidOptions, StorageError):
+        return {}
+    return {} if member is None else member_variables(member, environ)
+
+
 def export_member_options(layout: StorageLayout) -> dict[str, str]:
     """Add a member's options to the environment. Return its seed variables, which are valid only with database URLs."""
     if (member := _decode(_read(layout.root), layout.root)) is None:
@@ -63,7 +78,7 @@ def find_member(survey: StorageSurvey) -> MemberConfiguration | None:
             raise StorageError(
                 f"{path} belongs to a cluster member that has not started yet. List it first in STORAGE_PATH."
             )
-    elif intact.keys() != {_RECORD, _SECRETS}:
+    elif survey.record.cluster and intact.keys() != {_RECORD, _SECRETS}:
         from anvil_site.node.state.recovery import reconstruct_node_files  # noqa: PLC0415 - slow, and commands do without
 
         files = {**files, **(reconstruct_node_files(survey) or {}), **intact}

@@ -124,6 +124,10 @@ def _read(layout: StorageLayout, paths: Iterable[Path]) -> dict[str, bytes]:
             content = path.read_bytes()
             if path.suffix == ".json":
                 json.loads(content)
+            elif path.suffix in (".crt", ".key"):
+                from anvil_site.cluster.certificates import validate_pem  # noqa: PLC0415 - only for cluster members
+
+                validate_pem(content, is_key=path.suffix == ".key")
             files[_name(layout, path)] = content
     return files
 
