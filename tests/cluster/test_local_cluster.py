@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -12,8 +13,8 @@ from anvil_site.cluster.database.requirements import missing_programs
 from anvil_site.cluster.membership import ClusterFiles
 from anvil_site.local_cluster import SharedDatabaseCluster, choose_cluster
 from anvil_site.storage_layout import StorageLayout
-from tests.support.cluster.enrollment import EXPIRED, reissue, s3_client
-from tests.support.node_process import is_alive
+from tests.support.cluster.enrollment import EXPIRED, app_at, reissue, s3_client
+from tests.support.node_process import PRESENT, is_alive, node_environment
 from tests.support.programs.local_cluster import free_port_block, local_cluster
 from tests.support.programs.otlp_spans import collector, endpoint, spans
 from tests.support.programs.webhook_receiver import Receiver
@@ -64,6 +65,7 @@ def test_a_directory_keeps_its_shared_database_and_missing_programs_force_one(
 
 
 @pytest.mark.long
+@pytest.mark.timeout(1800)
 @pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed")
 def test_a_replicated_cluster_restarts_and_grows_after_all_certificates_have_expired(tmp_path: Path) -> None:
     directory, body = tmp_path / "cluster", os.urandom(1 << 20)
@@ -72,6 +74,16 @@ def test_a_replicated_cluster_restarts_and_grows_after_all_certificates_have_exp
         assert "the cluster survives the loss of any one node" in cluster.said
         s3_client(cluster.ports[1], cluster.credentials).create_bucket(Bucket="photos")
         s3_client(cluster.ports[2], cluster.credentials).put_object(Bucket="photos", Key="large", Body=body)
+        # The first node started alone, and must now refuse to keep the only copy.
+        for number in ("2", "3"):
+            command = PRESENT.command("admin", "stores", "set-read-only", number, "--on")
+            subprocess.run(command, env=node_environment() | {"STORAGE_PATH": str(directory / "anvil1")}, check=True)
+        first = app_at(cluster.ports[0], cluster.credentials)
+        wait_until(
+            lambda: b"MIN_PROFILE is 1+1" in first.raw("PUT", "/photos/alone", body=body[:100_000]).body,
+            "a write without redundancy is refused",
+            pause_seconds=1,
+        )
     members = [ClusterFiles(StorageLayout(directory / f"anvil{number}")) for number in (1, 2, 3)]
     for files in members:
         reissue(files, members[0], EXPIRED)

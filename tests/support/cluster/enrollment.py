@@ -21,5 +21,9 @@ def reissue(member: ClusterFiles, authority: ClusterFiles, lifetime: timedelta) 
 
 
 def s3_client(port: int, credentials: Mapping[str, str]) -> Any:
+    return app_at(port, credentials).s3()
+
+
+def app_at(port: int, credentials: Mapping[str, str]) -> App:
     keys = credentials["AWS_ACCESS_KEY_ID"], credentials["AWS_SECRET_ACCESS_KEY"]
-    return App(f"http://127.0.0.1:{port}", credentials["AWS_REGION"], *keys).s3()
+    return App(f"http://127.0.0.1:{port}", credentials["AWS_REGION"], *keys)
