@@ -80,7 +80,7 @@ def test_a_replicated_cluster_restarts_and_grows_after_all_certificates_have_exp
             subprocess.run(command, env=node_environment() | {"STORAGE_PATH": str(directory / "anvil1")}, check=True)
         first = app_at(cluster.ports[0], cluster.credentials)
         wait_until(
-            lambda: b"MIN_PROFILE is 1+1" in first.raw("PUT", "/photos/alone", body=body[:100_000]).body,
+            lambda: b"1 of the 2 needed" in first.raw("PUT", "/photos/alone", body=body[:100_000]).body,
             "a write without redundancy is refused",
             pause_seconds=1,
         )
