@@ -23,6 +23,7 @@ from control.services.topology.shard_counts import ShardCount
 from dataplane.contracts.storage import RepairReason, StoreState
 from dataplane.metadata.redundancy import shard_counts as counting
 from dataplane.metadata.redundancy.shard_counts import ShardTotal
+from dataplane.placement.domains import SMALLEST_CLUSTER
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +69,8 @@ class HealingProgress:
     done: RepairTotals
     left_seconds: float | None
     """The estimated time until all repairs and moves finish at the recent rate, or None if unknown."""
+    concentrated: int = 0
+    """The number of objects that have too many shards on one node, at the last count."""
 
     def shards(self, *reasons: RepairReason) -> int:
         return sum(self.waiting.get(reason, ShardTotal()).shards for reason in reasons)
@@ -117,6 +120,12 @@ class ClusterStatus:
             found += self.database.problems
         if shards := self.healing.short.shards:
             found.append(f"{shards:,} {'shard is' if shards == 1 else 'shards are'} missing, corrupt or unreachable.")
+        active_nodes = sum(node.state == NodeState.ACTIVE for node in self.nodes)
+        if (count := self.healing.concentrated) and active_nodes >= SMALLEST_CLUSTER:
+            found.append(
+                f"{count:,} {'object or part has' if count == 1 else 'objects or parts have'} too many shards on one "
+                "node to survive its loss. Keep all nodes running until rebalancing has spread the shards."
+            )
         if text := str(self.redundancy):
             found.append(f"{text}.")
         return [trouble for trouble in found if trouble]
@@ -180,6 +189,7 @@ def _healing(repair: RepairStatus, count: ShardCount | None, lost: Sequence[int]
     on_leaving, on_lost = (count.on(numbers) if count is not None else ShardTotal() for numbers in (leaving, lost))
     return HealingProgress(
         pause=repair.pause,
+        concentrated=count.concentrated if count is not None else 0,
         waiting=waiting,
         lost=on_lost,
         leaving=on_leaving,

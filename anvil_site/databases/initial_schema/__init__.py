@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import psycopg
-
 from anvil_site.databases.postgres import MAJOR_VERSION
 from dataplane.metadata.database.failover_connection import FailoverConnection
 

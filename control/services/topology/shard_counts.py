@@ -14,9 +14,11 @@ from typing import Any, Final
 from django.db import DatabaseError, InterfaceError
 
 from control.deployment import get_deployment
+from control.models import Store
 from dataplane.metadata.models import LeaseRow
 from dataplane.metadata.redundancy import shard_counts
 from dataplane.metadata.redundancy.shard_counts import NONE_DEGRADED, DegradedCounts, ShardTotal
+from dataplane.placement.domains import SMALLEST_CLUSTER
 
 NAME = "held-shards"
 INTERVAL_SECONDS = 15.0
@@ -48,6 +50,8 @@ class ShardCount:
     """The numbers of the stores that were unreachable."""
     short: DegradedCounts = NONE_DEGRADED
     """The counts of objects degraded by the unreachable stores."""
+    concentrated: int = 0
+    """The number of objects that have too many shards on one node to survive its loss."""
 
     def on(self, numbers: Collection[int]) -> ShardTotal:
         return sum((self.stores.get(number, ShardTotal()) for number in numbers), ShardTotal())
@@ -65,7 +69,7 @@ def refresh(lost: frozenset[int] = frozenset()) -> ShardCount:
     """
     before, now = last(), datetime.now(UTC)
     if before is not None:
-        is_healthy = not (lost or before.lost)
+        is_healthy = not (lost or before.lost or before.concentrated)
         interval, factor = (
             (HEALTHY_INTERVAL_SECONDS, PAUSE_FACTOR) if is_healthy else (INTERVAL_SECONDS, DEGRADED_PAUSE_FACTOR)
         )
@@ -75,6 +79,7 @@ def refresh(lost: frozenset[int] = frozenset()) -> ShardCount:
     began = time.monotonic()
     held = shard_counts.count_shards(lost)
     cursor = {
+        "concentrated": _count_concentrated(),
         "at": now.timestamp(),
         "took_seconds": time.monotonic() - began,
         "stores": {str(number): [amount.shards, amount.bytes] for number, amount in held.stores.items()},
@@ -89,6 +94,13 @@ def refresh(lost: frozenset[int] = frozenset()) -> ShardCount:
         return before
     LeaseRow.objects.update_or_create(name=NAME, defaults={"holder": "", "token": 0, "expires": now, "cursor": cursor})
     return count
+
+
+def _count_concentrated() -> int:
+    stores = Store.objects.filter(region__name=get_deployment().regional.region)
+    node_by_store = dict(stores.values_list("number", "node__pk"))
+    nodes = len(set(node_by_store.values()))
+    return shard_counts.count_concentrated(node_by_store) if SMALLEST_CLUSTER <= nodes < len(node_by_store) else 0
 
 
 def _is_same(before: ShardCount, count: ShardCount) -> bool:
@@ -110,6 +122,7 @@ def _read(found: dict[str, Any]) -> ShardCount:
         {int(number): dict(shards) for number, shards in found.get("parity", {}).items()},
         frozenset(found.get("lost", ())),
         DegradedCounts(*found.get("short", ())),
+        found.get("concentrated", 0),
     )
 
 

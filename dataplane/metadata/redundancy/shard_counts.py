@@ -38,6 +38,16 @@ COUNT_SHARDS = statement(
     """
 )
 
+# `nodes` is indexed by store number. A blob with m parity shards does not survive the loss of a node that has more.
+COUNT_CONCENTRATED = statement(
+    f"""
+    SELECT count(*) FROM {BLOB} b
+    WHERE b.refs > 0 AND b.m > 0 AND EXISTS (
+        SELECT FROM unnest(b.stores) AS store GROUP BY (%(nodes)s::bigint[])[store] HAVING count(*) > b.m
+    )
+    """
+)
+
 _NAMED_SHARDS = f"""
     {TASK} t
     JOIN {BLOB} b ON b.id = (t.payload ->> 'blob_id')::uuid AND b.refs > 0,
@@ -137,6 +147,15 @@ def count_shards(lost: Collection[int] = (), alias: str = "regional") -> ShardCo
             if spare is not None:
                 short += DegradedCounts(blobs, blobs * (spare <= 0), blobs * (spare < 0))
     return ShardCounts(stores, parity, short)
+
+
+def count_concentrated(node_by_store: Mapping[int, int], alias: str = "regional") -> int:
+    """Count the blobs that have parity but would be lost with a single node. Raises `django.db.Error`."""
+    nodes = [node_by_store.get(number, -number) for number in range(1, max(node_by_store) + 1)]
+    with connections[alias].cursor() as cursor:
+        cursor.execute(COUNT_CONCENTRATED.decode(), {"nodes": nodes})
+        [(count,)] = cursor.fetchall()
+    return int(count)
 
 
 def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") -> Mapping[RepairReason, ShardTotal]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import json
 import signal
 import socket
 import ssl
@@ -11,6 +12,8 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager
+
+from anvil_site.cluster.database.state import DatabaseState
 
 from anvil_site.cluster.membership import ClusterFiles
 from tests.support.cluster.production import ClusterMachine, ProductionCluster
@@ -82,9 +85,11 @@ def wiped(load: Load, victim: ClusterMachine) -> Iterator[None]:
     survivor.anvil(f"cluster remove {name}")
     cluster.join(victim, survivor.anvil("cluster token").stdout.strip())
     cluster.wait_until_complete()
-    wait_until(
-        lambda: survivor.anvil("verify", check=False).returncode == 0, "all shards are rebuilt", READY_SECONDS, 10
-    )
+
+    def is_healthy() -> bool:
+        return all(survivor.anvil(command, check=False).returncode == 0 for command in ("cluster status", "verify"))
+
+    wait_until(is_healthy, "all shards are rebuilt and spread over the machines", READY_SECONDS, 15)
 
 
 def survive(load: Load, fault: Fault, victim: ClusterMachine, *, min_seconds: float = 0.0) -> float:
@@ -141,23 +146,28 @@ def assert_certificate_required(cluster: ProductionCluster) -> None:
     cluster.authority.ca.issue_cert(primary.host.address, common_name=primary.member.name).configure_cert(foreign)
     clients = {"member": member, "anonymous": anonymous, "foreign": foreign, "plaintext": None}
     for machine in cluster.machines:
-        ports = machine.member
+        ports, generation = machine.member, DatabaseState.load(machine.layout).generation
+        tunnel = json.dumps({"name": ports.name, "service": "replication", "generation": generation})
         paths = {ports.etcd_client_port: "/version", ports.etcd_peer_port: "/version", ports.patroni_port: "/patroni"}
         for port in (*paths, ports.postgres_port):
             address = machine.host.address, port
-            served = [name for name, context in clients.items() if _is_served(address, context, paths.get(port))]
+            served = [
+                name for name, context in clients.items() if _is_served(address, context, paths.get(port), tunnel)
+            ]
             assert served == ["member"], f"{address} serves the clients {served}"
 
 
-def _is_served(address: tuple[str, int], context: ssl.SSLContext | None, path: str | None) -> bool:
-    """Send an HTTP request for `path`, or a PostgreSQL startup message if it is None."""
+def _is_served(address: tuple[str, int], context: ssl.SSLContext | None, path: str | None, tunnel: str) -> bool:
+    """Send an HTTP request for `path`, or else a PostgreSQL startup message through the tunnel."""
     plain = socket.create_connection(address, timeout=30)
     try:
         with context.wrap_socket(plain, server_hostname=address[0]) if context else plain as connection:
             if path is None:
+                connection.sendall(f"{tunnel}\n".encode())
+                connection.recv(1)
                 parameters = b"user\0anvil\0database\0postgres\0\0"
                 connection.sendall(struct.pack("!ihh", 8 + len(parameters), 3, 0) + parameters)
-                return connection.recv(1) in (b"R", b"E")
+                return connection.recv(1) == b"R"
             connection.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
             with closing(http.client.HTTPResponse(connection)) as response:
                 response.begin()

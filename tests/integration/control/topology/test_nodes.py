@@ -295,6 +295,15 @@ def test_a_dead_node_degrades_objects_at_once(make_nodes: MakeNodes, members: di
     assert run_cluster_document()["redundancy"] == {"degraded": 1, "no_redundancy": 0, "unreadable": 0, "exact": True}
 
 
+def test_status_reports_objects_that_depend_on_one_node(make_nodes: MakeNodes, members: dict[str, str]) -> None:
+    members |= {node.node_id: "alive" for node in make_nodes(3)}
+    for numbers in ([1, 3, 5], [1, 2, 3, 5], [1, 5, 6]):
+        BlobRow.objects.create(id=uuid4(), size=1, segment_bytes=1 << 20, k=2, m=len(numbers) - 2, stores=numbers)
+    shard_counts.refresh()
+    [problem] = cluster_status.status().troubles
+    assert problem.startswith("1 object or part has too many shards on one node")
+
+
 def run_cluster_document() -> Any:
     return cluster_document(cluster_status.status())
 
