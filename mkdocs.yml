@@ -76,6 +76,8 @@ nav:
       - deploy/production-cluster.md
       - deploy/cluster.md
       - deploy/kubernetes.md
+      - deploy/debian.md
+      - deploy/compose.md
       - deploy/postgresql.md
       - deploy/tls.md
       - deploy/reverse-proxy.md
