@@ -133,6 +133,8 @@ class ProductionCluster:
         first, *others = self.machines
         for machine in self.machines:
             self.authority.issue(machine.root / "etc/anvil/tls", machine.host.address)
+        # Patroni's account cannot write the bytecode cache, and would compile these modules at every start.
+        first.run("python -c 'import patroni.api, patroni.config, patroni.dcs.etcd3, patroni.ha'")
         first.start(shell_block("deploy/production-cluster.md", "cluster init"))
 
         def tokens() -> list[str]:
