@@ -49,6 +49,8 @@ class MembershipFeed:
 
     def _publish(self, line: bytes) -> None:
         for listener in list(self._listeners):
+            if listener.is_closing():
+                continue  # A write would raise, and the remaining subscribers would miss the line.
             if listener.transport.get_write_buffer_size() > MAX_LINE_BYTES:
                 listener.transport.abort()  # The subscriber has stopped reading. It reconnects if it is alive.
             else:
