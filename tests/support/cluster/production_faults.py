@@ -90,6 +90,7 @@ def wiped(load: Load, victim: ClusterMachine) -> Iterator[None]:
         return all(survivor.anvil(command, check=False).returncode == 0 for command in ("cluster status", "verify"))
 
     wait_until(is_healthy, "all shards are rebuilt and spread over the machines", READY_SECONDS, 15)
+    survivor.anvil(f"cluster remove {name}")
 
 
 def survive(load: Load, fault: Fault, victim: ClusterMachine, *, min_seconds: float = 0.0) -> float:

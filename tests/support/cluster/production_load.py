@@ -16,7 +16,8 @@ from tests.support.requests.client_threads import ClientThreads
 from tests.support.s3_node import App, Reply
 from tests.support.waiting import wait_until
 
-PAUSE_SECONDS = 0.5
+PAUSE_SECONDS = 2.5
+RETRY_SECONDS = 0.25
 REQUEST_SECONDS = 5.0
 
 
@@ -49,13 +50,16 @@ class Writer(ClientThreads):
         self.acknowledged: list[Write] = []
 
     def _work(self, seed: str) -> None:
+        pause_seconds = 0.0
         for number, size in enumerate(itertools.cycle((100, MORE_BYTES))):
-            if self._stop.wait(PAUSE_SECONDS):
+            if self._stop.wait(pause_seconds):
                 return
+            pause_seconds = RETRY_SECONDS
             key, began = f"{seed}/{number}", time.monotonic()
             reply = request(self._app, "PUT", key, random.Random(key).randbytes(size))
             if reply is not None and reply.status == 200:
                 self.acknowledged.append(Write(key, size, began, time.monotonic()))
+                pause_seconds = PAUSE_SECONDS if size == MORE_BYTES else 0.0
             elif reply is not None:
                 self.violations.append(f"PUT {key}: {reply.status} {reply.body[:300]!r}")
 
@@ -68,7 +72,7 @@ class Load:
         self.cluster = cluster
         apps = {machine: cluster.app(machine, REQUEST_SECONDS) for machine in cluster.machines}
         self.writers = {machine: Writer(app, machine.host.name) for machine, app in apps.items()}
-        self.registers = RegisterClients(list(apps.values()), "production", count=4, pause_seconds=2 * PAUSE_SECONDS)
+        self.registers = RegisterClients(list(apps.values()), "production", count=3, pause_seconds=PAUSE_SECONDS)
 
     def wait_for_writes(self, machines: Sequence[ClusterMachine]) -> None:
         """Wait until each of the machines has acknowledged new objects of both sizes."""
