@@ -53,7 +53,7 @@ class MembershipFeed:
                 continue  # A write would raise, and the remaining subscribers would miss the line.
             if listener.transport.get_write_buffer_size() > MAX_LINE_BYTES:
                 listener.transport.abort()  # The subscriber has stopped reading. It reconnects if it is alive.
-            else:
+            elif not listener.is_closing():
                 listener.write(line)
 
     @asynccontextmanager
