@@ -70,6 +70,9 @@ class BlobPage(Protocol):
         """The cursor for the next page, or None at the end."""
         ...
 
+    @property
+    def is_final(self) -> bool: ...
+
 
 class WritableStores(Protocol):
     async def writable(self, needed_bytes: int) -> list[StoreRecord]: ...
@@ -147,6 +150,8 @@ class EvacuationJob:
             after = page.last
             await progress.reached(str(after))
             await self._wait_for_queue()
+            if page.is_final:
+                break  # Under continuous writes, no page would ever be empty.
         return await self._finish_pass(progress.state.counts, began)
 
     def _report(

@@ -183,6 +183,8 @@ class RebalanceJob:
             await progress.reached(str(after))
             if {store.number for store in self._stores()} != {store.number for store in stores}:
                 raise PassInterrupted("the stores have changed; rebalancing restarts once they are stable")
+            if len(page) < PAGE_SIZE:
+                break  # Under continuous writes, no page would ever be empty.
         return REPEAT_SECONDS if progress.state.counts.get("left") else None
 
     async def _improve_all(

@@ -150,6 +150,8 @@ class LossSearch:
                 await self._requeue_deletion(progress, [known.blob.id for known in page if known.refs == 0])
             after = page[-1].blob.id
             await progress.reached(str(after))
+            if len(page) < BLOBS_PER_PAGE:
+                break  # Under continuous writes, no page would ever be empty.
 
     async def _check_page(self, progress: PassProgress, page: Sequence[KnownBlob]) -> None:
         names = [

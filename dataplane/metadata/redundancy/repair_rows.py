@@ -34,7 +34,9 @@ BLOBS_ON = statement(
         SELECT {columns(BlobRow, *BLOB_FIELDS, "refs")} FROM {BLOB}
         WHERE id > %(after)s::uuid ORDER BY id LIMIT %(limit)s::bigint
     )
-    SELECT {columns(BlobRow, *BLOB_FIELDS)}, refs > 0 AND stores && %(stores)s::bigint[]::smallint[] FROM page
+    SELECT {columns(BlobRow, *BLOB_FIELDS)}, refs > 0 AND stores && %(stores)s::bigint[]::smallint[],
+        (SELECT count(*) FROM page) < %(limit)s::bigint
+    FROM page
     WHERE refs > 0 AND stores && %(stores)s::bigint[]::smallint[] OR id = (SELECT id FROM page ORDER BY id DESC LIMIT 1)
     ORDER BY id
     """
@@ -70,6 +72,8 @@ class BlobPage:
     blobs: Sequence[BlobRecord]
     last: UUID | None
     """The blob id after which the next page begins, or None if the scan is complete."""
+    is_final: bool
+    """Whether the page reached the end of the table."""
 
 
 class RepairRows:
@@ -115,7 +119,7 @@ class RepairRows:
         parameters = {"stores": Int8Array(sorted(stores)), "after": after or UUID(int=0), "limit": limit}
         rows = await self._pool.read(BLOBS_ON, parameters)
         found = [read_blob(row[: len(BLOB_FIELDS)]) for row in rows if row[len(BLOB_FIELDS)]]
-        return BlobPage(found, rows[-1][0] if rows else None)
+        return BlobPage(found, rows[-1][0] if rows else None, not rows or rows[-1][-1])
 
     async def waiting_shards(self) -> dict[RepairReason, int]:
         """Return the number of shards in queued repair tasks, by reason."""

@@ -81,6 +81,7 @@ async def test_blobs_of_stores_come_in_pages(store: MetadataStore, repairs: Repa
     after: UUID | None = None
     pages = 0
     while (page := await repairs.blobs_on([26, 99], after, 3)).last is not None:
+        assert not page.is_final or (await repairs.blobs_on([26], page.last, 3)).last is None
         assert after is None or page.last > after
         found += [blob.id for blob in page.blobs]
         after = page.last

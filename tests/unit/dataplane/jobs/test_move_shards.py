@@ -28,6 +28,7 @@ from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
 class Page:
     blobs: Sequence[BlobRecord]
     last: UUID | None
+    is_final: bool
 
 
 @dataclass
@@ -44,7 +45,7 @@ class World:
 
     async def blobs_on(self, stores: Collection[int], after: UUID | None, limit: int) -> Page:
         page = sorted((b for b in self.blobs if after is None or b.id > after), key=lambda b: b.id)[:limit]
-        return Page([b for b in page if set(b.stores) & set(stores)], page[-1].id if page else None)
+        return Page([b for b in page if set(b.stores) & set(stores)], page[-1].id if page else None, len(page) < limit)
 
     async def waiting_repairs(self, limit: int) -> int:
         return min(self.waiting, limit)
@@ -204,3 +205,20 @@ async def test_a_full_queue_is_waited_for_but_not_for_ever(
 
 def test_the_pass_has_a_name_of_its_own(job: EvacuationJob) -> None:
     assert job.periodic_job().name == MOVES
+
+
+async def test_a_pass_ends_while_clients_keep_writing(
+    world: World, job: EvacuationJob, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read_page = world.blobs_on
+
+    async def write_and_read_page(stores: Collection[int], after: UUID | None, limit: int) -> Page:
+        if len(world.blobs) < 100:
+            world.blobs.append(replace(world.blobs[0], id=UUID(int=len(world.blobs) + 1)))
+        return await read_page(stores, after, limit)
+
+    monkeypatch.setattr(world, "blobs_on", write_and_read_page)
+    world.set(3, StoreState.LEAVING)
+    await job.run()
+    assert world.reports
+    assert len(world.blobs) < 100, "the pass ended only when the writes did"
