@@ -65,9 +65,9 @@ def test_a_damaged_record_is_never_read_as_another(tmp_path: Path) -> None:
 
 
 def test_a_record_of_a_later_version_is_refused_by_name() -> None:
-    document = {"format": 2}
+    document = {"format": 3}
     checksum = hashlib.sha256(json.dumps(document).encode()).hexdigest()
-    with pytest.raises(StorageError, match="has the format 2"):
+    with pytest.raises(StorageError, match="has the format 3"):
         decode_record(json.dumps({**document, "checksum": checksum}).encode(), Path("node.json"))
 
 
