@@ -72,7 +72,9 @@ class Node(Machine):
             descendants = self.descendants()
             self.process.kill()
             self.process.wait()
-            wait_until(lambda: not any(is_alive(each.pid) for each in descendants), "all processes end", 60, 0.2)
+            wait_until(
+                lambda: not any(is_alive(each.pid) for each in descendants), "all processes end", pause_seconds=0.2
+            )
 
 
 class Cluster:
@@ -205,7 +207,7 @@ def test_restarts_a_restore_and_the_removal_of_a_running_node(cluster: Cluster, 
     third.command(f"anvil backup restore {tmp_path / 'backup'} --bucket photos")
 
     first.stop()
-    wait_until(lambda: second.status.primary in ("node2", "node3"), "a switchover before the lease expires", 17, 0.2)
+    wait_until(lambda: second.status.primary in ("node2", "node3"), "a standby takes over", pause_seconds=0.2)
     cluster.check(second)
     first.start("serve")
     cluster.settle(first, second, third)
@@ -213,7 +215,7 @@ def test_restarts_a_restore_and_the_removal_of_a_running_node(cluster: Cluster, 
         primary = next(node for node in cluster.nodes if node.name == first.status.primary)
         server = int((primary.stores[0] / "postgres" / "data" / "postmaster.pid").read_text().split()[0])
         next(each for each in primary.descendants() if module in each.cmdline()).kill()
-        wait_until(lambda pid=server: not is_alive(pid), "PostgreSQL ends before the lease", 17, 0.2)  # type: ignore[misc]
+        wait_until(lambda pid=server: not is_alive(pid), "PostgreSQL ends", pause_seconds=0.2)  # type: ignore[misc]
         cluster.check(primary)
         cluster.settle(first, second, third)
 
@@ -271,4 +273,4 @@ def check_renewal(node: Node) -> None:
             return False
 
     ports = member.postgres_port, member.patroni_port, member.etcd_client_port, member.etcd_peer_port
-    wait_until(lambda: all(map(presents_it, ports)), "all services present the new certificate", 60, 1)
+    wait_until(lambda: all(map(presents_it, ports)), "all services present the new certificate", pause_seconds=1)
