@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from django import forms
 from django.contrib import admin
+from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanSwitchWidget
 
 from control.admin.apps import CredentialIssueAdmin, CredentialIssueForm
 from control.admin.base import ServiceForm
@@ -14,20 +16,39 @@ from control.services.accounts import webhooks
 from control.services.origin import AuditOrigin
 
 
+def _credential_field(help_text: str) -> forms.CharField:
+    widget = UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"})
+    return forms.CharField(required=False, strip=False, widget=widget, help_text=help_text)
+
+
 class WebhookAddForm(CredentialIssueForm):
+    credential = _credential_field("An optional bearer token, or the broker's password. It is stored encrypted.")
+
     class Meta:
         model = Webhook
         fields = ["tenant", "name", "url"]
-        help_texts = {"name": "Event notifications refer to it as arn:aws:sns:REGION:TENANT:NAME."}
+        help_texts = {
+            "name": "Rules refer to it as arn:aws:sns:REGION:TENANT:NAME or arn:minio:sqs::NAME:KIND.",
+            "url": "An HTTP endpoint, kafka://HOST/TOPIC, amqp://USER@HOST/?exchange=NAME, nats://HOST/SUBJECT "
+            "or mqtt://HOST/TOPIC.",
+        }
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Webhook:
         self.issued = issued = webhooks.create(
-            given["tenant"], given["name"], given["url"], key_ring=get_deployment().key_ring, origin=origin
+            given["tenant"],
+            given["name"],
+            given["url"],
+            credential=given["credential"],
+            key_ring=get_deployment().key_ring,
+            origin=origin,
         )
         return issued.webhook
 
 
 class WebhookChangeForm(ServiceForm):
+    credential = _credential_field("Leave empty to keep the current token or password.")
+    remove_credential = forms.BooleanField(required=False, widget=UnfoldBooleanSwitchWidget)
+
     class Meta:
         model = Webhook
         fields = ["url", "enabled", "paused"]
@@ -37,7 +58,15 @@ class WebhookChangeForm(ServiceForm):
         }
 
     def change(self, row: Webhook, given: dict[str, Any], origin: AuditOrigin) -> Webhook:
-        return webhooks.update(row, url=given["url"], enabled=given["enabled"], paused=given["paused"], origin=origin)
+        return webhooks.update(
+            row,
+            url=given["url"],
+            enabled=given["enabled"],
+            paused=given["paused"],
+            credential=given["credential"] or ("" if given["remove_credential"] else None),
+            key_ring=get_deployment().key_ring,
+            origin=origin,
+        )
 
 
 @admin.register(Webhook)
@@ -46,7 +75,7 @@ class WebhookAdmin(CredentialIssueAdmin):
     list_filter = ("enabled", "paused", "tenant")
     list_select_related = ("tenant",)
     search_fields = ("name", "url", "tenant__name")
-    readonly_fields = ("tenant", "name", "url", "enabled", "paused", "created_at")
+    readonly_fields = ("tenant", "name", "url", "enabled", "paused", "has_credential", "minio_arn", "created_at")
     add_form_class = WebhookAddForm
     change_form_class = WebhookChangeForm
     removable = True

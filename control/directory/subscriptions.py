@@ -16,11 +16,19 @@ from control.services.accounts.destination_pause import postpone_if_paused
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.notifications import delivery
+from dataplane.notifications.document import MINIO_EVENTS_FIELD
 from dataplane.notifications.job import SubscribedBucket
 
 
 def bucket_ids_with(kind: DocumentKind, region: str) -> list[int]:
     documents = BucketDocument.objects.filter(kind=kind, bucket__region__name=region)
+    return list(documents.order_by().values_list("bucket_id", flat=True))
+
+
+def bucket_ids_with_minio_format(region: str) -> list[int]:
+    documents = BucketDocument.objects.filter(
+        kind=DocumentKind.NOTIFICATION, bucket__region__name=region, text__contains=f'"{MINIO_EVENTS_FIELD}":'
+    )
     return list(documents.order_by().values_list("bucket_id", flat=True))
 
 
@@ -34,8 +42,9 @@ def webhook_ids(tenant_ids: Iterable[int]) -> dict[int, dict[str, int]]:
     """Return the IDs of the enabled webhooks, by tenant ID and name."""
     found: dict[int, dict[str, int]] = defaultdict(dict)
     rows = Webhook.objects.filter(tenant_id__in=list(tenant_ids), enabled=True)
-    for tenant_id, name, webhook_id in rows.values_list("tenant_id", "name", "pk"):
-        found[tenant_id][name] = webhook_id
+    # A registered broker sorts before a target from the environment that has the same ARN, and takes precedence.
+    for row in rows.only("tenant", "name", "url").order_by("name"):
+        found[row.tenant_id].setdefault(row.lookup_name, row.pk)
     return found
 
 
@@ -68,4 +77,6 @@ def open_webhook(webhook_id: int, key_ring: KeyRing) -> delivery.WebhookEndpoint
     if row is None:
         return None
     postpone_if_paused(row)
-    return delivery.WebhookEndpoint(row.url, webhooks.decrypt_secret(row, key_ring=key_ring))
+    return delivery.WebhookEndpoint(
+        row.url, webhooks.decrypt_secret(row, key_ring=key_ring), webhooks.decrypt_credential(row, key_ring=key_ring)
+    )

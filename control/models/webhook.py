@@ -1,4 +1,4 @@
-"""A webhook: a destination for the event notifications of a tenant's buckets.
+"""A webhook: an HTTP endpoint or message broker that receives the event notifications of a tenant's buckets.
 
 Messages are signed with its secret, which is stored encrypted with the server key `key_id`.
 """
@@ -9,6 +9,10 @@ from django.db import models
 from django.db.models.functions import Now
 
 from control.models.tenant import Tenant
+from dataplane.notifications.brokers.address import (
+    HTTP_KIND,
+    destination_kind,
+)
 
 URL_LIMIT_CHARACTERS = 2000
 
@@ -19,6 +23,9 @@ class Webhook(models.Model):
     url = models.CharField(max_length=URL_LIMIT_CHARACTERS)
     sealed_secret = models.BinaryField(editable=False)
     key_id = models.CharField(max_length=64, editable=False)
+    sealed_credential = models.BinaryField(null=True, editable=False)
+    """The encrypted token or password that nodes present to the destination."""
+    credential_key_id = models.CharField(max_length=64, default="", db_default="", editable=False)
     enabled = models.BooleanField(default=True)
     paused = models.BooleanField(default=False, db_default=False)
     """Messages for a paused webhook wait until it is resumed, whereas those for a disabled one are discarded."""
@@ -30,3 +37,21 @@ class Webhook(models.Model):
 
     def __str__(self) -> str:
         return f"{self.tenant.name}/{self.name}"
+
+    @property
+    def has_credential(self) -> bool:
+        return self.sealed_credential is not None
+
+    @property
+    def minio_arn(self) -> str:
+        return f"arn:minio:sqs::{self._qualified_name}"
+
+    @property
+    def lookup_name(self) -> str:
+        """The name under which `NotificationDestination.among` finds the webhook."""
+        return self.name if destination_kind(self.url) == HTTP_KIND else self._qualified_name
+
+    @property
+    def _qualified_name(self) -> str:
+        """`<name>:<kind>`. The name of a target from the environment already has this form."""
+        return f"{self.name.partition(':')[0]}:{destination_kind(self.url)}"

@@ -1,4 +1,4 @@
-"""Delivers a message to a webhook, retrying for about a day.
+"""Delivers messages to webhooks and brokers, retrying for about a day.
 
 Any 2xx response acknowledges the message, and redirects are not followed. A message can arrive twice if a response is
 lost, and retries can reorder messages.
@@ -6,12 +6,21 @@ lost, and retries can reorder messages.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Any, Protocol
 from urllib.parse import urlsplit
 
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.net.http_client import CallPool, HttpCall, ServerUnreachableError
+from dataplane.notifications.brokers.address import (
+    HTTP_KIND,
+    destination_kind,
+    parse_broker_url,
+)
+from dataplane.notifications.brokers.connections import BrokerConnections
+from dataplane.notifications.brokers.publisher import BrokerError, BrokerMessage
 from dataplane.notifications.messages import SIGNATURE_HEADER, message_body, signature
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
@@ -35,10 +44,14 @@ It prevents a hanging webhook from starving the others.
 class WebhookEndpoint:
     url: str = field(repr=False)
     secret: str = field(repr=False)
+    credential: str = field(default="", repr=False)
+    """The bearer token of an HTTP receiver, or the password or token of a broker."""
 
     @property
     def host(self) -> str:
         """The host for log messages. The rest of the URL may contain the receiver's secrets."""
+        if destination_kind(self.url) != HTTP_KIND:
+            return ",".join(map(str, parse_broker_url(self.url).servers))
         return urlsplit(self.url).netloc
 
 
@@ -69,12 +82,16 @@ class WebhookSender:
         # Keep spare threads, because a DNS lookup can outlast the timeout and must not block other deliveries.
         self._calls = CallPool(4 * CONCURRENCY, "webhook")
         self._cooldowns: dict[int, float] = {}
+        self.brokers = BrokerConnections()
 
     def close(self) -> None:
         self._calls.close()
 
-    def task_kind(self) -> TaskDefinition:
-        return TaskDefinition(Kind.NOTIFY_WEBHOOK, self.run, retry=RETRY, concurrency=CONCURRENCY)
+    def task_kinds(self) -> list[TaskDefinition]:
+        return [
+            TaskDefinition(Kind.NOTIFY_WEBHOOK, self.run, retry=RETRY, concurrency=CONCURRENCY),
+            TaskDefinition(Kind.PUBLISH_EVENTS, self.publish, retry=RETRY, concurrency=CONCURRENCY),
+        ]
 
     async def run(self, payload: TaskPayload) -> None:
         """Deliver the payload {"webhook": <id>, "message": {...}}. Raises `DeliveryError` on failure."""
@@ -83,26 +100,55 @@ class WebhookSender:
         webhook = await self._webhooks.webhook(webhook_id)
         if webhook is None:
             return
+        with self._attempt(webhook_id, events):
+            await self._post(webhook, [message])
+
+    async def publish(self, payload: TaskPayload) -> None:
+        """Deliver the payload {"webhook": <id>, "messages": [...]} in order. Raises `DeliveryError` on failure."""
+        webhook_id, messages = int(payload["webhook"]), payload["messages"]
+        webhook = await self._webhooks.webhook(webhook_id)
+        if webhook is None:
+            return
+        send = self._post if destination_kind(webhook.url) == HTTP_KIND else self._send_to_broker
+        with self._attempt(webhook_id, len(messages)):
+            await send(webhook, messages)
+
+    @contextmanager
+    def _attempt(self, webhook_id: int, events: int) -> Iterator[None]:
+        """Enforce the webhook's cooldown, and record the outcome of a delivery."""
         began = self._clock.monotonic()
         if began < self._cooldowns.get(webhook_id, began):
-            raise DeliveryError("not attempted: the webhook timed out a moment ago")
+            raise DeliveryError("not attempted: the webhook failed a moment ago")
         try:
-            await self._send(webhook, message_body(message))
+            yield
         except DeliveryError:
             ended = self._clock.monotonic()
             self._cooldowns = {key: until for key, until in self._cooldowns.items() if until > ended}
-            self._cooldowns[webhook_id] = ended + COOLDOWN_FACTOR * (ended - began)
+            self._cooldowns[webhook_id] = ended + COOLDOWN_FACTOR * min(ended - began, TIMEOUT_SECONDS)
             metrics.NOTIFICATIONS.labels("failed").inc(events)
             raise
         self._cooldowns.pop(webhook_id, None)
         metrics.NOTIFICATIONS.labels("delivered").inc(events)
 
-    async def _send(self, webhook: WebhookEndpoint, body: bytes) -> None:
-        signed = signature(webhook.secret, body, int(self._clock.now().timestamp()))
-        request = HttpCall(webhook.url, body, {SIGNATURE_HEADER: signed}, timeout_seconds=self._timeout_seconds)
+    async def _send_to_broker(self, webhook: WebhookEndpoint, messages: Sequence[Mapping[str, Any]]) -> None:
+        encoded = [BrokerMessage(each["Key"], each["EventName"], message_body(each)) for each in messages]
         try:
-            status = (await request.send(self._calls)).status
+            await self.brokers.publish(webhook.url, webhook.credential, encoded, timeout_seconds=self._timeout_seconds)
+        except BrokerError as error:
+            raise DeliveryError(f"the broker {webhook.host} did not confirm the events: {error}") from None
+
+    async def _post(self, webhook: WebhookEndpoint, messages: Sequence[Mapping[str, Any]]) -> None:
+        """Post every message, so that one which the receiver always rejects does not hold back the later ones."""
+        statuses = [await self._send(webhook, message_body(message)) for message in messages]
+        if rejected := [status for status in statuses if not 200 <= status < 300]:
+            raise DeliveryError(f"{webhook.host} answered {rejected[0]}; only 2xx acknowledges a message")
+
+    async def _send(self, webhook: WebhookEndpoint, body: bytes) -> int:
+        headers = {SIGNATURE_HEADER: signature(webhook.secret, body, int(self._clock.now().timestamp()))}
+        if token := webhook.credential:
+            headers["Authorization"] = token if " " in token else f"Bearer {token}"
+        request = HttpCall(webhook.url, body, headers, timeout_seconds=self._timeout_seconds)
+        try:
+            return (await request.send(self._calls)).status
         except ServerUnreachableError as error:
             raise DeliveryError(str(error)) from error
-        if not 200 <= status < 300:
-            raise DeliveryError(f"{webhook.host} answered {status}; only 2xx acknowledges a message")

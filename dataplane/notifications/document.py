@@ -8,6 +8,9 @@ from datetime import datetime
 
 from dataplane.notifications.subscriptions import NotificationDestination, Subscription
 
+MINIO_EVENTS_FIELD = "minio_events"
+"""The field for the events of a subscription in MinIO's format. Older nodes find `events` empty and send nothing."""
+
 
 def write_subscriptions(subscriptions: Iterable[Subscription]) -> str:
     return json.dumps(
@@ -15,7 +18,8 @@ def write_subscriptions(subscriptions: Iterable[Subscription]) -> str:
             {
                 "id": each.id,
                 "arn": each.destination.arn,
-                "events": each.events,
+                "events": () if each.minio_format else each.events,
+                **({MINIO_EVENTS_FIELD: each.events} if each.minio_format else {}),
                 "since": each.since.isoformat(),
                 "prefix": each.prefix,
                 "suffix": each.suffix,
@@ -32,10 +36,11 @@ def read_subscriptions(text: str) -> tuple[Subscription, ...]:
         Subscription(
             id=each["id"],
             destination=NotificationDestination(each["arn"]),
-            events=tuple(each["events"]),
+            events=tuple(each.get(MINIO_EVENTS_FIELD, each["events"])),
             since=datetime.fromisoformat(each["since"]),
             prefix=each["prefix"],
             suffix=each["suffix"],
+            minio_format=MINIO_EVENTS_FIELD in each,
         )
         for each in json.loads(text)
     )

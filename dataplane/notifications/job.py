@@ -7,16 +7,18 @@ Messages are queued as tasks in the transaction that advances the journal cursor
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.notifications.document import read_subscriptions
 from dataplane.notifications.messages import EVENT_NAMES, event_record
+from dataplane.notifications.minio_messages import MINIO_EVENT_NAMES
 from dataplane.notifications.rows import NotificationRows
+from dataplane.notifications.subscriptions import Subscription
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.journal_tasks import JournalTaskProducer
 from dataplane.tasks.lease_state import HeldLease
@@ -26,7 +28,6 @@ from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)
 
-NAME = "notifications"
 RECORDS_PER_MESSAGE = 100
 UNSENT_LIMIT = 100_000
 """The maximum number of queued or failed messages per webhook, which is over a day's worth at one per second.
@@ -59,7 +60,7 @@ class NotificationJob:
     ) -> None:
         self._rows = rows
         self._subscriptions = subscriptions
-        self._reader = JournalTaskProducer(NAME, rows, subscriptions.bucket_ids, self._tasks, clock=clock)
+        self._reader = JournalTaskProducer(rows.name, rows, subscriptions.bucket_ids, self._tasks, clock=clock)
 
     def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
         return self._reader.periodic_job(keeper)
@@ -70,14 +71,13 @@ class NotificationJob:
 
     async def _tasks(self, events: Sequence[JournalEvent]) -> list[NewTask]:
         subscribed = await self._subscriptions.of({event.bucket_id for event in events})
-        records = records_by_webhook(events, subscribed)
-        unsent = await self._rows.unsent() if records else {}
+        by_webhook = await self._tasks_by_webhook(events, subscribed)
+        unsent = await self._rows.unsent() if by_webhook else {}
         tasks = []
-        for webhook_id, webhook_records in records.items():
-            new_tasks = message_tasks(webhook_id, webhook_records)
+        for webhook_id, new_tasks in by_webhook.items():
             capacity = max(0, UNSENT_LIMIT - unsent.get(webhook_id, 0))
             if len(new_tasks) > capacity:
-                lost = len(webhook_records) - capacity * RECORDS_PER_MESSAGE
+                lost = sum(map(self._event_count, new_tasks[capacity:]))
                 metrics.NOTIFICATIONS.labels("dropped").inc(lost)
                 logger.error(
                     "Webhook queue is full; events are dropped",
@@ -86,27 +86,44 @@ class NotificationJob:
             tasks += new_tasks[:capacity]
         return tasks
 
+    async def _tasks_by_webhook(
+        self, events: Sequence[JournalEvent], subscribed: Sequence[SubscribedBucket]
+    ) -> dict[int, list[NewTask]]:
+        records: dict[int, list[dict[str, Any]]] = {}
+        for event, bucket, subscription, webhook_id in match_events(events, subscribed, minio_format=False):
+            records.setdefault(webhook_id, []).append(event_record(event, bucket, subscription.id))
+        return {webhook_id: message_tasks(webhook_id, each) for webhook_id, each in records.items()}
 
-def records_by_webhook(
-    events: Iterable[JournalEvent], subscribed: Iterable[SubscribedBucket]
-) -> dict[int, list[dict[str, Any]]]:
-    """Return the event records for each webhook, in order and with each event at most once."""
+    def _event_count(self, task: NewTask) -> int:
+        return len(task.payload["message"]["Records"])
+
+
+class EventMatch(NamedTuple):
+    event: JournalEvent
+    bucket: BucketRecord
+    subscription: Subscription
+    webhook_id: int
+
+
+def match_events(
+    events: Iterable[JournalEvent], subscribed: Iterable[SubscribedBucket], *, minio_format: bool
+) -> Iterator[EventMatch]:
+    """Match events to the subscriptions of one format, in order and at most once for each webhook."""
     rules = {each.bucket.id: (each, read_subscriptions(each.document)) for each in subscribed}
-    found: dict[int, list[dict[str, Any]]] = {}
     for event in events:
         name = EVENT_NAMES.get(event.kind)
         if name is None or event.bucket_id not in rules:
             continue
+        names = {name, MINIO_EVENT_NAMES[event.kind]} if minio_format else {name}
         subscribed_bucket, subscriptions = rules[event.bucket_id]
         notified = set()
         for subscription in subscriptions:
             webhook_id = subscription.destination.among(subscribed_bucket.webhooks, subscribed_bucket.bucket)
-            if webhook_id in notified or webhook_id is None or not subscription.wants(name, event.key, event.created):
+            if subscription.minio_format != minio_format or webhook_id is None or webhook_id in notified:
                 continue
-            notified.add(webhook_id)
-            record = event_record(event, subscribed_bucket.bucket, subscription.id)
-            found.setdefault(webhook_id, []).append(record)
-    return found
+            if any(subscription.wants(each, event.key, event.created) for each in names):
+                notified.add(webhook_id)
+                yield EventMatch(event, subscribed_bucket.bucket, subscription, webhook_id)
 
 
 def message_tasks(webhook_id: int, records: Sequence[dict[str, Any]]) -> list[NewTask]:

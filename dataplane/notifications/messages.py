@@ -43,7 +43,7 @@ REMOVAL_PREFIXES: Final = ("s3:ObjectRemoved:", "s3:LifecycleExpiration:")
 """The name prefixes of events that remove an object."""
 _VERSION: Final = "2.5"
 """The `eventVersion` of all records. 2.5 added `awsGeneratedTags`, which only buckets tagged by AWS have."""
-_UNKNOWN_ADDRESS: Final = "0.0.0.0"  # noqa: S104  nobody listens there
+UNKNOWN_ADDRESS: Final = "0.0.0.0"  # noqa: S104  nobody listens there
 _SERVICE: Final = "s3.amazonaws.com"
 
 
@@ -74,7 +74,7 @@ def _record(
         "eventTime": _time(moment),
         "eventName": name.removeprefix("s3:"),
         "userIdentity": {"principalId": _SERVICE if by_rule else ""},
-        "requestParameters": {"sourceIPAddress": _SERVICE if by_rule else _UNKNOWN_ADDRESS},
+        "requestParameters": {"sourceIPAddress": _SERVICE if by_rule else UNKNOWN_ADDRESS},
         "responseElements": {"x-amz-request-id": "", "x-amz-id-2": ""},
         "s3": {
             "s3SchemaVersion": "1.0",

@@ -2,22 +2,46 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from dataplane.contracts.objects import ObjectAttributes
+from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.database.tables import TASK, statement
+from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, statement
 from dataplane.metadata.journal.event_rows import EventRows
-from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
+from dataplane.metadata.versions.rows import read_headers
 
 NAME = "notifications"
+MINIO_NAME = "minio-notifications"
+
+_IS_DELIVERY = f"kind IN ('{TaskKind.NOTIFY_WEBHOOK}', '{TaskKind.PUBLISH_EVENTS}')"
 
 # Live and dead tasks are in separate indexes.
 UNSENT = statement(
     f"""
     SELECT split_part(key, '/', 1)::bigint, count(*) FROM (
-        SELECT key FROM {TASK} WHERE kind = '{TaskKind.NOTIFY_WEBHOOK}' AND NOT dead AND key IS NOT NULL
+        SELECT key FROM {TASK} WHERE {_IS_DELIVERY} AND NOT dead AND key IS NOT NULL
         UNION ALL
-        SELECT key FROM {TASK} WHERE kind = '{TaskKind.NOTIFY_WEBHOOK}' AND dead
+        SELECT key FROM {TASK} WHERE {_IS_DELIVERY} AND dead
     ) AS unsent
     GROUP BY 1
+    """
+)
+
+_VERSION = f"""
+    SELECT content_type, headers, user_metadata, storage_class FROM {OBJECT_VERSION}
+    WHERE bucket_id = e.bucket_id AND key = e.key AND version_id = e.version_id AND etag = e.etag
+    """
+
+# Current and noncurrent versions are in separate indexes.
+EVENT_ATTRIBUTES = statement(
+    f"""
+    SELECT e.id, v.content_type, v.headers, v.user_metadata, v.storage_class
+    FROM unnest(
+        %(ids)s::bigint[], %(bucket_ids)s::bigint[], %(keys)s::text[], %(version_ids)s::text[], %(etags)s::text[]
+    ) AS e (id, bucket_id, key, version_id, etag)
+    CROSS JOIN LATERAL ({_VERSION} AND is_current UNION ALL {_VERSION} AND {INDEXED_BY_ID} LIMIT 1) v
     """
 )
 
@@ -25,8 +49,9 @@ NEXT_XID = statement("SELECT pg_snapshot_xmax(pg_current_snapshot())::text")
 
 
 class NotificationRows(EventRows):
-    def __init__(self, pool: MetadataPool) -> None:
-        super().__init__(pool, NAME)
+    def __init__(self, pool: MetadataPool, name: str = NAME) -> None:
+        super().__init__(pool, name)
+        self.name = name
 
     async def next_transaction(self) -> str:
         """Return a transaction id that is greater than all committed ones."""
@@ -43,3 +68,20 @@ class NotificationRows(EventRows):
     async def unsent(self) -> dict[int, int]:
         """Return the number of undelivered messages per webhook id, including dead tasks."""
         return dict(await self._pool.read(UNSENT, {}))
+
+    async def attributes(self, events: Sequence[JournalEvent]) -> dict[int, ObjectAttributes]:
+        """Return the headers, metadata and storage class by event ID, for the versions that still exist."""
+        parameters = {
+            "ids": Int8Array([event.id for event in events]),
+            "bucket_ids": Int8Array([event.bucket_id for event in events]),
+            "keys": TextArray([event.key for event in events]),
+            "version_ids": TextArray([event.version_id for event in events]),
+            "etags": TextArray([event.etag for event in events]),
+        }
+        rows = await self._pool.read(EVENT_ATTRIBUTES, parameters) if events else []
+        return {
+            event_id: ObjectAttributes(
+                read_headers(content_type, headers), metadata or {}, storage_class=storage_class or "STANDARD"
+            )
+            for event_id, content_type, headers, metadata, storage_class in rows
+        }

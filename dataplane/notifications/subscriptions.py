@@ -15,6 +15,9 @@ from typing import Final
 from urllib.parse import unquote_plus
 
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.notifications.brokers.address import (
+    HTTP_KIND,
+)
 
 SUPPORTED_EVENTS: Final = frozenset(
     f"s3:{name}"
@@ -50,12 +53,26 @@ SUPPORTED_EVENTS: Final = frozenset(
 )
 """The event names that a configuration may use. Some are accepted for compatibility but never occur."""
 
+MINIO_EVENTS: Final = SUPPORTED_EVENTS | {
+    f"s3:{family}:{name}"
+    for family, names in {
+        "ObjectAccessed": ("*", "Get", "GetRetention", "GetLegalHold", "Head", "Attributes"),
+        "ObjectCreated": ("PutTagging", "DeleteTagging", "PutRetention", "PutLegalHold"),
+        "ObjectRemoved": ("NoOP",),
+        "ObjectTransition": ("*", "Complete", "Failed"),
+        "Replication": ("OperationCompletedReplication",),
+        "Scanner": ("ManyVersions", "BigPrefix"),
+    }.items()
+    for name in names
+}
+"""The names allowed with a MinIO ARN. `mc event add` subscribes to reads by default, although none are sent."""
+
 
 @dataclass(frozen=True, slots=True)
 class NotificationDestination:
     """A webhook, identified by the ARN of a topic, queue or function, such as `arn:aws:sns:<region>:<tenant>:<name>`.
 
-    MinIO's form, which omits the tenant, is also accepted: `arn:minio:sqs:<region>:<name>:webhook`.
+    MinIO's form, which omits the tenant, is also accepted: `arn:minio:sqs:<region>:<name>:<kind>`.
     """
 
     arn: str
@@ -64,14 +81,25 @@ class NotificationDestination:
     def service(self) -> str:
         return self.arn.split(":")[2]
 
+    @property
+    def is_minio(self) -> bool:
+        return self.arn.startswith("arn:minio:")
+
+    @property
+    def kind(self) -> str:
+        """`HTTP_KIND`, or the kind of broker."""
+        return self.arn.rpartition(":")[2] if self.is_minio else HTTP_KIND
+
     def among(self, webhooks: Mapping[str, int], bucket: BucketRecord) -> int | None:
         """Return the id of the webhook that the ARN names, or None.
 
         `webhooks` maps the names of the bucket owner's webhooks to ids. Other tenants' webhooks cannot be reached.
+        Brokers and targets from the environment are listed as `<name>:<kind>`, so only a MinIO ARN can name them.
         """
         _, partition, _, _, tenant, *_, name = self.arn.split(":")
         if partition == "minio":
-            tenant, name = bucket.tenant_name, tenant
+            name = tenant
+            return webhooks.get(name if self.kind == HTTP_KIND and name in webhooks else f"{name}:{self.kind}")
         return webhooks.get(name) if tenant == bucket.tenant_name else None
 
 
@@ -89,6 +117,8 @@ class Subscription:
     """The start time of the subscription, on the journal's clock. Earlier events are not sent."""
     prefix: str | None = None
     suffix: str | None = None
+    minio_format: bool = False
+    """Whether messages have MinIO's format. It is false for a MinIO ARN that an older release stored."""
 
     def wants(self, event: str, key: str, moment: datetime) -> bool:
         """Return whether the subscription matches an event. `event` is in `SUPPORTED_EVENTS` and is not a wildcard."""
@@ -122,6 +152,15 @@ def carry_over_start_times(former: Iterable[Subscription], fresh: Iterable[Subsc
     for each in former:
         since[each.destination] = min(each.since, since.get(each.destination, each.since))
     return tuple(replace(each, since=since.get(each.destination, each.since)) for each in fresh)
+
+
+def carry_over_formats(former: Iterable[Subscription], fresh: Iterable[Subscription]) -> tuple[Subscription, ...]:
+    """Return `fresh`, keeping S3's format for each destination that already receives it.
+
+    Clients rewrite the whole configuration to change one rule, and that must not break the receivers of the others.
+    """
+    s3_format = {each.destination for each in former if not each.minio_format}
+    return tuple(replace(each, minio_format=False) if each.destination in s3_format else each for each in fresh)
 
 
 def event_matches(wanted: str, event: str) -> bool:

@@ -9,7 +9,12 @@ from typing import Final
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
 from dataplane.notifications.messages import build_test_event
-from dataplane.notifications.subscriptions import NotificationDestination, Subscription, carry_over_start_times
+from dataplane.notifications.subscriptions import (
+    NotificationDestination,
+    Subscription,
+    carry_over_formats,
+    carry_over_start_times,
+)
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import new_rule_id
@@ -25,7 +30,7 @@ async def get_bucket_notification_configuration(call: Call) -> Response:
 
 
 async def put_bucket_notification_configuration(call: Call) -> Response:
-    """Replace the bucket's notification configuration and send a test event to each destination."""
+    """Replace the bucket's notification configuration and send a test event to each destination in S3's format."""
     document = await call.xml_body()
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
     requested = parse_notifications(document, new_rule_id, now)
@@ -40,10 +45,12 @@ async def put_bucket_notification_configuration(call: Call) -> Response:
     if (call.request.header(_SKIP_VALIDATION) or "").lower() != "true":
         _require_destinations(call, [destination for destination, webhook_id in found.items() if webhook_id is None])
     await flush_notifications(call)
-    subscriptions = carry_over_start_times(await _subscriptions(call), requested)
+    former = await _subscriptions(call)
+    subscriptions = carry_over_formats(former, carry_over_start_times(former, requested))
     await call.store_document(DocumentKind.NOTIFICATION, write_subscriptions(subscriptions).encode())
     message = build_test_event(call.bucket, now, call.context.request_id, call.settings.host_id)
-    webhook_ids = {webhook_id for webhook_id in found.values() if webhook_id is not None}
+    tested = (found[each.destination] for each in subscriptions if not each.minio_format)
+    webhook_ids = {webhook_id for webhook_id in tested if webhook_id is not None}
     await call.services.webhooks.send(webhook_ids, call.context.request_id, message)
     return Response(200)
 
@@ -51,7 +58,8 @@ async def put_bucket_notification_configuration(call: Call) -> Response:
 async def flush_notifications(call: Call) -> None:
     """Wait for past events to be queued under the current configuration, before it is replaced or deleted."""
     if call.services.webhooks is not None and DocumentKind.NOTIFICATION in call.bucket.documents:
-        await call.services.webhooks.settle()
+        for minio_format in {each.minio_format for each in await _subscriptions(call)}:
+            await call.services.webhooks.settle(minio_format=minio_format)
 
 
 async def _subscriptions(call: Call) -> Sequence[Subscription]:
@@ -73,6 +81,7 @@ def _require_destinations(call: Call, missing: Sequence[NotificationDestination]
         named = ", ".join(destination.arn for destination in missing)
         raise S3Error(
             "InvalidArgument",
-            f"Unable to validate the following destination configurations: {named}. {reason}",
+            f"Unable to validate the following destination configurations: {named}. {reason} "
+            "A message broker is named as arn:minio:sqs::NAME:KIND.",
             fields=fields,
         )

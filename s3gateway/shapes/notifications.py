@@ -10,7 +10,17 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from typing import Final
 
-from dataplane.notifications.subscriptions import SUPPORTED_EVENTS, NotificationDestination, Subscription, find_overlap
+from dataplane.notifications.brokers.address import (
+    BROKER_KINDS,
+    HTTP_KIND,
+)
+from dataplane.notifications.subscriptions import (
+    MINIO_EVENTS,
+    SUPPORTED_EVENTS,
+    NotificationDestination,
+    Subscription,
+    find_overlap,
+)
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.shapes.rules.key_filter import write_key_filter
 from s3gateway.xml.reader import Element
@@ -34,7 +44,7 @@ _REGION: Final = r"[a-z0-9-]{0,255}"
 _ARN: Final = re.compile(
     rf"arn:aws:(?P<service>sns|sqs|lambda):{_REGION}:{_NAME}:(?P<function>function:)?{_NAME}", re.ASCII
 )
-_MINIO_ARN: Final = re.compile(rf"arn:minio:sqs:{_REGION}:{_NAME}:webhook", re.ASCII)
+_MINIO_ARN: Final = re.compile(rf"arn:minio:sqs:{_REGION}:{_NAME}:({'|'.join((HTTP_KIND, *BROKER_KINDS))})", re.ASCII)
 
 
 def parse_notifications(root: Element, new_id: Callable[[], str], since: datetime) -> tuple[Subscription, ...]:
@@ -49,7 +59,8 @@ def parse_notifications(root: Element, new_id: Callable[[], str], since: datetim
     ids = [each.id for each in found]
     if duplicate := next((each for each in ids if ids.count(each) > 1), None):
         raise invalid_argument("Id", duplicate, "Two configurations have the same Id.")
-    if pair := find_overlap(found):
+    _reject_duplicates(each for each in found if each.minio_format)
+    if pair := find_overlap([each for each in found if not each.minio_format]):
         one, other = pair
         raise invalid_argument(
             "Id",
@@ -73,6 +84,22 @@ def notifications_document(subscriptions: Iterable[Subscription]) -> bytes:
     return xml.document()
 
 
+def _reject_duplicates(subscriptions: Iterable[Subscription]) -> None:
+    """Reject identical rules. As in MinIO, rules that merely overlap are allowed."""
+    seen = set()
+    for each in subscriptions:
+        rule = (each.destination, frozenset(each.events), each.prefix or "", each.suffix or "")
+        if rule in seen:
+            # `mc event add --ignore-existing` recognizes the error by this text.
+            raise invalid_argument(
+                "Queue",
+                each.destination.arn,
+                "An object key name filtering rule defined with overlapping prefixes, overlapping suffixes, or "
+                "overlapping combinations of prefixes and suffixes for the same event types.",
+            )
+        seen.add(rule)
+
+
 def _subscription(element: Element, new_id: Callable[[], str], since: datetime) -> Subscription:
     if element.name == "EventBridgeConfiguration":
         raise not_implemented("Notifying EventBridge (EventBridgeConfiguration)")
@@ -82,10 +109,12 @@ def _subscription(element: Element, new_id: Callable[[], str], since: datetime) 
     if len(subscription_id) > _MAX_ID_CHARACTERS:
         raise invalid_argument("Id", subscription_id, f"An Id has at most {_MAX_ID_CHARACTERS} characters.")
     rules = dict(_filter_rules(element))
+    destination = _destination(element)
     return Subscription(
         id=subscription_id,
-        destination=_destination(element),
-        events=_events(element),
+        destination=destination,
+        events=_events(element, MINIO_EVENTS if destination.is_minio else SUPPORTED_EVENTS),
+        minio_format=destination.is_minio,
         since=since,
         prefix=rules.get("prefix"),
         suffix=rules.get("suffix"),
@@ -97,8 +126,11 @@ def _destination(element: Element) -> NotificationDestination:
     arn = element.text_of(name)
     if not arn:
         raise element.malformed(f"needs an ARN in <{name}>")
-    if service == "sqs" and _MINIO_ARN.fullmatch(arn):
+    if _MINIO_ARN.fullmatch(arn):  # The console submits every new rule as a topic.
         return NotificationDestination(arn)
+    if arn.startswith("arn:minio:"):
+        kinds = ", ".join((HTTP_KIND, *BROKER_KINDS))
+        raise invalid_argument(name, arn, f"The ARN must be arn:minio:sqs::NAME:KIND, where KIND is one of {kinds}.")
     match = _ARN.fullmatch(arn)
     if match is None or match["service"] != service or (match["function"] and service != "lambda"):
         raise invalid_argument(
@@ -107,11 +139,11 @@ def _destination(element: Element) -> NotificationDestination:
     return NotificationDestination(arn)
 
 
-def _events(element: Element) -> tuple[str, ...]:
+def _events(element: Element, supported: frozenset[str]) -> tuple[str, ...]:
     events = tuple(dict.fromkeys(event.text.strip() for event in element.all("Event")))
     if not events:
         raise element.malformed("needs at least one <Event>")
-    if unknown := next((event for event in events if event not in SUPPORTED_EVENTS), None):
+    if unknown := next((event for event in events if event not in supported), None):
         raise invalid_argument("Event", unknown, f"The event '{unknown}' is not supported for notifications.")
     return events
 

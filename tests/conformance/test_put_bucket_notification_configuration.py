@@ -179,6 +179,6 @@ def test_a_webhook_as_minio_names_it(s3: Any, bucket: str, hook: Hook) -> None:
     put(s3, bucket, QueueConfigurations=[queue])
     assert s3.get_bucket_notification_configuration(Bucket=bucket)["QueueConfigurations"] == [queue]
     s3.put_object(Bucket=bucket, Key="k", Body=b"1")
-    wait_until(lambda: hook.receiver.told(bucket) == [("ObjectCreated:Put", "k")], "the event arrived")
+    wait_until(lambda: hook.receiver.told(bucket) == [("s3:ObjectCreated:Put", "k")], "the event arrived")
     with pytest.raises(ClientError, match="no webhook of this name"):
         put(s3, bucket, QueueConfigurations=[{**queue, "QueueArn": "arn:minio:sqs::other:webhook"}])

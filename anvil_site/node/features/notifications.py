@@ -6,20 +6,28 @@ Configurations and webhooks are in the global database, and events in the region
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import AsyncExitStack, suppress
 from datetime import datetime
 
 from anvil_site.configuration.options import Options
 from anvil_site.databases.in_thread import in_thread
 from control.deployment import get_deployment
-from control.directory.subscriptions import bucket_ids_with, open_webhook, remote_ids, subscribed_buckets, webhook_ids
+from control.directory.subscriptions import (
+    bucket_ids_with,
+    bucket_ids_with_minio_format,
+    open_webhook,
+    remote_ids,
+    subscribed_buckets,
+    webhook_ids,
+)
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.notifications.delivery import WebhookEndpoint, WebhookSender
 from dataplane.notifications.job import NotificationJob, SubscribedBucket, message_task
-from dataplane.notifications.rows import NotificationRows
+from dataplane.notifications.minio_job import MinioNotificationJob
+from dataplane.notifications.rows import MINIO_NAME, NotificationRows
 from dataplane.replication.backfill import bucket_task
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob, TaskDefinition
@@ -42,6 +50,13 @@ class RegionSubscriptions:
         return await in_thread(subscribed_buckets, bucket_ids)
 
 
+class MinioSubscriptions(RegionSubscriptions):
+    """Reads only the configurations that have a subscription in MinIO's format."""
+
+    async def bucket_ids(self) -> Sequence[int]:
+        return await in_thread(bucket_ids_with_minio_format, self._region)
+
+
 class WebhookLoader:
     """Loads webhooks with their secrets decrypted.
 
@@ -57,7 +72,6 @@ class WebhookRegistry:
 
     def __init__(self, pool: MetadataPool) -> None:
         self._database = pool
-        self._journal = NotificationRows(pool)
         self._tasks = TaskRows(pool, "")
 
     async def ids(self, bucket: BucketRecord) -> Mapping[str, int]:
@@ -72,25 +86,27 @@ class WebhookRegistry:
     async def now(self) -> datetime:
         return await self._database.now()
 
-    async def settle(self) -> None:
+    async def settle(self, *, minio_format: bool = False) -> None:
+        journal = NotificationRows(self._database, MINIO_NAME) if minio_format else NotificationRows(self._database)
         with suppress(TimeoutError):
             async with asyncio.timeout(SETTLE_SECONDS):
-                xid = await self._journal.next_transaction()
-                while not await self._journal.has_passed(xid):  # noqa: ASYNC110  no bell rings for it
+                xid = await journal.next_transaction()
+                while not await journal.has_passed(xid):  # noqa: ASYNC110  no bell rings for it
                     await asyncio.sleep(POLL_INTERVAL_SECONDS)
 
     async def send(self, webhook_ids: Collection[int], name: str, message: Mapping[str, object]) -> None:
         await self._tasks.enqueue([message_task(webhook_id, name, message) for webhook_id in webhook_ids])
 
 
-@contextmanager
 def open_notification_jobs(
-    options: Options, pool: MetadataPool, keeper: LeaseManager
-) -> Iterator[tuple[PeriodicJob, TaskDefinition]]:
-    """Yield the job that creates the region's notification messages, and the task kind that sends them."""
-    notify = WebhookSender(WebhookLoader())
-    try:
-        job = NotificationJob(NotificationRows(pool), RegionSubscriptions(options.region))
-        yield job.periodic_job(keeper), notify.task_kind()
-    finally:
-        notify.close()
+    options: Options, pool: MetadataPool, keeper: LeaseManager, stack: AsyncExitStack
+) -> tuple[list[PeriodicJob], list[TaskDefinition]]:
+    """Return the jobs that create the region's notification messages, and the task kinds that send them."""
+    sender = WebhookSender(WebhookLoader())
+    stack.callback(sender.close)
+    stack.push_async_callback(sender.brokers.close)
+    jobs = (
+        NotificationJob(NotificationRows(pool), RegionSubscriptions(options.region)),
+        MinioNotificationJob(NotificationRows(pool, MINIO_NAME), MinioSubscriptions(options.region)),
+    )
+    return [job.periodic_job(keeper) for job in jobs], sender.task_kinds()

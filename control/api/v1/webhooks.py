@@ -19,6 +19,26 @@ from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.services.accounts import webhooks
 from control.services.accounts.webhooks import IssuedWebhook
 
+_FIELDS = [
+    "id",
+    "tenant",
+    "name",
+    "url",
+    "enabled",
+    "paused",
+    "created_at",
+    "credential",
+    "has_credential",
+    "minio_arn",
+]
+
+
+def _credential_field() -> serializers.CharField:
+    help_text = "The bearer token, or the broker's password. It is stored encrypted. An empty string removes it."
+    return serializers.CharField(
+        write_only=True, required=False, allow_blank=True, trim_whitespace=False, help_text=help_text
+    )
+
 
 class IssuedWebhookSerializer(serializers.Serializer[Any]):
     """A webhook with its secret, which is shown only once."""
@@ -31,10 +51,11 @@ class WebhookSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook])
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(max_length=63)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS)
+    credential = _credential_field()
 
     class Meta:
         model = Webhook
-        fields = ["id", "tenant", "name", "url", "enabled", "paused", "created_at"]
+        fields = _FIELDS
         read_only_fields = ["enabled", "paused"]
         validators: list[Any] = []  # The service reports a duplicate name as 409.
 
@@ -43,10 +64,11 @@ class WebhookChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[Web
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS, required=False)
     paused = serializers.BooleanField(required=False, help_text="Nothing is sent, and events are queued.")
+    credential = _credential_field()
 
     class Meta:
         model = Webhook
-        fields = ["id", "tenant", "name", "url", "enabled", "paused", "created_at"]
+        fields = _FIELDS
         read_only_fields = ["name"]
 
 
@@ -70,6 +92,7 @@ class WebhookViewSet(NameLookupMixin, viewsets.ModelViewSet[Webhook]):
             given["tenant"],
             given["name"],
             given["url"],
+            credential=given.get("credential", ""),
             key_ring=get_deployment().key_ring,
             origin=origin_of(request),
         )
@@ -90,6 +113,8 @@ class WebhookViewSet(NameLookupMixin, viewsets.ModelViewSet[Webhook]):
             url=given.get("url"),
             enabled=given.get("enabled"),
             paused=given.get("paused"),
+            credential=given.get("credential"),
+            key_ring=get_deployment().key_ring,
             origin=origin_of(self.request),
         )
 

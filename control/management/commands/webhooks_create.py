@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from control.management.arguments import add_webhook
+from control.management.arguments import add_credential_file, add_webhook, credential_of
 from control.management.output import ControlCommand
 
 
@@ -15,7 +15,10 @@ class Command(ControlCommand):
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_webhook(parser)
-        parser.add_argument("--url", required=True, help="where messages are posted to: http:// or https://")
+        parser.add_argument(
+            "--url", required=True, help="http://, https://, or a broker: kafka://, amqp://, nats://, mqtt://"
+        )
+        add_credential_file(parser)
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
@@ -26,7 +29,15 @@ class Command(ControlCommand):
             get_tenant_or_only(options["tenant_name"]),
             options["webhook_name"],
             options["url"],
+            credential=credential_of(options) or "",
             key_ring=get_deployment().key_ring,
             origin=self.origin(options),
         )
-        self.show({"name": issued.webhook.name, "url": issued.webhook.url, "secret": issued.secret})
+        self.show(
+            {
+                "name": issued.webhook.name,
+                "url": issued.webhook.url,
+                "secret": issued.secret,
+                "minio_arn": issued.webhook.minio_arn,
+            }
+        )

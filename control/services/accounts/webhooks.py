@@ -21,10 +21,18 @@ from control.services.constraints import violated_constraint
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
+from dataplane.notifications.brokers.address import (
+    BROKER_KINDS,
+    HTTP_KIND,
+    destination_kind,
+    parse_broker_url,
+    require_library,
+)
 
 WEBHOOKS_PER_TENANT_LIMIT = 100
+CREDENTIAL_LIMIT_CHARACTERS = 8000
 
-_AUDITED = ("name", "url", "enabled", "paused", "key_id")
+_AUDITED = ("name", "url", "enabled", "paused", "key_id", "has_credential")
 _INVALID_URL_CHARACTER = re.compile(r"[^\x21-\x7e]")
 
 
@@ -36,13 +44,32 @@ class IssuedWebhook:
     secret: str = field(repr=False)
 
 
-def create(tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: AuditOrigin) -> IssuedWebhook:
+def create(
+    tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: AuditOrigin, credential: str = ""
+) -> IssuedWebhook:
     """Create a webhook with a new signing secret.
 
     Raises `InvalidArgument`, `AlreadyExists`, `QuotaExceeded` or `NoSuchResource`.
     """
     validate_name(name, argument="webhook name")
-    validate_url(url)
+    return _create(tenant, name, url, credential, key_ring=key_ring, origin=origin)
+
+
+def ensure(tenant: Tenant, name: str, url: str, credential: str, *, key_ring: KeyRing, origin: AuditOrigin) -> Webhook:
+    """Create or update, and enable, a target from the environment. A paused one stays paused."""
+    with transaction.atomic():
+        Tenant.objects.select_for_update(no_key=True).get(pk=tenant.pk)  # Several nodes may start at once.
+        row = tenant.webhooks.filter(name=name).first()
+        if row is None:
+            return _create(tenant, name, url, credential, key_ring=key_ring, origin=origin).webhook
+        changed = None if decrypt_credential(row, key_ring=key_ring) == credential else credential
+        return update(row, url=url, enabled=True, credential=changed, key_ring=key_ring, origin=origin)
+
+
+def _create(
+    tenant: Tenant, name: str, url: str, credential: str, *, key_ring: KeyRing, origin: AuditOrigin
+) -> IssuedWebhook:
+    _validate_destination(url)
     secret = new_secret_key()
     try:
         with transaction.atomic():
@@ -53,6 +80,8 @@ def create(tenant: Tenant, name: str, url: str, *, key_ring: KeyRing, origin: Au
                 raise QuotaExceeded("The number of webhooks of a tenant", WEBHOOKS_PER_TENANT_LIMIT)
             webhook = Webhook(tenant=owner, name=name, url=url)
             webhook.key_id, webhook.sealed_secret = key_ring.seal(secret.encode(), _context(webhook))
+            _seal_credential(webhook, credential, key_ring)
+            _require_user(webhook)
             webhook.save()
             _record(origin, "webhook.create", webhook, after=audit.snapshot(webhook, *_AUDITED))
     except IntegrityError as error:
@@ -69,10 +98,18 @@ def update(
     url: str | None = None,
     enabled: bool | None = None,
     paused: bool | None = None,
+    credential: str | None = None,
+    key_ring: KeyRing | None = None,
 ) -> Webhook:
-    """Set the given fields. Waiting messages go to the new URL; disabling discards them, and pausing keeps them."""
+    """Set the given fields. Waiting messages go to the new URL; disabling discards them, and pausing keeps them.
+
+    `credential` needs `key_ring`. An empty credential removes the stored one.
+    """
     if url is not None:
-        validate_url(url)
+        _validate_destination(url)
+        if destination_kind(url) != destination_kind(webhook.url):
+            reason = f"rules refer to this destination as {webhook.minio_arn}; create a new one for another protocol."
+            raise _invalid_url(url, reason)
     with transaction.atomic():
         row = _locked(webhook)
         before = audit.snapshot(row, *_AUDITED)
@@ -81,9 +118,13 @@ def update(
         if row.paused and paused is False:
             wake_on_commit(row)
         row.paused = row.paused if paused is None else paused
-        after = audit.snapshot(row, *_AUDITED)
+        if credential is not None:
+            assert key_ring is not None
+            _seal_credential(row, credential, key_ring)
+        _require_user(row)
+        after = audit.snapshot(row, *_AUDITED) | ({"credential_replaced": True} if credential else {})
         if after != before:
-            row.save(update_fields=["url", "enabled", "paused"])
+            row.save(update_fields=["url", "enabled", "paused", "credential_key_id", "sealed_credential"])
             _record(origin, "webhook.update", row, before=before, after=after)
     return row
 
@@ -116,19 +157,72 @@ def decrypt_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:
     return key_ring.open(webhook.key_id, bytes(webhook.sealed_secret), _context(webhook)).decode()
 
 
+def decrypt_credential(webhook: Webhook, *, key_ring: KeyRing) -> str:
+    """Return the token or password, or "" if there is none. Raises `EncryptionKeyMissing` or `DecryptionError`."""
+    if webhook.sealed_credential is None:
+        return ""
+    sealed = bytes(webhook.sealed_credential)
+    return key_ring.open(webhook.credential_key_id, sealed, f"{_context(webhook)}/credential").decode()
+
+
+def _seal_credential(webhook: Webhook, credential: str, key_ring: KeyRing) -> None:
+    if len(credential) > CREDENTIAL_LIMIT_CHARACTERS or not credential.isprintable():
+        reason = f"it must be one line of at most {CREDENTIAL_LIMIT_CHARACTERS} printable characters."
+        raise InvalidArgument("credential", "***", reason)
+    if credential:
+        context = f"{_context(webhook)}/credential"
+        webhook.credential_key_id, webhook.sealed_credential = key_ring.seal(credential.encode(), context)
+    else:
+        webhook.credential_key_id, webhook.sealed_credential = "", None
+
+
+def _require_user(webhook: Webhook) -> None:
+    """Reject a password without a user name. Only HTTP and NATS have tokens."""
+    kind = destination_kind(webhook.url)
+    if webhook.has_credential and kind not in (HTTP_KIND, "nats") and not parse_broker_url(webhook.url).user:
+        raise _invalid_url(webhook.url, f"a password needs a user name, as in {kind}://USER@HOST.")
+
+
 def _context(webhook: Webhook) -> str:
     """Return the encryption context that binds a secret to its row, so that it cannot be decrypted in another."""
     return f"webhook:{webhook.tenant_id}/{webhook.name}"
 
 
-def validate_url(url: str) -> None:
-    def refuse(reason: str) -> InvalidArgument:
-        return InvalidArgument("url", url[:200], reason)
+def _invalid_url(url: str, reason: str) -> InvalidArgument:
+    """Return an error that quotes the URL without its login and query, which may contain secrets."""
+    scheme = re.match(r"[\w+]+://", url)
+    shown = f"{scheme[0] if scheme else ''}***@{url.rpartition('@')[2]}" if "@" in url else url
+    return InvalidArgument("url", shown.partition("?")[0][:200], reason)
 
+
+def _validate_characters(url: str) -> None:
     if len(url) > URL_LIMIT_CHARACTERS:
-        raise refuse(f"at most {URL_LIMIT_CHARACTERS} characters are allowed.")
+        raise _invalid_url(url, f"at most {URL_LIMIT_CHARACTERS} characters are allowed.")
     if _INVALID_URL_CHARACTER.search(url):
-        raise refuse("only printable ASCII is allowed; write other characters as %XX, and names of hosts as xn--...")
+        reason = "only printable ASCII is allowed; write other characters as %XX, and names of hosts as xn--..."
+        raise _invalid_url(url, reason)
+
+
+def _validate_destination(url: str) -> None:
+    if url.lower().startswith(("http:", "https:")):
+        validate_url(url)
+        return
+    if destination_kind(url) == HTTP_KIND:
+        raise _invalid_url(url, f"it must begin with http://, https:// or one of {'://, '.join(BROKER_KINDS)}://.")
+    _validate_characters(url)
+    try:
+        require_library(parse_broker_url(url).kind)
+    except ValueError as error:
+        raise _invalid_url(url, str(error)) from None
+
+
+def validate_url(url: str) -> None:
+    """Validate the URL of an HTTP endpoint."""
+
+    def refuse(reason: str) -> InvalidArgument:
+        return _invalid_url(url, reason)
+
+    _validate_characters(url)
     try:
         parts = urlsplit(url)
         port = parts.port
@@ -139,7 +233,7 @@ def validate_url(url: str) -> None:
     if not parts.hostname or port == 0:
         raise refuse("it names no host, or port 0.")
     if parts.username is not None or parts.password is not None:
-        raise refuse("it must not hold a user name or password; receivers check the signature.")
+        raise refuse("it must not hold a user name or password; supply credentials separately.")
     if parts.fragment:
         raise refuse("a fragment (#...) is never sent; leave it out.")
 

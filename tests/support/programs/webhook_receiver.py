@@ -23,6 +23,7 @@ class Receiver:
     """(path, X-Anvil-Signature, body), refused ones too."""
     messages: list[Any] = field(default_factory=list)
     """Those that were taken."""
+    authorizations: set[str | None] = field(default_factory=set)
 
     @property
     def url(self) -> str:
@@ -53,6 +54,7 @@ def webhook_receiver(answers: Iterable[int] = (), *, parse: Callable[[bytes], An
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers["Content-Length"]))
             receiver.requests.append((self.path, self.headers["X-Anvil-Signature"], body))
+            receiver.authorizations.add(self.headers["Authorization"])
             status = receiver.answers.pop(0) if receiver.answers else 204
             if 200 <= status < 300:
                 receiver.messages.append(parse(body))
