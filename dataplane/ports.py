@@ -235,8 +235,8 @@ class WebhookRegistry(Protocol):
         """Return the time on the clock that dates events."""
         ...
 
-    async def settle(self) -> None:
-        """Wait until all past events have been turned into messages under the current configurations.
+    async def settle(self, *, minio_format: bool = False) -> None:
+        """Wait until all past events have been turned into messages of one format under the current configurations.
 
         This usually takes less than a second, and gives up after a few seconds.
         """

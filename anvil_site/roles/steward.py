@@ -146,7 +146,7 @@ def _event_jobs(
 ) -> tuple[list[PeriodicJob], list[TaskDefinition]]:
     """Return the jobs and task kinds that react to object changes, such as notifications, replication and indexing."""
     pool = engine.metadata.pool
-    notifications, notify_webhook = stack.enter_context(open_notification_jobs(options, pool, keeper))
+    notifications, deliveries = open_notification_jobs(options, pool, keeper, stack)
     remote = RemoteDestinations()
     stack.push_async_callback(remote.close)
     replicating, replicate = replication_jobs(options, engine, delegates, keeper, remote)
@@ -154,8 +154,8 @@ def _event_jobs(
     projecting = projections_job(engine, delegates, keeper, stack)
     words = stack.enter_context(open_search_backend(options, pool))
     indexing = DocumentIndexer(pool, engine.objects, words, embeds=bool(embedding_tasks))
-    jobs = [notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
-    return jobs, [notify_webhook, *replicate, *embedding_tasks]
+    jobs = [*notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
+    return jobs, [*deliveries, *replicate, *embedding_tasks]
 
 
 def _admin_jobs(options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseManager) -> list[PeriodicJob]:

@@ -241,8 +241,8 @@ class SettingsView(BucketView):
         match what:
             case "webhooks":
                 prefix = f"arn:aws:sns:{self.bucket.region.name}:{tenant.name}:"
-                rows = tenant.webhooks.values_list("name", "url")[:MAX_SUGGESTED]
-                return [(prefix + name, url) for name, url in rows]
+                rows = tenant.webhooks.all()[:MAX_SUGGESTED]
+                return [(row.minio_arn if ":" in row.lookup_name else prefix + row.name, row.url) for row in rows]
             case "keys":
                 names = tenant.encryption_keys.values_list("name", flat=True)[:MAX_SUGGESTED]
                 return [(f"alias/{name}", "") for name in names]

@@ -120,7 +120,7 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "UnusualStores": {"full": [], "away": [], "leaving": [], "read_only": []},
     "User": {"tenant": None},
     "UserChange": {"tenant": None},
-    "Webhook": {"name": "thumbnails"},
+    "Webhook": {"name": "thumbnails", "credential": "never shown", "minio_arn": "arn:minio:sqs::thumbnails:webhook"},
 }  # fmt: skip
 """Example values for specific schemas, keyed by schema name without `Patched`, `Change` and `Request`."""
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser, ArgumentTypeError
+from argparse import ArgumentParser, ArgumentTypeError, _ActionsContainer
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from anvil.s3.text_files import read_text_file
 from control.management.output import MAX_LIST_LIMIT
 from control.sizes import parse_size
 from dataplane.errors import InvalidArgument
@@ -53,6 +54,20 @@ def webhook_of(options: Mapping[str, Any]) -> Webhook:
     from control.services.lookup import get_webhook
 
     return get_webhook(options["webhook_name"], tenant_name=options["tenant_name"])
+
+
+def add_credential_file(parser: _ActionsContainer) -> None:
+    parser.add_argument(
+        "--credential-file", help="holds the bearer token or the broker's password; - reads standard input"
+    )
+
+
+def credential_of(options: Mapping[str, Any]) -> str | None:
+    if (path := options["credential_file"]) is None:
+        return None
+    if not (credential := read_text_file(path, secret=True).strip("\r\n")):
+        raise InvalidArgument("--credential-file", path, "the file is empty.")
+    return credential
 
 
 def add_store(parser: ArgumentParser) -> None:

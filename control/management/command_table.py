@@ -148,6 +148,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "webhooks_pause": CommandInfo("admin webhooks pause", target="--webhook-name"),
     "webhooks_reset_secret": CommandInfo("admin webhooks reset-secret", target="--webhook-name"),
     "webhooks_resume": CommandInfo("admin webhooks resume", target="--webhook-name"),
+    "webhooks_set_credential": CommandInfo("admin webhooks set-credential", target="--webhook-name"),
     "webhooks_set_url": CommandInfo("admin webhooks set-url", target="--webhook-name"),
     "webhooks_show": CommandInfo("admin webhooks show", target="--webhook-name", read_only=True),
     "changepassword": CommandInfo("changepassword", own=False),

@@ -44,7 +44,7 @@ KEY_COLUMNS = ("name", "tenant", "key_id", "enabled", "version", "created_at", "
 GRANT_COLUMNS = ("tenant", "app", "action", "resource", "created_at")
 BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public", "object_lock", "created_at")
 REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at", "paused")
-WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused")
+WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused", "has_credential", "minio_arn")
 USER_COLUMNS = ("username", "email", "role", "tenant", "active", "last_login", "created_at")
 AUDIT_COLUMNS = ("id", "created_at", "actor", "action", "target", "reason")
 
@@ -173,6 +173,8 @@ def webhook_row(webhook: Webhook) -> dict[str, Any]:
         "enabled": webhook.enabled,
         "created_at": webhook.created_at,
         "paused": webhook.paused,
+        "has_credential": webhook.has_credential,
+        "minio_arn": webhook.minio_arn,
     }
 
 

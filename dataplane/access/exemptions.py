@@ -96,7 +96,7 @@ EXEMPTIONS: Final = (
         ExemptWork.NOTIFICATIONS,
         (*_PRINCIPAL, AccessRule.ACCESS_LOG),
         "As on AWS, the configuration belongs to the bucket. Events carry no contents, and they go only to webhooks "
-        "that an administrator has created for the bucket's tenant.",
+        "that an administrator has created for the bucket's tenant. MinIO's format includes user metadata.",
     ),
     Exemption(
         ExemptWork.INDEXING,

@@ -17,6 +17,7 @@ from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE
 from dataplane.metadata.journal.usage_rows import NAME as USAGE
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME as BACKUP
 from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.notifications.rows import MINIO_NAME
 from dataplane.notifications.rows import NAME as NOTIFICATIONS
 from dataplane.replication.job import NAME as REPLICATION
 from dataplane.search.indexer.index_documents import LEASE as INDEXER
@@ -33,6 +34,10 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
     TaskKind.NOTIFY_WEBHOOK: (
         "[event notifications](../use/notifications.md)",
         "posts up to 100 events to a webhook",
+    ),
+    TaskKind.PUBLISH_EVENTS: (
+        "[events in MinIO's format](../use/minio-events.md)",
+        "sends up to 100 events to a webhook or message broker",
     ),
     TaskKind.REPAIR_BLOB: (
         "an incomplete write, a failed read, a scrub, a missing shard, a store that is being removed",
@@ -62,7 +67,7 @@ LEASES: Final = (
     (("abandoned-uploads",), "aborts abandoned multipart uploads (`ABANDONED_UPLOAD_SECONDS`)"),
     ((LIFECYCLE,), "[lifecycle rules](../use/versioning.md#expire-objects-and-old-versions), each hour"),
     (
-        (NOTIFICATIONS, "access-logs", REPLICATION),
+        (NOTIFICATIONS, MINIO_NAME, "access-logs", REPLICATION),
         "[event notifications](../use/notifications.md), [access logs](../use/access-logs.md), "
         "[replication](../use/replication.md)",
     ),

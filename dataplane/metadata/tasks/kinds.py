@@ -77,6 +77,8 @@ class TaskKind(enum.StrEnum):
 
     Payload: `{"webhook": <id>, "message": {...}}`. The task key starts with the webhook's id and a slash.
     """
+    PUBLISH_EVENTS = "PublishEvents"
+    """Send messages in MinIO's format to a webhook or broker. Payload: `{"webhook": <id>, "messages": [...]}`."""
     REPLICATE_OBJECT = "ReplicateObject"
     """Replicate the pending versions of a key. Payload: `{"bucket": <id>, "key": "..."}`."""
     REPLICATE_BUCKET = "ReplicateBucket"

@@ -15,6 +15,8 @@ WAYS: Final = (*BACKGROUND_WAYS, *S3_WAYS, *NATIVE_WAYS)
 EXEMPT_JOBS: Final[Mapping[str, ExemptWork]] = {
     "lease abandoned-uploads": ExemptWork.ABANDONED_UPLOADS,
     "lease notifications": ExemptWork.NOTIFICATIONS,
+    "lease minio-notifications": ExemptWork.NOTIFICATIONS,
+    "task PublishEvents": ExemptWork.NOTIFICATIONS,
     "task NotifyWebhook": ExemptWork.NOTIFICATIONS,
     "lease text-indexes": ExemptWork.INDEXING,
     "lease text-indexes-2": ExemptWork.INDEXING,
