@@ -52,6 +52,7 @@ nav:
       - use/object-lock.md
       - use/replication.md
       - use/notifications.md
+      - use/minio-events.md
       - use/access-logs.md
       - use/websites.md
       - use/storage-classes.md
@@ -118,6 +119,7 @@ nav:
           - decisions/second-factor.md
           - decisions/identity-providers.md
           - decisions/schema-changes.md
+          - decisions/minio-events.md
           - decisions/text-passages.md
           - decisions/vault-keys.md
           - decisions/http-server.md
