@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import io
 import json
+import sys
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
 from django.core.management import call_command
 
+from anvil_site.node.features.minio_targets import provision_targets
 from control import deployment
 from control.deployment import Deployment, RegionalServices
 from control.directory.subscriptions import bucket_ids_with, open_webhook, subscribed_buckets
@@ -69,6 +72,10 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing) -> None:
         ("example.com/events", "must begin with http"),
         ("https:///events", "names no host"),
         ("http://user:password@example.com", "user name or password"),
+        ("amqp://user:secret@mq/?exchange=x", r"'amqp://\*\*\*@mq/': it must not contain a password"),
+        ("nats://broker/a.*", "without spaces or wildcards"),
+        ("mqtt://broker/a?retain=on", "'retain' is unknown"),
+        ("kafka://broker/a?ca_file=ca.pem", "needs TLS"),
         ("http://example.com:99999", "no URL"),
         ("http://exämple.com", "printable ASCII"),
         ("http://example.com/\r\nX-Header: 1", "printable ASCII"),
@@ -109,3 +116,35 @@ def test_subscribed_buckets_come_with_their_tenants_webhooks(
     assert bucket_ids_with(DocumentKind.NOTIFICATION, regional.region) == [telling.pk]
     [found] = subscribed_buckets([silent.pk, telling.pk])
     assert (found.bucket.name, found.document, dict(found.webhooks)) == ("telling", "[]", {"hook": hook.pk})
+
+
+def test_a_credential_is_sealed_and_never_shown(key_ring: KeyRing, tmp_path: Path) -> None:
+    named, file = ("--webhook-name", "queue"), tmp_path / "password"
+    file.write_text("broker-password\n")
+    shown = [run("create", *named, "--url", "mqtts://user@broker/a", "--credential-file", str(file))]
+    shown += [run("reset_secret", *named), run("list"), list(AuditEntry.objects.values())]
+    row = Webhook.objects.get()
+    assert webhooks.decrypt_credential(row, key_ring=key_ring) == "broker-password"
+    assert "broker-password" not in str([shown, bytes(row.sealed_credential or b"")])
+    assert shown[0]["minio_arn"] == "arn:minio:sqs::queue:mqtt"
+    assert run("set_credential", *named, "--none")["has_credential"] is False
+
+
+def test_targets_follow_the_environment(
+    tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def start(**changes: str) -> Webhook:
+        settings = {"ENABLE": "on", "ADDRESS": "broker", "SUBJECT": "events", "TOKEN": "first"} | changes
+        environment = {f"MINIO_NOTIFY_NATS_{name}": value for name, value in settings.items()}
+        provision_targets(environment, tenant, key_ring=key_ring, origin=origin)
+        return Webhook.objects.get()
+
+    webhooks.update(start(), paused=True, origin=origin)
+    entries = AuditEntry.objects.count()
+    assert start().paused, "a restored copy must not start to send"
+    assert AuditEntry.objects.count() == entries
+    assert webhooks.decrypt_credential(start(TOKEN="second"), key_ring=key_ring) == "second"
+    assert not start(ENABLE="off").enabled
+    monkeypatch.setitem(sys.modules, "nats", None)
+    with pytest.raises(InvalidArgument, match=r"MINIO_NOTIFY_NATS_ENABLE.*anvil-store\[nats\]"):
+        start()

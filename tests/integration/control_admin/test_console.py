@@ -130,7 +130,7 @@ def test_new_app_shows_its_secret_once(client: Client) -> None:
 
 def test_new_webhook_shows_its_secret_once(client: Client, issued: IssuedCredential) -> None:
     tenant = issued.credential.app.tenant
-    given = {"tenant": tenant.pk, "name": "hook", "url": "https://example.com/events"}
+    given = {"tenant": tenant.pk, "name": "hook", "url": "https://example.com/events", "credential": "token"}
     shown = client.post(page("webhook_add"), given)
     [secret] = re.findall(r'id="webhook-secret"[^>]*>([0-9a-f]{64})<', shown.content.decode())
     hook = tenant.webhooks.get()
@@ -138,6 +138,9 @@ def test_new_webhook_shows_its_secret_once(client: Client, issued: IssuedCredent
     client.post(page("webhook_change", hook.pk), {"url": "http://10.0.0.1/"})
     hook.refresh_from_db()
     assert (hook.url, hook.enabled) == ("http://10.0.0.1/", False)
+    assert hook.has_credential
+    client.post(page("webhook_change", hook.pk), {"url": hook.url, "remove_credential": "on"})
+    assert not tenant.webhooks.get().has_credential
 
 
 def test_secret_is_reset_by_a_confirmed_post_only(

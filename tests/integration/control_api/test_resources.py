@@ -188,6 +188,9 @@ def test_webhook_shows_its_secret_once(client: APIClient) -> None:
     issued = made(client, "webhooks", tenant="acme", name="hook", url="https://example.com/events")
     assert set(issued) == {"id", "secret"}
     path = f"/api/v1/webhooks/{issued['id']}/"
+    with_token = client.patch(path, {"credential": "bearer-token"}, format="json").json()
+    assert with_token["has_credential"]
+    assert "bearer-token" not in str(with_token)
     changed = client.patch(path, {"url": "http://10.0.0.1/", "enabled": False}, format="json").json()
     assert (changed["name"], changed["url"], changed["enabled"]) == ("hook", "http://10.0.0.1/", False)
     assert [client.patch(path, {"paused": to}, format="json").json()["paused"] for to in (True, False)] == [True, False]

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from urllib.parse import unquote_plus
 
@@ -20,8 +22,9 @@ from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.notifications import job as notifications_job
 from dataplane.notifications.document import write_subscriptions
 from dataplane.notifications.job import NotificationJob, SubscribedBucket
-from dataplane.notifications.rows import NotificationRows
-from dataplane.notifications.subscriptions import NotificationDestination, Subscription
+from dataplane.notifications.minio_job import MinioNotificationJob
+from dataplane.notifications.rows import MINIO_NAME, NotificationRows
+from dataplane.notifications.subscriptions import NotificationDestination, Subscription, carry_over_formats
 from dataplane.tasks.changes import SNAPSHOT
 from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_tasks import ManualClock
@@ -58,7 +61,7 @@ class Subscriptions:
 def no_tasks(regional_url: str) -> Iterator[None]:
     yield
     with psycopg.connect(regional_url, autocommit=True) as connection:
-        connection.execute("DELETE FROM task WHERE kind = 'NotifyWebhook'")
+        connection.execute("DELETE FROM task WHERE kind IN ('NotifyWebhook', 'PublishEvents')")
 
 
 def told(regional_url: str) -> list[list[str]]:
@@ -86,6 +89,31 @@ async def test_each_event_becomes_a_record_once(store: MetadataStore, regional_u
     assert told(regional_url) == [expected]
     await job.run(lease)
     assert told(regional_url) == [expected]
+
+
+async def test_old_rules_keep_their_format_and_the_old_reader_leaves_broker_events(
+    store: MetadataStore, regional_url: str
+) -> None:
+    old = Subscription("old", NotificationDestination("arn:minio:sqs::a:webhook"), ("s3:ObjectCreated:*",), EVER)
+    new = replace(old, id="new", destination=NotificationDestination("arn:minio:sqs::a:nats"))
+    document = write_subscriptions(carry_over_formats([old], [replace(each, minio_format=True) for each in (old, new)]))
+    assert [each["events"] for each in json.loads(document)] == [["s3:ObjectCreated:*"], []]
+
+    class Mixed(Subscriptions):
+        async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]:
+            return [SubscribedBucket(bucket, document, {"a": 1, "a:nats": 2})]
+
+    bucket, lease = make_bucket(regional_url), take_lease(regional_url, "n")
+    for key in ("kept", "gone"):
+        await store.put(bucket, make_inline(bucket, key))
+    await store.delete(bucket, [DeleteItem("gone")])
+    await NotificationJob(NotificationRows(store.pool), Mixed(bucket)).run(lease)
+    await MinioNotificationJob(NotificationRows(store.pool, MINIO_NAME), Mixed(bucket)).run(lease)
+    assert told(regional_url) == [["ObjectCreated:Put kept", "ObjectCreated:Put gone"]]
+    [(payload,)] = rows(regional_url, "SELECT payload FROM task WHERE kind = 'PublishEvents'")
+    objects = [each["Records"][0]["s3"]["object"] for each in payload["messages"]]
+    assert payload["webhook"] == 2
+    assert [(each["key"], bool(each["contentType"])) for each in objects] == [("kept", True), ("gone", False)]
 
 
 async def test_copies_into_versioned_buckets_are_called_so(store: MetadataStore, regional_url: str) -> None:
