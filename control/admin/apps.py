@@ -12,7 +12,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html
-from unfold.widgets import UnfoldAdminSelectWidget
+from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldAdminSelectWidget, UnfoldAdminTextInputWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, origin_of, related_rows_link
 from control.admin.identity.access_check import access_check_urls
@@ -37,14 +37,37 @@ class CredentialIssueForm(ServiceForm):
     issued: IssuedSecret
 
 
-class AppAddForm(CredentialIssueForm):
+class ChosenKeyForm(CredentialIssueForm):
+    client_id = forms.CharField(
+        label="Access key",
+        required=False,
+        empty_value=None,
+        help_text="3 to 128 characters. Leave empty to generate one.",
+        widget=UnfoldAdminTextInputWidget(attrs={"autocomplete": "off"}),
+    )
+    client_secret = forms.CharField(
+        label="Secret key",
+        required=False,
+        empty_value=None,
+        strip=False,
+        help_text="8 to 256 characters. Leave empty to generate one.",
+        widget=UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"}),
+    )
+
+
+class AppAddForm(ChosenKeyForm):
     class Meta:
         model = App
         fields = ["tenant", "name"]
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> App:
         self.issued = issued = apps.create(
-            given["tenant"], given["name"], key_ring=get_deployment().key_ring, origin=origin
+            given["tenant"],
+            given["name"],
+            access_key=given["client_id"],
+            secret_key=given["client_secret"],
+            key_ring=get_deployment().key_ring,
+            origin=origin,
         )
         return issued.credential.app
 
@@ -126,13 +149,19 @@ class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
         apps.delete(row, origin=origin)
 
 
-class CredentialAddForm(CredentialIssueForm):
+class CredentialAddForm(ChosenKeyForm):
     class Meta:
         model = Credential
         fields = ["app"]
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Credential:
-        self.issued = issued = credentials.issue(given["app"], key_ring=get_deployment().key_ring, origin=origin)
+        self.issued = issued = credentials.issue(
+            given["app"],
+            access_key=given["client_id"],
+            secret_key=given["client_secret"],
+            key_ring=get_deployment().key_ring,
+            origin=origin,
+        )
         return issued.credential
 
 
@@ -147,11 +176,11 @@ class CredentialChangeForm(ServiceForm):
 
 @admin.register(Credential)
 class CredentialAdmin(CredentialIssueAdmin):
-    list_display = ("access_key", "app", "enabled", "rotated_at")
+    list_display = ("access_key", "app", "enabled", "rotated_at", "expires_at")
     list_filter = ("enabled", "app__tenant")
     list_select_related = ("app__tenant",)
     search_fields = ("access_key", "app__name")
-    readonly_fields = ("access_key", "app", "enabled", "key_id", "secret", "created_at", "rotated_at")
+    readonly_fields = ("access_key", "app", "enabled", "server_key", "secret", "created_at", "rotated_at")
     add_form_class = CredentialAddForm
     change_form_class = CredentialChangeForm
     removable = True
@@ -159,6 +188,15 @@ class CredentialAdmin(CredentialIssueAdmin):
 
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest) -> bool:
         return lookup == "app__id__exact" or super().lookup_allowed(lookup, value, request)
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        fields = super().get_readonly_fields(request, obj)
+        is_service_account = obj is not None and obj.service_account
+        return [*fields, "name", "description", "expires_at", "minio_policy"] if is_service_account else fields
+
+    @admin.display(description="Key id")
+    def server_key(self, credential: Credential) -> str:
+        return credential.server_key_id
 
     @admin.display(description="Secret")
     def secret(self, credential: Credential) -> str:

@@ -91,7 +91,7 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "ClusterStatus": {"well": True, "troubles": [], "lost_stores": []},
     "DatabaseMirror": {"path": "/data/d2", "state": "current", "size_bytes": 83_000_000},
     "EmbeddedDatabase": {"path": "/data/d1", "wanted_mirrors": 1, "current_mirrors": 1, "problems": [], "notices": []},
-    "Credential": {"app": "acme/web"},
+    "NewCredential": {"app": "acme/web"},
     "EncryptionKey": {"name": "payroll", "id": "0c5e8a52-1d1f-4c0e-9a53-1f1f4f7f7e0b"},
     "Grant": {"app": "acme/web"},
     "IamGroup": {"name": "developers", **_OWNER},

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from anvil.s3.text_files import read_text_file
 from control.management.output import MAX_LIST_LIMIT
 from control.sizes import parse_size
 from dataplane.errors import InvalidArgument
@@ -135,3 +137,21 @@ def _number_or_none(text: str) -> int | str:
         return _UNLIMITED if text == _UNLIMITED else int(text)
     except ValueError:
         raise ArgumentTypeError(f"{text!r} is neither a whole number nor none") from None
+
+
+def add_chosen_key(parser: ArgumentParser) -> None:
+    parser.add_argument("--access-key", help="the client id to use, of 3 to 128 characters; default: generated")
+    add_chosen_secret(parser)
+
+
+def add_chosen_secret(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "--secret-key-file",
+        type=Path,
+        help="a file with the secret to use, of 8 to 256 characters; - reads standard input; default: generated",
+    )
+
+
+def chosen_secret(options: Mapping[str, Any]) -> str | None:
+    path = options["secret_key_file"]
+    return None if path is None else read_text_file(path, secret=True).rstrip("\r\n")

@@ -107,6 +107,10 @@ def credential_row(credential: Credential) -> dict[str, Any]:
         "enabled": credential.enabled,
         "created_at": credential.created_at,
         "rotated_at": credential.rotated_at,
+        "service_account": credential.service_account,
+        "name": credential.name,
+        "expires_at": credential.expires_at,
+        "policy": credential.minio_policy,
     }
 
 

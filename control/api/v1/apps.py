@@ -28,7 +28,29 @@ class IssuedCredentialSerializer(serializers.Serializer[Any]):
     client_secret = serializers.CharField(help_text="Also the S3 secret key.")
 
 
+def _chosen_field(what: str) -> serializers.CharField:
+    help_text = f"{what} It is generated if omitted."
+    return serializers.CharField(write_only=True, required=False, trim_whitespace=False, help_text=help_text)
+
+
+_CHOSEN_ID = "The access key to use, of 3 to 128 characters."
+_CHOSEN_SECRET = "The secret key to use, of 8 to 256 characters."  # noqa: S105 - help text
+
+
+class SecretResetSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
+    client_secret = _chosen_field(_CHOSEN_SECRET)
+
+
+def _chosen_secret(request: Request) -> str | None:
+    serializer = SecretResetSerializer(data=request.data)
+    serializer.is_valid(raise_exception=True)
+    secret: str | None = serializer.validated_data.get("client_secret")
+    return secret
+
+
 class AppSerializer(StrictFieldsMixin, serializers.ModelSerializer[App]):
+    client_id = _chosen_field(_CHOSEN_ID)
+    client_secret = _chosen_field(_CHOSEN_SECRET)
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(
         max_length=64, help_text="A new one has at most 63 characters; an IAM user may have 64."
@@ -36,7 +58,7 @@ class AppSerializer(StrictFieldsMixin, serializers.ModelSerializer[App]):
 
     class Meta:
         model = App
-        fields = ["id", "tenant", "name", "enabled", "created_at"]
+        fields = ["id", "tenant", "name", "enabled", "created_at", "client_id", "client_secret"]
         read_only_fields = ["enabled"]
         validators: list[Any] = []  # The service reports a duplicate name as 409.
 
@@ -70,15 +92,25 @@ class AppViewSet(NameLookupMixin, viewsets.ModelViewSet[App]):
         serializer.is_valid(raise_exception=True)
         given = serializer.validated_data
         issued = apps.create(
-            given["tenant"], given["name"], key_ring=get_deployment().key_ring, origin=origin_of(request)
+            given["tenant"],
+            given["name"],
+            key_ring=get_deployment().key_ring,
+            origin=origin_of(request),
+            access_key=given.get("client_id"),
+            secret_key=given.get("client_secret"),
         )
         return Response(serialize_issued_credential(issued), status=status.HTTP_201_CREATED)
 
-    @extend_schema(request=None, responses=IssuedCredentialSerializer)
+    @extend_schema(request=SecretResetSerializer, responses=IssuedCredentialSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, pk: str | None = None) -> Response:
         """Replace the secret of the app's only credential. The old secret stops working within a second."""
-        issued = apps.reset_secret(self.get_object(), key_ring=get_deployment().key_ring, origin=origin_of(request))
+        issued = apps.reset_secret(
+            self.get_object(),
+            secret_key=_chosen_secret(request),
+            key_ring=get_deployment().key_ring,
+            origin=origin_of(request),
+        )
         return Response(serialize_issued_credential(issued))
 
     def perform_update(self, serializer: serializers.BaseSerializer[App]) -> None:
@@ -97,26 +129,53 @@ class CredentialSerializer(StrictFieldsMixin, serializers.ModelSerializer[Creden
     tenant = serializers.CharField(source="app.tenant.name", read_only=True)
     app_name = serializers.CharField(source="app.name", read_only=True)
     enabled = serializers.BooleanField(required=False)
+    key_id = serializers.CharField(source="server_key_id", read_only=True)
+    policy = serializers.CharField(source="minio_policy", read_only=True, help_text="The policy of a service account.")
 
     class Meta:
         model = Credential
-        fields = ["id", "app", "tenant", "app_name", "access_key", "enabled", "key_id", "created_at", "rotated_at"]
-        read_only_fields = ["access_key", "key_id", "rotated_at"]
+        fields = [
+            "id",
+            "app",
+            "tenant",
+            "app_name",
+            "access_key",
+            "enabled",
+            "key_id",
+            "created_at",
+            "rotated_at",
+            "service_account",
+            "name",
+            "expires_at",
+            "policy",
+        ]
+        read_only_fields = ["access_key", "rotated_at"]
 
     def update(self, instance: Credential, validated_data: Any) -> Credential:
         raise AssertionError("credentials are changed by control.services.accounts.credentials")
+
+
+class NewCredentialSerializer(CredentialSerializer):
+    client_id = _chosen_field(_CHOSEN_ID)
+    client_secret = _chosen_field(_CHOSEN_SECRET)
+
+    class Meta(CredentialSerializer.Meta):
+        fields = [*CredentialSerializer.Meta.fields, "client_id", "client_secret"]
 
 
 class CredentialViewSet(viewsets.ModelViewSet[Credential]):
     """Credentials are the access keys of apps. A secret is shown only when it is created or reset."""
 
     queryset = Credential.objects.select_related("app__tenant")
-    serializer_class = CredentialSerializer
     lookup_field = "access_key"
+    lookup_value_regex = "(?:(?!/reset-secret/$).)+"  # A chosen key can contain dots and slashes.
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {
         "app": ["exact"], "app__name": ["exact"], "app__tenant__name": ["exact"], "enabled": ["exact"],
     }  # fmt: skip
+
+    def get_serializer_class(self) -> type[serializers.BaseSerializer[Credential]]:
+        return NewCredentialSerializer if self.action == "create" else CredentialSerializer
 
     @extend_schema(responses={201: IssuedCredentialSerializer})
     def create(self, request: Request, *args: Any, **kwargs: Any) -> Response:
@@ -124,17 +183,26 @@ class CredentialViewSet(viewsets.ModelViewSet[Credential]):
         serializer.is_valid(raise_exception=True)
         fields, origin = serializer.validated_data, origin_of(request)
         with transaction.atomic():
-            issued = credentials.issue(fields["app"], key_ring=get_deployment().key_ring, origin=origin)
+            issued = credentials.issue(
+                fields["app"],
+                key_ring=get_deployment().key_ring,
+                origin=origin,
+                access_key=fields.get("client_id"),
+                secret_key=fields.get("client_secret"),
+            )
             if "enabled" in request.data and not fields["enabled"]:  # DRF reads an omitted form field as false.
                 credentials.set_enabled(issued.credential, enabled=False, origin=origin)
         return Response(serialize_issued_credential(issued), status=status.HTTP_201_CREATED)
 
-    @extend_schema(request=None, responses=IssuedCredentialSerializer)
+    @extend_schema(request=SecretResetSerializer, responses=IssuedCredentialSerializer)
     @action(detail=True, methods=["post"], url_path="reset-secret")
     def reset_secret(self, request: Request, access_key: str | None = None) -> Response:
         """Replace the secret of a credential. The old secret stops working within a second."""
         issued = credentials.reset_secret(
-            self.get_object(), key_ring=get_deployment().key_ring, origin=origin_of(request)
+            self.get_object(),
+            secret_key=_chosen_secret(request),
+            key_ring=get_deployment().key_ring,
+            origin=origin_of(request),
         )
         return Response(serialize_issued_credential(issued))
 

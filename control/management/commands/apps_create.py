@@ -5,6 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
+from control.management.arguments import add_chosen_key, chosen_secret
 from control.management.output import ControlCommand
 
 
@@ -15,6 +16,7 @@ class Command(ControlCommand):
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("--tenant-name", help="optional if there is only one tenant")
         parser.add_argument("--app-name", required=True)
+        add_chosen_key(parser)
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
@@ -26,5 +28,7 @@ class Command(ControlCommand):
             options["app_name"],
             key_ring=get_deployment().key_ring,
             origin=self.origin(options),
+            access_key=options["access_key"],
+            secret_key=chosen_secret(options),
         )
         self.show({"client_id": issued.access_key, "client_secret": issued.secret_key})

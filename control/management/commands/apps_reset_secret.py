@@ -5,7 +5,7 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Any
 
-from control.management.arguments import add_app, app_of
+from control.management.arguments import add_app, add_chosen_secret, app_of, chosen_secret
 from control.management.output import ControlCommand
 
 
@@ -16,6 +16,7 @@ class Command(ControlCommand):
     def arguments(self, parser: ArgumentParser) -> None:
         add_app(parser)
         parser.add_argument("--client-id", help="which credential, where the app has several")
+        add_chosen_secret(parser)
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
@@ -26,5 +27,6 @@ class Command(ControlCommand):
             access_key=options["client_id"],
             key_ring=get_deployment().key_ring,
             origin=self.origin(options),
+            secret_key=chosen_secret(options),
         )
         self.show({"client_id": issued.access_key, "client_secret": issued.secret_key})
