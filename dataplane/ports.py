@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, Versioning
 from dataplane.contracts.checksums import Checksum
+from dataplane.contracts.minio_admin import MinioAdminRequest, MinioAdminResponse
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
@@ -90,6 +91,12 @@ class Accounts(Protocol):
         Values are strings, numbers, booleans, datetimes, and lists and mappings of those. Raises `UnknownAction` or the
         action's own errors.
         """
+        ...
+
+    def has_admin_route(self, method: str, route: str) -> bool: ...
+
+    async def administer(self, request: MinioAdminRequest) -> MinioAdminResponse:
+        """Perform a call of MinIO's admin API. Raises `MinioAdminError` or a `DomainError`."""
         ...
 
 

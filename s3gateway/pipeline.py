@@ -34,6 +34,7 @@ from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
 from s3gateway.iam.adapter import AccountAdapter
 from s3gateway.iam.calls import service_of
+from s3gateway.minio_admin.adapter import ADMIN_PREFIX, MinioAdminAdapter
 from s3gateway.operations.call import Call
 from s3gateway.regions.relay_header import RELAY_HEADER
 from s3gateway.routing.addressing import AddressParser, check_key
@@ -79,6 +80,9 @@ class Pipeline:
         self._authenticator = Authenticator(services.directory, settings)
         accounts = services.accounts
         self._accounts = None if accounts is None else AccountAdapter(accounts, self._authenticator, settings)
+        self._admin = (
+            None if accounts is None else MinioAdminAdapter(accounts, services.directory, self._authenticator, settings)
+        )
         vectors = services.vectors
         self._vectors = (
             None if vectors is None else VectorAdapter(vectors, self._authenticator, settings, services.objects)
@@ -102,6 +106,8 @@ class Pipeline:
                 return await self._accounts.handle(service, context, stream, now_seconds, flight)
             if self._vectors is not None and (name := vector_operation(context.request)):
                 return await self._vectors.handle(name, context, stream, now_seconds, flight)
+            if context.request.raw_path.startswith(ADMIN_PREFIX) and (admin := await self._admin_for(context.request)):
+                return await admin.handle(context, stream, now_seconds, flight)
             operation = self._route(context)
             request = context.request
             headers = request.headers
@@ -136,6 +142,12 @@ class Pipeline:
         """Return "iam" or "sts" if the request is for that service, or "". A bucket's virtual host serves only S3."""
         service = service_of(request) if request.raw_path == b"/" else ""
         return service if service and self._addressing.address(request).scope is ResourceScope.SERVICE else ""
+
+    async def _admin_for(self, request: S3Request) -> MinioAdminAdapter | None:
+        """Return the adapter if the request is for MinIO's admin API. A bucket's virtual host serves only S3."""
+        if self._admin is None or self._addressing.address(request).virtual_host:
+            return None
+        return self._admin if await self._admin.serves(request) else None
 
     def _route(self, context: RequestContext) -> Operation:
         """Determine the bucket, key and operation. An invalid request fails here, before authentication."""

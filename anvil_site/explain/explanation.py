@@ -12,7 +12,7 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from anvil_site.explain.simulated_request import S3Action, SimulatedRequest, s3_action
-from control.directory.identities import app_principal, role_principal
+from control.directory.identities import app_principal, credential_principal, role_principal
 from control.directory.lookups import load_bucket
 from control.explanations import AccessQuery, Explanation, MatchedRule
 from control.iam import sts
@@ -190,7 +190,11 @@ def _explain_assume_role(
 def _principal(query: AccessQuery, accountless: str) -> tuple[Principal, list[PolicySource]]:
     """Return the principal of the app or role, and the identity policies that apply to it."""
     owner, sources = query.owner, policies_of(query.owner)
-    if isinstance(owner, App):
+    if isinstance(owner, App) and (key := owner.credentials.filter(access_key=query.access_key).first()):
+        principal = credential_principal(key, accountless_tenant=accountless)
+        if key.policy:
+            sources.append(PolicySource(f"policy of the service account {key.access_key}", key.policy))
+    elif isinstance(owner, App):
         principal = app_principal(owner, query.access_key, accountless_tenant=accountless)
     else:
         principal = role_principal(owner, accountless_tenant=accountless)

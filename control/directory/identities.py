@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from control.models import AdminUser, App, IamRole
+from dataclasses import replace
+
+from control.models import AdminUser, App, Credential, IamRole
 from control.services.accounts import bucket_access
 from control.services.accounts.limits import rates_of
 from control.services.iam import managed_policies
 from control.services.iam.policy_sources import policies_of
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
-from dataplane.contracts.identity import PrincipalKind
+from dataplane.access.sessions import limited_policies
+from dataplane.contracts.identity import PrincipalKind, ServiceAccount
 from dataplane.contracts.principals import Grant, Principal
 
 
@@ -28,6 +31,18 @@ def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Prin
         accountless=app.tenant.name == accountless_tenant,
         rates=rates_of(app.tenant),
         quota_bytes=app.tenant.quota_bytes,
+    )
+
+
+def credential_principal(row: Credential, *, accountless_tenant: str) -> Principal:
+    """Return the principal for an access key: its app, within the limits of a service account."""
+    principal = app_principal(row.app, row.access_key, accountless_tenant=accountless_tenant)
+    expires = None if row.expires_at is None else row.expires_at.timestamp()
+    return replace(
+        principal,
+        credential_id=row.pk,
+        service_account=ServiceAccount(row.access_key, bool(row.policy), expires) if row.service_account else None,
+        policies=limited_policies(principal, [row.policy]) if row.policy else principal.policies,
     )
 
 

@@ -15,7 +15,7 @@ from django.db import transaction
 from django.db.models import Prefetch, QuerySet
 
 from control.deployment import RegionalServices
-from control.directory.identities import app_principal, load_app, load_console_user, load_role
+from control.directory.identities import credential_principal, load_app, load_console_user, load_role
 from control.directory.lookup_cache import LookupCache
 from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
 from control.directory.sessions import SessionResolver
@@ -128,15 +128,17 @@ class DjangoDirectory:
     # Reads
 
     def cached_credential(self, access_key: str) -> Credential | None:
-        return self._credentials.cached(access_key)
+        found = self._credentials.cached(access_key)
+        return found if found is None or found.principal.service_account is None else _unless_expired(found)
 
     async def credential(self, access_key: str) -> Credential | None:
-        """Return the credential for an access key, or None if it is unknown or it, its app or its tenant is
-        disabled.
+        """Return the credential for an access key, or None if it is unknown or expired, or it, its app or its tenant
+        is disabled.
         """
         if "\0" in access_key:
             return None  # The native API accepts any string, but PostgreSQL text cannot contain NUL.
-        return await self._credentials.get(access_key)
+        found = await self._credentials.get(access_key)
+        return None if found is None else _unless_expired(found)
 
     async def session(self, access_key: str, token: str) -> Credential | None:
         return await self._sessions.find(access_key, token)
@@ -321,6 +323,13 @@ class DjangoDirectory:
         self._encryption_keys.cap_age(DISCONNECTED_TTL_SECONDS)
 
 
+def _unless_expired(credential: Credential) -> Credential | None:
+    """Check the expiry at each use, because no invalidation announces it."""
+    account = credential.principal.service_account
+    expires = None if account is None else account.expires_epoch_seconds
+    return credential if expires is None or time.time() < expires else None
+
+
 def _load_credential(access_key: str, key_ring: KeyRing, accountless_tenant: str) -> Credential | None:
     row = (
         CredentialRow.objects.select_related("app__tenant", "app__boundary")
@@ -329,7 +338,7 @@ def _load_credential(access_key: str, key_ring: KeyRing, accountless_tenant: str
     )
     if row is None:
         return None
-    principal = app_principal(row.app, access_key, accountless_tenant=accountless_tenant)
+    principal = credential_principal(row, accountless_tenant=accountless_tenant)
     return Credential(access_key, credentials.decrypt_secret(row, key_ring=key_ring), principal)
 
 

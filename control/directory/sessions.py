@@ -75,4 +75,6 @@ class SessionResolver:
         if claims.kind is PrincipalKind.ROLE:
             return await self._role(claims.behind)
         credential = await self._credential(claims.behind)
-        return None if credential is None else credential.principal
+        if credential is None or claims.credential_id not in (0, credential.principal.credential_id):
+            return None
+        return credential.principal

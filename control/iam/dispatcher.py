@@ -8,18 +8,20 @@ from typing import Any
 from control.directory.orm_threads import OrmThreadPool
 from control.iam import web_identity
 from control.iam.call import IamCall, IamConfig, IamResult
-from control.iam.condition_values import CREATES_RESOURCE, call_values
+from control.iam.condition_values import call_values
 from control.iam.issuers import IssuerKeys
-from control.iam.providers import provider_arn
+from control.iam.minio.dispatcher import AdminDispatcher
+from control.iam.minio.table import ROUTES
 from control.iam.resource_types import IamResourceType
+from control.iam.resources import resource_arns
 from control.iam.table import OPERATIONS, IamOperation
 from control.iam.unsupported_parameters import reject_unsupported
-from control.models import App, IamGroup, IamRole
-from control.services.iam import entities
 from control.services.invalidations import InvalidationKind
 from dataplane.access.decide import decide_administration, is_unrestricted
 from dataplane.access.policy.principals import caller_arn
-from dataplane.errors import AccessDenied, InvalidArgument, InvalidCredential, NoSuchResource, UnknownAction
+from dataplane.access.sessions import require_unlimited
+from dataplane.contracts.minio_admin import MinioAdminRequest, MinioAdminResponse
+from dataplane.errors import AccessDenied, InvalidArgument, InvalidCredential, UnknownAction
 from dataplane.ports import AccountCall
 
 THREADS = 4
@@ -55,11 +57,19 @@ class DjangoAccounts:
         self._threads = OrmThreadPool("iam", THREADS, repeatable=False)
         self._ldap_identity = ldap_identity
         self._ldap_threads = OrmThreadPool("ldap", LDAP_THREADS, repeatable=False, waiting_limit=LDAP_WAITING_LIMIT)
+        self._admin = AdminDispatcher(deployment, self._threads, invalidate)
 
     def close(self) -> None:
+        self._admin.close()
         self._threads.close()
         self._ldap_threads.close()
         self._issuers.close()
+
+    def has_admin_route(self, method: str, route: str) -> bool:
+        return (method, route) in ROUTES
+
+    async def administer(self, request: MinioAdminRequest) -> MinioAdminResponse:
+        return await self._admin.handle(request)
 
     async def handle(self, call: AccountCall) -> Mapping[str, Any] | None:
         action = call.parameters.get("Action", "")
@@ -74,10 +84,13 @@ class DjangoAccounts:
             raise UnknownAction(action, call.service)
         if call.principal is None:
             raise InvalidCredential("")
+        is_change = call.service == "iam" and not action.startswith(_READ_ONLY_PREFIXES)
+        if is_change:
+            require_unlimited(call.principal, aws_api=True)
         try:
             return await self._threads.submit(self._perform, operation, call)
         finally:
-            if call.service == "iam" and not action.startswith(_READ_ONLY_PREFIXES):
+            if is_change:
                 self._invalidate(InvalidationKind.TENANT, str(call.principal.tenant_id))
 
     def _perform(self, operation: IamOperation, request: AccountCall) -> IamResult | None:
@@ -106,57 +119,10 @@ def _authorize(call: IamCall, action: str) -> None:
     if is_unrestricted(principal):
         return
     operation = action.partition(":")[2]
-    for arn in _resources(call, operation):
+    for arn in resource_arns(call, operation):
         decision = decide_administration(principal, action, arn, call_values(call, operation))
         if not decision.allowed:
             raise AccessDenied(
                 f"User: {caller_arn(principal)} is not authorized to perform: {action} on resource: {arn} because "
                 f"{decision.reason.value}"
             )
-
-
-def _resources(call: IamCall, operation: str) -> list[str]:
-    """Return the ARNs on which the caller needs permission, from the parameters that the operation's handler uses."""
-    prefix = f"arn:aws:iam::{call.account}:"
-    match call.subject:
-        case IamResourceType.USER | IamResourceType.GROUP | IamResourceType.ROLE as subject:
-            return [f"{prefix}{subject.value}{name}" for name in _identity_names(call, operation)]
-        case IamResourceType.POLICY if operation == "CreatePolicy":
-            return [f"{prefix}policy{call.find('Path') or '/'}{call.find('PolicyName') or ''}"]
-        case IamResourceType.POLICY:
-            return [call.find("PolicyArn") or f"{prefix}policy/"]
-        case IamResourceType.PROVIDER if operation == "CreateOpenIDConnectProvider":
-            return [provider_arn(call.account, call.find("Url") or "")]
-        case IamResourceType.PROVIDER:
-            return [call.find("OpenIDConnectProviderArn") or f"{prefix}oidc-provider/"]
-        case IamResourceType.ACCOUNT:
-            return [f"{prefix}*"]
-
-
-def _identity_names(call: IamCall, operation: str) -> list[str]:
-    """Return the path and name of the targeted user, group or role and, for a rename, its new path and name.
-
-    The current path is looked up, because callers omit it.
-    """
-    parameter = {
-        IamResourceType.USER: "UserName",
-        IamResourceType.GROUP: "GroupName",
-        IamResourceType.ROLE: "RoleName",
-    }[call.subject]
-    rows: Any = {
-        IamResourceType.USER: App.objects,
-        IamResourceType.GROUP: IamGroup.objects,
-        IamResourceType.ROLE: IamRole.objects,
-    }
-    name = call.find(parameter) or call.principal.app_name
-    if operation in CREATES_RESOURCE:
-        return [f"{call.find('Path') or '/'}{name}"]
-    try:
-        row = entities.get_by_name(rows[call.subject].filter(tenant=call.tenant), call.subject.value, name)
-    except NoSuchResource:
-        path = "/"
-    else:
-        path, name = row.path, row.name
-    if operation in ("UpdateUser", "UpdateGroup"):
-        return [path + name, (call.find("NewPath") or path) + (call.find(f"New{parameter}") or name)]
-    return [path + name]

@@ -33,7 +33,7 @@ def _describe_key(app: App, row: Credential) -> IamResult:
 
 def create_access_key(call: IamCall) -> IamResult:
     app = call.user_or_caller()
-    if app.credentials.count() >= MAX_KEYS:
+    if app.credentials.filter(service_account=False).count() >= MAX_KEYS:
         raise QuotaExceeded("The number of access keys of a user", MAX_KEYS)
     issued = credentials.issue(
         app,

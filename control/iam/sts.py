@@ -19,12 +19,13 @@ from control.iam.session_tags import SessionAttributes, Tags, requested_attribut
 from control.models import AdminUser, IamRole, Tenant
 from control.services.iam import managed_policies
 from control.services.iam.entities import check_tags
-from dataplane.access.decide import decide_assume_role
+from dataplane.access.decide import DecisionReason, decide_administration, decide_assume_role
+from dataplane.access.minio_admin import effective_policy
 from dataplane.access.policy.catalog import normalize_key
 from dataplane.access.policy.document import Policy, PolicyRequest
 from dataplane.access.policy.identity import parse_identity_policy, read_stored_trust
 from dataplane.access.policy.principals import ROOT_APP, caller_arn, unique_id, user_id
-from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, seal_claims
+from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, require_unlimited, seal_claims
 from dataplane.contracts.identity import PrincipalKind, Session
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, InvalidArgument
@@ -32,11 +33,14 @@ from dataplane.errors import AccessDenied, InvalidArgument
 _MIN_SECONDS = 900
 _HOUR_SECONDS = 3_600
 _MAX_SECONDS = 129_600
+_MAX_MINIO_SECONDS = 365 * 86_400
 _DEFAULT_SECONDS = 43_200
 _MAX_POLICY = 2_048
 _MAX_POLICY_ARNS = 10
 SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
 _ROLE_ARN = re.compile(r"arn:aws:iam::([^:]*):role(/(?:[^/]+/)*)([^/]+)")
+_PLACEHOLDER_ARN = re.compile(r"arn:(?!aws[^:]*:(?:iam|sts):)(?!.*:role/)")
+"""Matches values such as `arn:xxx:xxx:xxx:xxxx`, which scripts send to MinIO, but not the mistyped ARN of a role."""
 
 
 def get_caller_identity(call: IamCall) -> IamResult:
@@ -72,7 +76,12 @@ def get_federation_token(call: IamCall) -> IamResult:
 
 
 def assume_role(call: IamCall) -> IamResult:
-    principal, arn = call.principal, call.text("RoleArn")
+    principal, arn = call.principal, call.find("RoleArn") or ""
+    if principal.service_account is not None:  # A role session would outlive the account and escape its policy.
+        raise AccessDenied("A service account cannot call AssumeRole. Use the key of its user, or GetSessionToken.")
+    if not arn or _PLACEHOLDER_ARN.match(arn):
+        return _assume_own_rights(call)
+    require_unlimited(principal, aws_api=True)
     attributes = requested_attributes(call)
     role = find_role(arn, call.deployment.accountless_tenant)
     request_values = {"sts:externalid": call.find("ExternalId"), "sts:rolesessionname": call.find("RoleSessionName")}
@@ -88,6 +97,20 @@ def assume_role(call: IamCall) -> IamResult:
         raise _access_denied(principal, "sts:AssumeRole", arn)
     chained = principal.kind is PrincipalKind.ROLE
     return role_session(call, role, attributes, max_seconds=_HOUR_SECONDS if chained else role.max_session_seconds)
+
+
+def _assume_own_rights(call: IamCall) -> IamResult:
+    """Issue credentials with the caller's rights, limited by a policy in MinIO's dialect. MinIO has no roles."""
+    principal = _long_term_principal(call)
+    arn = caller_arn(principal)
+    if decide_administration(principal, "sts:AssumeRole", arn, call.values).reason is DecisionReason.IDENTITY_DENIES:
+        raise _access_denied(principal, "sts:AssumeRole", arn)
+    if requested_attributes(call) != SessionAttributes():
+        raise InvalidArgument("roleArn", "", "session tags and a source identity need the ARN of a role.")
+    seconds = _duration(call, _HOUR_SECONDS, _MAX_MINIO_SECONDS)
+    policies = session_policies(call, translate=effective_policy)
+    result = issue(call, PrincipalKind.USER, principal.access_key, "", seconds, policies=policies)
+    return {**result, "AssumedRoleUser": {"AssumedRoleId": user_id(principal), "Arn": arn}}
 
 
 def trust_policy_of(role: IamRole | None, accountless_tenant: str) -> Policy | None:
@@ -154,12 +177,15 @@ def member_session(call: IamCall, member: AdminUser, *, max_seconds: int) -> Iam
     return issue(call, PrincipalKind.USER, "", name, seconds, policies=policies, handover=attributes, member=member)
 
 
-def session_policies(call: IamCall, tenant: Tenant | None = None) -> tuple[str, ...] | None:
+def session_policies(
+    call: IamCall, tenant: Tenant | None = None, *, translate: Callable[[str], str] = str
+) -> tuple[str, ...] | None:
     """Return the texts of the call's inline and managed session policies, or None if it has none."""
     texts = []
     if text := call.find("Policy"):
         if len(text) > _MAX_POLICY:
             raise InvalidArgument("policy", text[:64], f"{_MAX_POLICY} characters at most are allowed.")
+        text = translate(text)
         parse_identity_policy(text)
         texts.append(text)
     arns: list[str] = []
@@ -195,6 +221,8 @@ def issue(
     )
     if member is not None:
         claims = replace(claims, console_user=console_user_stamp(member), app_id=member.app_id or 0)
+    elif kind is not PrincipalKind.ROLE:
+        claims = replace(claims, credential_id=call.principal.credential_id)
     token = seal_claims(call.deployment.key_ring, claims)
     result: IamResult = {
         "Credentials": {

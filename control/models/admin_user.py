@@ -113,7 +113,7 @@ class AdminUser(SecondFactorUser):
         if not self.is_active or not self.is_member:
             return self.is_active
         app, key = self.app, self.credential
-        return app is not None and app.enabled and app.tenant.enabled and (key is None or key.enabled)
+        return app is not None and app.enabled and app.tenant.enabled and (key is None or key.is_usable)
 
     @property
     def secret_version(self) -> str:

@@ -8,8 +8,12 @@ from __future__ import annotations
 
 from django.db import models
 from django.db.models.functions import Now
+from django.utils import timezone
 
 from control.models.app import App
+
+SERVICE_ACCOUNT_MARKER = "(upgrade this node)"
+"""The `key_id` of service accounts. It stops older versions, which would ignore the limits, from reading the secret."""
 
 
 class Credential(models.Model):
@@ -21,11 +25,39 @@ class Credential(models.Model):
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     rotated_at = models.DateTimeField(db_default=Now(), editable=False)
     """When the secret was last set."""
+    service_account = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether this is a service account of MinIO's admin API. Only those use the following fields."""
+    service_key_id = models.TextField(blank=True, default="", db_default="", editable=False)
+    name = models.TextField(blank=True, default="", db_default="", editable=False)
+    description = models.TextField(blank=True, default="", db_default="", editable=False)
+    policy = models.TextField(blank=True, default="", db_default="", editable=False)
+    """The IAM policy that limits the key as a session policy would, or an empty string for all rights of the app."""
+    minio_policy = models.TextField(blank=True, default="", db_default="", editable=False)
+    """The document from which `policy` was translated."""
+    expires_at = models.DateTimeField(null=True, blank=True, editable=False)
 
     class Meta:
         ordering = ["app", "id"]
-        constraints = [models.UniqueConstraint(fields=["access_key"], name="credential_access_key_unique")]
+        constraints = [
+            models.UniqueConstraint(fields=["access_key"], name="credential_access_key_unique"),
+            models.CheckConstraint(
+                condition=(
+                    models.Q(service_account=True, key_id=SERVICE_ACCOUNT_MARKER)
+                    | models.Q(service_account=False, policy="", expires_at__isnull=True)
+                ),
+                name="credential_service_account_marks_key_id",
+            ),
+        ]
         indexes = [models.Index(fields=["key_id"], name="credential_key_id_index")]
 
     def __str__(self) -> str:
         return self.access_key
+
+    @property
+    def server_key_id(self) -> str:
+        """The ID of the server key that encrypts the secret."""
+        return self.service_key_id if self.service_account else self.key_id
+
+    @property
+    def is_usable(self) -> bool:
+        return self.enabled and (self.expires_at is None or timezone.now() < self.expires_at)

@@ -47,6 +47,7 @@ class ActingIdentity:
     """An access key of the app, or the role's id. It is empty if `app_id` is set."""
     app_id: int = 0
     """The ID of a member's app, which needs no access key."""
+    credential_id: int = 0
 
     @property
     def value(self) -> str:
@@ -57,7 +58,7 @@ class ActingIdentity:
 def member_identity(member: AdminUser) -> ActingIdentity:
     assert member.app is not None, "a member without an app cannot sign in"
     if member.credential is not None:
-        return ActingIdentity(PrincipalKind.USER, member.app.name, member.credential.access_key)
+        return _key_identity(member.credential)
     return ActingIdentity(PrincipalKind.USER, member.app.name, "", member.app.pk)
 
 
@@ -68,7 +69,7 @@ def list_identities(tenant_id: int) -> list[ActingIdentity]:
     """
     found: dict[str, ActingIdentity] = {}
     for row in _credentials(tenant_id)[: 2 * MAX_IDENTITIES]:
-        found.setdefault(row.app.name, ActingIdentity(PrincipalKind.USER, row.app.name, row.access_key))
+        found.setdefault(row.app.name, _key_identity(row))
     apps = sorted(found.values(), key=lambda identity: identity.name != ROOT_APP)
     roles = IamRole.objects.filter(tenant_id=tenant_id).order_by("name").values_list("name", "pk")
     return [*apps, *(ActingIdentity(PrincipalKind.ROLE, name, str(pk)) for name, pk in roles[:MAX_IDENTITIES])][
@@ -90,7 +91,7 @@ def get_identity(tenant_id: int, value: str) -> ActingIdentity:
     elif kind == "app":
         credential = _credentials(tenant_id).filter(app__name=name).first()
         if credential is not None:
-            return ActingIdentity(PrincipalKind.USER, name, credential.access_key)
+            return _key_identity(credential)
     raise NoSuchResource("app or role with a usable credential", value[:128])
 
 
@@ -113,10 +114,15 @@ def signing_key(
         policies=None if user.can_change_objects else (_VIEWER_POLICY,),
         console_user=console_user_stamp(user),
         app_id=identity.app_id,
+        credential_id=identity.credential_id,
     )
     return SigningKey(claims.access_key, claims.secret_key, seal_claims(key_ring, claims), region)
 
 
+def _key_identity(key: Credential) -> ActingIdentity:
+    return ActingIdentity(PrincipalKind.USER, key.app.name, key.access_key, credential_id=key.pk)
+
+
 def _credentials(tenant_id: int) -> QuerySet[Credential]:
-    usable = Credential.objects.filter(app__tenant_id=tenant_id, enabled=True, app__enabled=True)
+    usable = Credential.objects.filter(app__tenant_id=tenant_id, enabled=True, app__enabled=True, service_account=False)
     return usable.select_related("app").order_by("app__name", "pk")

@@ -12,7 +12,7 @@ from typing import Final
 from django.db.models import Prefetch, QuerySet
 
 from control.deployment import get_deployment
-from control.directory.identities import app_principal
+from control.directory.identities import app_principal, credential_principal
 from control.models import AdminUser, Bucket, BucketDocument, BucketPhase
 from control.object_access.client import BucketClient, GatewayError
 from dataplane.access.folder_hints import candidate_folders, might_write
@@ -36,6 +36,8 @@ def tenant_buckets(member: AdminUser) -> QuerySet[Bucket]:
 
 def member_principal(member: AdminUser) -> Principal:
     assert member.app is not None, "a member without an app cannot sign in"
+    if member.credential is not None:
+        return credential_principal(member.credential, accountless_tenant=get_deployment().accountless_tenant)
     return app_principal(member.app, "", accountless_tenant=get_deployment().accountless_tenant)
 
 

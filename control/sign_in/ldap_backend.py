@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from django.contrib.auth.backends import BaseBackend, ModelBackend
 from django.http import HttpRequest
 
+from control.deployment import get_deployment
 from control.models import AdminUser, Credential
 from control.request_ids import request_id_of
+from control.services.accounts import credentials
 from control.sign_in.provider_accounts import admit, current_config
+
+_GENERATED_KEY = re.compile(r"app_[0-9a-f]{32}|AKIA[A-Z2-7]{16}")
 
 
 class LdapBackend(BaseBackend):
@@ -21,7 +26,7 @@ class LdapBackend(BaseBackend):
         Any other failure raises a `DomainError`, which the form displays.
         """
         config = current_config()
-        if config.ldap is None or not config.roles or not username or not password or _is_local(username):
+        if config.ldap is None or not config.roles or not username or not password or _is_local(username, password):
             return None
         from control.sign_in import ldap_directory  # noqa: PLC0415 - python-ldap is optional
 
@@ -34,9 +39,15 @@ class LdapBackend(BaseBackend):
         return ModelBackend().get_user(user_id) if current_config().ldap else None
 
 
-def _is_local(username: str) -> bool:
-    """Return whether the name is an active local account or an access key, whose secrets the directory must not see."""
-    return (
-        AdminUser.objects.filter(username=username, issuer="", is_active=True).exists()
-        or Credential.objects.filter(access_key=username).exists()
+def _is_local(username: str, password: str) -> bool:
+    """Return whether the name is an active local account or an access key, whose secrets the directory must not see.
+
+    A chosen access key counts only with its secret. Otherwise, any tenant could lock a person out by taking their name.
+    """
+    if AdminUser.objects.filter(username=username, issuer="", is_active=True).exists():
+        return True
+    key = Credential.objects.filter(access_key=username).first()
+    return key is not None and (
+        _GENERATED_KEY.fullmatch(username) is not None
+        or credentials.has_secret(key, password, key_ring=get_deployment().key_ring)
     )

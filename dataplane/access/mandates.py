@@ -1,7 +1,8 @@
 """Mandates, which record the identity that requested deferred work such as replication.
 
 A mandate holds no permissions. The identity's grants and policies are looked up each time the work runs, so revoking
-them stops the work. Rotating an access key does not, because a mandate names the app or role.
+them stops the work. Rotating an access key does not, because a mandate names the app or role. A service account is
+an identity of its own, so its current policy, expiry and status also apply.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from dataplane.contracts.identity import PrincipalKind, Session
 from dataplane.contracts.principals import Grant, Principal
 
 FORMAT: Final = 1
+SERVICE_ACCOUNT_FORMAT: Final = 2
+"""Older nodes refuse this format. They would otherwise run the work with all rights of the app."""
 
 
 class MandateKind(enum.StrEnum):
@@ -52,12 +55,15 @@ class Mandate:
     """Whether the original request used TLS, for `aws:SecureTransport`."""
     tls_version: str = ""
     """The version that the original request negotiated with a node, for `s3:TlsVersion`, or "" if there was none."""
+    service_account: tuple[str, int] | None = None
+    """The access key and credential ID of the service account that requested the work, if any."""
 
 
 def mandate_of(principal: Principal | None, *, address: str | None, secure: bool, tls_version: str = "") -> Mandate:
     """Return the mandate of the caller of a request."""
     if principal is None:
         return Mandate(MandateKind.ANONYMOUS, "anonymous", address=address, secure=secure, tls_version=tls_version)
+    account = principal.service_account
     return Mandate(
         MandateKind.ROLE if principal.kind is PrincipalKind.ROLE else MandateKind.APP,
         principal.actor,
@@ -69,6 +75,7 @@ def mandate_of(principal: Principal | None, *, address: str | None, secure: bool
         address=address,
         secure=secure,
         tls_version=tls_version,
+        service_account=None if account is None else (account.access_key, principal.credential_id),
     )
 
 
@@ -109,6 +116,8 @@ def write_mandate(mandate: Mandate) -> dict[str, Any]:
         "address": mandate.address,
         "secure": mandate.secure,
     }
+    if mandate.service_account is not None:
+        stored |= {"format": SERVICE_ACCOUNT_FORMAT, "service_account": list(mandate.service_account)}
     if mandate.tls_version:
         stored["tls_version"] = mandate.tls_version
     if (session := mandate.session) is not None:
@@ -125,7 +134,8 @@ def write_mandate(mandate: Mandate) -> dict[str, Any]:
 
 def read_mandate(stored: Mapping[str, Any]) -> Mandate:
     """Return the mandate that `write_mandate` stored."""
-    if stored.get("format") != FORMAT:
+    account = stored.get("service_account")
+    if stored.get("format") != (FORMAT if account is None else SERVICE_ACCOUNT_FORMAT):
         return Mandate(MandateKind.UNKNOWN, f"a mandate of format {stored.get('format')}")
     session = stored.get("session")
     return Mandate(
@@ -139,6 +149,7 @@ def read_mandate(stored: Mapping[str, Any]) -> Mandate:
         address=stored["address"],
         secure=stored["secure"],
         tls_version=stored.get("tls_version", ""),
+        service_account=None if account is None else (account[0], account[1]),
     )
 
 

@@ -9,7 +9,7 @@ import base64
 import binascii
 import json
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
@@ -17,7 +17,7 @@ from dataplane.access.policy.identity import IdentityPolicies, merge_policies, r
 from dataplane.contracts.identity import PrincipalKind, Session
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.crypto.keys import DecryptionError, KeyRing
-from dataplane.errors import EncryptionKeyMissing, InvalidToken, QuotaExceeded
+from dataplane.errors import AccessDenied, EncryptionKeyMissing, InvalidToken, QuotaExceeded
 
 MAX_TOKEN_CHARACTERS: Final = 6 * 1024
 """The maximum length of a token, which must fit within the size limit for request headers."""
@@ -41,6 +41,8 @@ class SessionClaims:
     """The issuing console user, with their role and tenant at the time. The session ends if any of these changes."""
     app_id: int = 0
     """The parent app of a member's session. `behind` is then empty, so earlier releases reject the session."""
+    credential_id: int = 0
+    """The ID of the parent credential, because another app can take its access key. Earlier releases omit it."""
 
 
 def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
@@ -61,6 +63,7 @@ def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
             "r": session.transitive_tags,
             **({"u": claims.console_user} if claims.console_user else {}),
             **({"m": claims.app_id} if claims.app_id else {}),
+            **({"c": claims.credential_id} if claims.credential_id else {}),
         },
         separators=(",", ":"),
     )
@@ -94,6 +97,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         tags={key: tuple(values) for key, values in payload["t"].items()},
         console_user=payload.get("u", ""),
         app_id=payload.get("m", 0),
+        credential_id=payload.get("c", 0),
     )
 
 
@@ -106,8 +110,31 @@ def session_credential(claims: SessionClaims, parent: Principal) -> Credential:
 
 def within_session(identity: Principal, session: Session) -> Principal:
     """Return an app or a role as limited by the session's policies, and with the session's tags."""
-    policies = identity.policies
-    if session.policies is not None:
-        own = policies if isinstance(policies, IdentityPolicies) else IdentityPolicies()
-        policies = own.limited(merge_policies(map(read_stored_policy, session.policies)))
+    policies = identity.policies if session.policies is None else limited_policies(identity, session.policies)
     return replace(identity, session=session, policies=policies, tags={**identity.tags, **session.tags})
+
+
+def limited_policies(identity: Principal, texts: Iterable[str]) -> IdentityPolicies:
+    """Return the identity's policies, limited to what the given policies allow together."""
+    own = identity.policies if isinstance(identity.policies, IdentityPolicies) else IdentityPolicies()
+    return own.limited(merge_policies(map(read_stored_policy, texts)))
+
+
+def require_unlimited(principal: Principal, *, aws_api: bool = False) -> None:
+    """Raise `AccessDenied` for a limited key or session, which could escape its limit by changing identities.
+
+    In IAM and STS (`aws_api`), sessions of roles, federated users and members may do what their policy allows, as
+    at AWS.
+    """
+    account, session = principal.service_account, principal.session
+    is_limited_key = account is not None and (account.has_policy or account.expires_epoch_seconds is not None)
+    is_limited_session = (
+        session is not None
+        and session.policies is not None
+        and not (aws_api and (principal.kind is not PrincipalKind.USER or session.console_user))
+    )
+    if is_limited_key or is_limited_session:
+        raise AccessDenied(
+            "Access Denied. A service account with a policy or expiry, or a session with a policy, cannot change "
+            "identities or assume roles. Use a key without these limits."
+        )

@@ -43,6 +43,8 @@ class AccessToken:
 
     It is empty in tokens from older nodes, where no call accepted tokens yet.
     """
+    credential_id: int = 0
+    """The ID of that credential, because an access key can be deleted and chosen again. Older nodes omit it."""
 
 
 def write_scope(grant: Grant) -> str:
@@ -90,6 +92,7 @@ def issue_token(secret: str, principal: Principal, scopes: Sequence[Grant], *, n
         "exp": issued + LIFETIME_SECONDS,
         "jti": token_id,
         "key": principal.access_key,
+        **({"key_id": principal.credential_id} if principal.credential_id else {}),
     }
     token = jwt.encode(claims, secret, algorithm=ALGORITHM)
     if len(token) > MAX_TOKEN_BYTES:
@@ -122,6 +125,7 @@ def verify_token(secret: str, token: str, *, now: datetime) -> AccessToken:
             scopes=tuple(parse_scope(scope) for scope in claims["scopes"]),
             expires_epoch_seconds=int(claims["exp"]),
             access_key=str(claims.get("key", "")),
+            credential_id=int(claims.get("key_id", 0)),
         )
     except (KeyError, TypeError, ValueError, OverflowError, AttributeError, InvalidArgument) as error:
         raise InvalidToken("its claims are not those of a token of this store") from error

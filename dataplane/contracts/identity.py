@@ -62,3 +62,12 @@ class Session:
     """The session's own tags, which override those of the app or role."""
     console_user: str = field(default="", compare=False)
     """The stamp of the console user from whom the session derives, if any. Chained sessions inherit it."""
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceAccount:
+    """The service account that signed a request, or from which its session derives."""
+
+    access_key: str
+    has_policy: bool
+    expires_epoch_seconds: float | None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from dataplane.contracts.identity import Entitlements, PrincipalKind, Session
+from dataplane.contracts.identity import Entitlements, PrincipalKind, ServiceAccount, Session
 from dataplane.contracts.tenant_limits import RateLimits
 
 
@@ -43,6 +43,15 @@ class Principal:
     """Whether ARNs leave out the account (the tenant), as Ceph's do."""
     rates: RateLimits | None = None
     quota_bytes: int | None = None  # The tenant's quota applies to writes outside buckets.
+    credential_id: int = field(default=0, compare=False)
+    """The ID of the long-term credential, or 0 if there is none. Unlike an access key, it is never reused."""
+    service_account: ServiceAccount | None = None
+
+    @property
+    def has_credential_policy(self) -> bool:
+        """Whether the policy of a service account or session limits the rights of the app or role."""
+        account, session = self.service_account, self.session
+        return (account is not None and account.has_policy) or (session is not None and session.policies is not None)
 
     @property
     def account(self) -> str:

@@ -113,7 +113,11 @@ class CallAuthenticator:
         if not token.access_key:
             raise InvalidToken("it is of an older version; get a new one")
         credential = await self._directory.credential(token.access_key)
-        if credential is None or credential.principal.app_id != token.app_id:
+        if (
+            credential is None
+            or credential.principal.app_id != token.app_id
+            or token.credential_id not in (0, credential.principal.credential_id)
+        ):
             raise InvalidToken("the credential that it was made with is gone or disabled")
         return restrict_to_scopes(credential.principal, intersect_grants(token.scopes, credential.principal.grants))
 

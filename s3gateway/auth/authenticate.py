@@ -119,6 +119,13 @@ class Authenticator:
 
         `payload_hash` is the hash of the body, which the caller has already read.
         """
+        credential = await self.call_credential(request, now_seconds, service, payload_hash)
+        return None if credential is None else credential.principal
+
+    async def call_credential(
+        self, request: S3Request, now_seconds: float, service: str, payload_hash: bytes
+    ) -> Credential | None:
+        """Verify a call like `authenticate_call`, and return the credential that signed it."""
         authorization = request.headers.get(b"authorization")
         if authorization is None and not is_presigned(request):
             return None
@@ -133,7 +140,7 @@ class Authenticator:
         credential = await find_credential(self._directory, claim.scope.access_key, request.security_token, now_seconds)
         self._check_time(claim, now_seconds)
         verify(request, claim, self._signing_key(credential, claim))
-        return credential.principal
+        return credential
 
     async def _authenticate_v2(
         self, request: S3Request, now_seconds: float, virtual_bucket: str

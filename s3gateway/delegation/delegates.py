@@ -71,6 +71,8 @@ class GatewayDelegates:
             case MandateKind.BUCKET_OWNER:
                 accountless = mandate.tenant_name == self._services.settings.accountless_tenant
                 return owner_principal(mandate, accountless=accountless)
+            case MandateKind.APP if mandate.service_account is not None:
+                identity: Principal | None = await self._service_account(*mandate.service_account)
             case MandateKind.APP:
                 identity = await self._identities.app(mandate.identity_id)
             case MandateKind.ROLE:
@@ -83,6 +85,15 @@ class GatewayDelegates:
                 "configuration again with another credential."
             )
         return acting_principal(mandate, identity)
+
+    async def _service_account(self, access_key: str, credential_id: int) -> Principal:
+        credential = await self._services.directory.credential(access_key)
+        if credential is None or credential.principal.credential_id != credential_id:
+            raise AccessDenied(
+                f"The service account {access_key!r} requested this work and is deleted, disabled or expired. Enable "
+                "it, or put the configuration again with another credential."
+            )
+        return credential.principal
 
 
 class GatewayDelegate:

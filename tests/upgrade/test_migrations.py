@@ -29,6 +29,7 @@ HARMLESS = {
     ("control.0026_second_factor", "control_adminuser"): "a row for each console user; old rows meet the new rule",
     ("control.0027_vault_keys", "control_encryptionkey"): "only the body of a function reads it",
     ("control.0027_vault_keys", "control_encryptionkeyversion"): "adds a trigger, which reads no existing row",
+    ("control.0028_service_accounts", "control_credential"): "a row for each access key; old rows meet the new rule",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
 }
 """Why a migration may do to a table what `dangers` objects to."""

@@ -43,6 +43,8 @@ class IamPolicyVersion(models.Model):
     policy = models.ForeignKey(IamPolicy, on_delete=models.CASCADE, related_name="versions")
     number = models.PositiveIntegerField()
     text = models.TextField()
+    minio_text = models.TextField(blank=True, default="", db_default="", editable=False)
+    """The document from which `text` was translated, if it arrived through MinIO's admin API."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

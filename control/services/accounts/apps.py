@@ -64,18 +64,17 @@ def set_enabled(app: App, *, enabled: bool, origin: AuditOrigin) -> App:
 
 
 def reset_secret(
-    app: App, *, key_ring: KeyRing, origin: AuditOrigin, access_key: str | None = None
+    app: App, *, key_ring: KeyRing, origin: AuditOrigin, access_key: str | None = None, secret_key: str | None = None
 ) -> IssuedCredential:
     """Replace the secret of an app's credential. `access_key` is required if the app has several."""
-    found = list(app.credentials.select_related("app__tenant").order_by("pk"))
-    if access_key is not None:
-        found = [credential for credential in found if credential.access_key == access_key]
+    rows = app.credentials.select_related("app__tenant").order_by("pk")
+    found = list(rows.filter(service_account=False) if access_key is None else rows.filter(access_key=access_key))
     if not found:
         raise NoSuchResource("credential", access_key or f"of the app {app.name}")
     if len(found) > 1:
         keys = ", ".join(credential.access_key for credential in found)
         raise InvalidArgument("client id", "", f"the app {app.name!r} has several credentials; name one of {keys}.")
-    return credentials.reset_secret(found[0], key_ring=key_ring, origin=origin)
+    return credentials.reset_secret(found[0], key_ring=key_ring, origin=origin, secret_key=secret_key)
 
 
 def delete(app: App, *, origin: AuditOrigin) -> None:

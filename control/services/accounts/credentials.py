@@ -5,26 +5,32 @@ A new secret is returned once in plaintext and is never written to the audit tra
 
 from __future__ import annotations
 
+import hmac
 import secrets
+from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from django.contrib.auth.hashers import make_password
 from django.db import IntegrityError, transaction
 from django.db.models.functions import Now
+from django.utils import timezone
 
 from control.models import AdminUser, App, Credential
+from control.models.credential import SERVICE_ACCOUNT_MARKER
 from control.services import audit
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.access.key_rules import ACCESS_KEY, validate_access_key, validate_secret_key
 from dataplane.crypto.keys import KeyRing
-from dataplane.errors import AlreadyExists, NoSuchResource, QuotaExceeded
+from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
 
 CREDENTIALS_PER_APP_LIMIT = 10
 """The maximum number of credentials per app. Rotation without downtime needs two, and more allow one per host."""
+SERVICE_ACCOUNTS_PER_APP_LIMIT = 1_000
 
-_AUDITED = ("access_key", "enabled", "key_id")
+_TEXT_LIMITS = {"name": 64, "description": 1_000}
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,30 +58,37 @@ def issue(
     origin: AuditOrigin,
     access_key: str | None = None,
     secret_key: str | None = None,
+    service_account: Mapping[str, Any] | None = None,
 ) -> IssuedCredential:
     """Add a credential to an app. The keys are generated unless supplied.
 
+    To create a service account, pass its settings by column name.
     Raises `AlreadyExists` if any tenant has the access key, and `InvalidArgument` for an invalid key.
     """
     access_key = new_access_key() if access_key is None else access_key
     secret_key = new_secret_key() if secret_key is None else secret_key
     validate_access_key(access_key)
     validate_secret_key(secret_key)
-    key_id, sealed = key_ring.seal(secret_key.encode(), _context(access_key))
+    credential = Credential(access_key=access_key, service_account=service_account is not None)
+    _apply_settings(credential, service_account or {})
+    _set_secret(credential, secret_key, key_ring)
     with transaction.atomic():
         owner = App.objects.select_for_update().select_related("tenant").filter(pk=app.pk).first()
         if owner is None:
             raise NoSuchResource("app", app.name)
-        if owner.credentials.count() >= CREDENTIALS_PER_APP_LIMIT:
+        count = owner.credentials.filter(service_account=credential.service_account).count()
+        if credential.service_account and count >= SERVICE_ACCOUNTS_PER_APP_LIMIT:
+            raise QuotaExceeded("The number of service accounts of a user", SERVICE_ACCOUNTS_PER_APP_LIMIT)
+        if not credential.service_account and count >= CREDENTIALS_PER_APP_LIMIT:
             raise QuotaExceeded("The number of credentials of an app", CREDENTIALS_PER_APP_LIMIT)
-        credential = Credential(app=owner, access_key=access_key, key_id=key_id, sealed_secret=sealed)
+        credential.app = owner
         try:
             credential.save()
         except IntegrityError as error:
             if violated_constraint(error) == "credential_access_key_unique":
                 raise AlreadyExists(ACCESS_KEY, access_key) from error
             raise
-        _record(origin, "credential.create", credential, after=audit.snapshot(credential, *_AUDITED))
+        _record(origin, "credential.create", credential, after=_snapshot(credential))
         publish_invalidation(InvalidationKind.CREDENTIAL, access_key)
     return IssuedCredential(credential, access_key, secret_key)
 
@@ -88,12 +101,12 @@ def reset_secret(
     validate_secret_key(secret_key)
     with transaction.atomic():
         row = _locked(credential)
-        before = audit.snapshot(row, *_AUDITED)
-        row.key_id, row.sealed_secret = key_ring.seal(secret_key.encode(), _context(row.access_key))
+        before = _snapshot(row)
+        _set_secret(row, secret_key, key_ring)
         row.rotated_at = Now()
-        row.save(update_fields=["key_id", "sealed_secret", "rotated_at"])
+        row.save(update_fields=["key_id", "service_key_id", "sealed_secret", "rotated_at"])
         row.refresh_from_db(fields=["rotated_at"])
-        _record(origin, "credential.reset_secret", row, before=before, after=audit.snapshot(row, *_AUDITED))
+        _record(origin, "credential.reset_secret", row, before=before, after=_snapshot(row))
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return IssuedCredential(row, row.access_key, secret_key)
 
@@ -102,12 +115,25 @@ def set_enabled(credential: Credential, *, enabled: bool, origin: AuditOrigin) -
     with transaction.atomic():
         row = _locked(credential)
         if row.enabled != enabled:
-            before = audit.snapshot(row, *_AUDITED)
+            before = _snapshot(row)
             row.enabled = enabled
             row.save(update_fields=["enabled"])
             # Console sessions are bound to this random value, so enabling the key again does not revive them.
             AdminUser.objects.filter(credential=row).update(password=make_password(None))
-            _record(origin, "credential.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
+            _record(origin, "credential.update", row, before=before, after=_snapshot(row))
+            publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
+    return row
+
+
+def update_service_account(credential: Credential, settings: Mapping[str, Any], *, origin: AuditOrigin) -> Credential:
+    """Change the settings of a service account, which are given by column name. This takes effect within a second."""
+    with transaction.atomic():
+        row = _locked(credential)
+        if changes := {name: value for name, value in settings.items() if getattr(row, name) != value}:
+            before = _snapshot(row)
+            _apply_settings(row, changes)
+            row.save(update_fields=list(changes))
+            _record(origin, "credential.update", row, before=before, after=_snapshot(row))
             publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return row
 
@@ -115,7 +141,7 @@ def set_enabled(credential: Credential, *, enabled: bool, origin: AuditOrigin) -
 def delete(credential: Credential, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(credential)
-        _record(origin, "credential.delete", row, before=audit.snapshot(row, *_AUDITED))
+        _record(origin, "credential.delete", row, before=_snapshot(row))
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
         row.delete()
 
@@ -123,7 +149,35 @@ def delete(credential: Credential, *, origin: AuditOrigin) -> None:
 def decrypt_secret(credential: Credential, *, key_ring: KeyRing) -> str:
     """Decrypt a credential's secret for signature verification. Raises `EncryptionKeyMissing` or `DecryptionError`."""
     sealed = bytes(credential.sealed_secret)
-    return key_ring.open(credential.key_id, sealed, _context(credential.access_key)).decode()
+    return key_ring.open(credential.server_key_id, sealed, _context(credential.access_key)).decode()
+
+
+def has_secret(credential: Credential, secret_key: str, *, key_ring: KeyRing) -> bool:
+    stored = decrypt_secret(credential, key_ring=key_ring)
+    return hmac.compare_digest(stored.encode(), secret_key.encode(errors="surrogatepass"))
+
+
+def _set_secret(row: Credential, secret_key: str, key_ring: KeyRing) -> None:
+    row.key_id, row.sealed_secret = key_ring.seal(secret_key.encode(), _context(row.access_key))
+    if row.service_account:
+        row.key_id, row.service_key_id = SERVICE_ACCOUNT_MARKER, row.key_id
+
+
+def _apply_settings(row: Credential, settings: Mapping[str, Any]) -> None:
+    for name, value in settings.items():
+        if name in _TEXT_LIMITS and len(value) > _TEXT_LIMITS[name]:
+            raise InvalidArgument(name, value[:64], f"use at most {_TEXT_LIMITS[name]} characters.")
+        if name == "expires_at" and value is not None and value <= timezone.now():
+            raise InvalidArgument("expiration", value.isoformat(), "choose a time in the future.")
+        setattr(row, name, value)
+
+
+def _snapshot(row: Credential) -> dict[str, Any]:
+    state = {**audit.snapshot(row, "access_key", "enabled"), "key_id": row.server_key_id}
+    if row.service_account:
+        state |= audit.snapshot(row, "name", "description", "policy")
+        state["expires_at"] = None if row.expires_at is None else row.expires_at.isoformat()
+    return state
 
 
 def _context(access_key: str) -> str:

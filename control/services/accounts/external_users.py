@@ -7,7 +7,6 @@ state is needed. Members are not `is_staff`, so a sign-in form must check `Admin
 from __future__ import annotations
 
 import hashlib
-import hmac
 import re
 import unicodedata
 from collections.abc import Collection
@@ -96,11 +95,9 @@ def member_for_access_key(
     usable = Credential.objects.filter(enabled=True, app__enabled=True, app__tenant__enabled=True)
     with transaction.atomic():
         credential = usable.select_for_update(of=("self",)).filter(access_key=access_key).first()
-        if credential is None:
+        if credential is None or not credential.is_usable:
             return None
-        if not hmac.compare_digest(
-            credentials.decrypt_secret(credential, key_ring=key_ring).encode(), secret_key.encode()
-        ):
+        if not credentials.has_secret(credential, secret_key, key_ring=key_ring):
             return None
         user = AdminUser.objects.select_related("credential").filter(credential=credential).first()
         if user is None:

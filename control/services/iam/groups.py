@@ -40,13 +40,13 @@ def delete(group: IamGroup, *, origin: AuditOrigin) -> None:
         group.delete()
 
 
-def add(group: IamGroup, app: App, *, origin: AuditOrigin) -> None:
+def add(group: IamGroup, app: App, *, origin: AuditOrigin, limit: int = MAX_GROUPS_PER_USER) -> None:
     with transaction.atomic():
         entities.lock_tenant(group.tenant_id)
         if group.apps.filter(pk=app.pk).exists():
             return
-        if app.iam_groups.count() >= MAX_GROUPS_PER_USER:
-            raise QuotaExceeded("The number of groups of a user", MAX_GROUPS_PER_USER)
+        if app.iam_groups.count() >= limit:
+            raise QuotaExceeded("The number of groups of a user", limit)
         group.apps.add(app)
         entities.record(origin, "iam_group.add", group, after={"user": app.name})
         publish_invalidation(InvalidationKind.APP, app.pk)

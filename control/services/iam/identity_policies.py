@@ -61,14 +61,14 @@ def delete_inline(owner: PolicyOwner, name: str, *, origin: AuditOrigin) -> None
         row.delete()
 
 
-def attach(owner: PolicyOwner, policy: IamPolicy, *, origin: AuditOrigin) -> None:
+def attach(owner: PolicyOwner, policy: IamPolicy, *, origin: AuditOrigin, limit: int = MAX_ATTACHED) -> None:
     """Attach a managed policy to a user, group or role. The call is idempotent."""
     with transaction.atomic():
         entities.lock_tenant(owner.tenant_id)
         if owner.policies.filter(pk=policy.pk).exists():
             return
-        if owner.policies.count() >= MAX_ATTACHED:
-            raise QuotaExceeded("The number of attached policies", MAX_ATTACHED)
+        if owner.policies.count() >= limit:
+            raise QuotaExceeded("The number of attached policies", limit)
         owner.policies.add(policy)
         entities.record(origin, "iam_policy.attach", owner, after={"policy": entities.label(policy)})
         entities.invalidate(owner)

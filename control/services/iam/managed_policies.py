@@ -94,6 +94,28 @@ def add_version(policy: IamPolicy, text: str, *, as_default: bool, origin: Audit
     return created
 
 
+def put_translated(tenant_id: int, name: str, text: str, minio_text: str, *, origin: AuditOrigin) -> IamPolicy:
+    """Create a policy, or replace its default version, with the validated translation of a MinIO document."""
+    entities.check_name(name, "policy name", MAX_NAME)
+    with transaction.atomic():
+        policies = entities.lock_tenant(tenant_id).iam_policies
+        row = policies.filter(name=name).first()
+        if row is None:
+            entities.check_quota(policies.all(), "managed policies", MAX_POLICIES)
+            row = policies.create(name=name)
+            entities.record(origin, "iam_policy.create", row, after={"path": row.path, "text": text})
+        else:
+            current = version(row, row.default_version)
+            if (current.text, current.minio_text) == (text, minio_text):
+                return row
+            entities.record(origin, "iam_policy.update", row, before={"text": current.text}, after={"text": text})
+            current.delete()
+            row.default_version = row.last_version = row.last_version + 1
+            _save(row)
+        row.versions.create(number=row.default_version, text=text, minio_text=minio_text)
+    return row
+
+
 def set_default(policy: IamPolicy, number: int, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(policy)

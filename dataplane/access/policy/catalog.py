@@ -103,6 +103,7 @@ TAG_SUFFIXED_KEYS: Final = (
 )
 
 EVALUATED_KEYS: Final[Mapping[str, frozenset[str]]] = {
+    "anvil:S3Operation": _ALL,
     "aws:CurrentTime": _ALL,
     "aws:EpochTime": _ALL,
     "aws:MultiFactorAuthPresent": _ALL,

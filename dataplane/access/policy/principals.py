@@ -115,6 +115,8 @@ class PrincipalSet:
             return True
         if not self.named:
             return False
+        if session_only and principal.kind is PrincipalKind.USER and principal.has_credential_policy:
+            return False  # The ARN names the user, whose rights the policy of this key or session limits.
         # ARNs written before the tenant became accountless must still match.
         for account in {principal.account, principal.tenant_name}:
             names = _names(principal, account)

@@ -1,0 +1,75 @@
+"""Admin operations on bucket quotas and usage. They describe only the caller's tenant, not the nodes or drives."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from control.deployment import get_deployment
+from control.iam.minio.call import AdminCall
+from control.models import Bucket, BucketPhase
+from control.services.buckets import buckets
+from dataplane.errors import InvalidArgument, NoSuchBucket
+from dataplane.metadata.models import BucketUsageRow
+
+
+def set_bucket_quota(call: AdminCall) -> None:
+    bucket, fields = _authorized_bucket(call), call.fields
+    if fields.text("quotatype") not in ("", "hard"):
+        raise InvalidArgument("quotatype", fields.text("quotatype")[:64], "only hard quotas are supported.")
+    for name in ("rate", "requests"):
+        if fields.number(name):
+            raise InvalidArgument(name, fields.number(name), "rate limits apply to tenants. Ask the operator.")
+    size = fields.number("size") or fields.number("quota")
+    buckets.set_quota(bucket, {"quota_bytes": size or None}, origin=call.origin)
+
+
+def get_bucket_quota(call: AdminCall) -> dict[str, Any]:
+    size = _authorized_bucket(call).quota_bytes or 0
+    return {"quota": size, "size": size, "rate": 0, "requests": 0, **({"quotatype": "hard"} if size else {})}
+
+
+def data_usage_info(call: AdminCall) -> dict[str, Any]:
+    """Return the usage of the tenant's buckets in this region. Every version counts as an object."""
+    call.require()
+    local = Bucket.objects.filter(
+        tenant=call.tenant, state=BucketPhase.READY, region__name=get_deployment().regional.region
+    )
+    names = dict(local.values_list("pk", "name"))
+    rows = BucketUsageRow.objects.in_bulk(list(names))
+    usage = {name: rows.get(pk) or BucketUsageRow(versions=0, bytes=0) for pk, name in names.items()}
+    versions = sum(row.versions for row in usage.values())
+    return {
+        "lastUpdate": call.now,
+        "objectsCount": versions,
+        "versionsCount": versions,
+        "objectsTotalSize": sum(row.bytes for row in usage.values()),
+        "bucketsCount": len(usage),
+        "bucketsUsageInfo": {
+            name: {"size": row.bytes, "objectsCount": row.versions, "versionsCount": row.versions}
+            for name, row in usage.items()
+        },
+        "bucketsSizes": {name: row.bytes for name, row in usage.items()},
+    }
+
+
+def server_info(call: AdminCall) -> dict[str, Any]:
+    usage, host = data_usage_info(call), call.request.host
+    return {
+        "mode": "online",
+        "region": get_deployment().regional.region,
+        "buckets": {"count": usage["bucketsCount"]},
+        "objects": {"count": usage["objectsCount"]},
+        "versions": {"count": usage["versionsCount"]},
+        "usage": {"size": usage["objectsTotalSize"]},
+        "backend": {"backendType": "FS"},  # For this type, mc does not expect a list of drives.
+        "servers": [{"state": "online", "endpoint": host, "version": "Anvil", "network": {host: "online"}}],
+    }
+
+
+def _authorized_bucket(call: AdminCall) -> Bucket:
+    call.require()
+    name = call.parameter("bucket")
+    bucket = Bucket.objects.filter(tenant=call.tenant, name=name, state=BucketPhase.READY).first()
+    if bucket is None:
+        raise NoSuchBucket(name)
+    return bucket

@@ -1,0 +1,94 @@
+"""Stores policies that were written for MinIO as managed policies, with both their original and effective text.
+
+A built-in policy becomes a managed policy of the tenant when it is first attached.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from django.db import transaction
+from django.db.models import F
+
+from control.models import IamPolicy, IamPolicyVersion, Tenant
+from control.services.iam import entities, managed_policies
+from control.services.iam.aws_policies import AWS_POLICIES
+from control.services.origin import AuditOrigin
+from dataplane.access.minio_admin import effective_policy, policy_document
+from dataplane.access.policy.parse import load_document
+from dataplane.errors import InvalidArgument, NoSuchResource
+
+
+def _allow(*actions: str) -> dict[str, Any]:
+    return {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
+
+
+_DIAGNOSTICS: Final = (
+    "BandwidthMonitor", "ConsoleLog", "OBDInfo", "Profiling", "Prometheus", "ServerInfo", "ServerTrace", "TopLocksInfo",
+)  # fmt: skip
+BUILT_IN: Final[Mapping[str, str]] = {
+    "consoleAdmin": policy_document(
+        {"Effect": "Allow", "Action": ["admin:*"]}, {"Effect": "Allow", "Action": ["kms:*"]}, _allow("s3:*")
+    ),
+    "diagnostics": policy_document(_allow(*(f"admin:{name}" for name in _DIAGNOSTICS))),
+    "readonly": policy_document(_allow("s3:GetBucketLocation", "s3:GetObject")),
+    "readwrite": policy_document(_allow("s3:*")),
+    "writeonly": policy_document(_allow("s3:PutObject")),
+}
+AWS_NAMES: Final[Mapping[str, str]] = {f"aws/{name}": name for name in AWS_POLICIES}
+"""The AWS managed policies, by the names that they have in the admin API."""
+
+
+def name_of(policy: IamPolicy) -> str:
+    return f"aws/{policy.name}" if policy.tenant_id is None else policy.name
+
+
+def put(tenant: Tenant, name: str, text: str, *, origin: AuditOrigin) -> IamPolicy:
+    """Create a policy, or replace its default version. Other versions are kept."""
+    if "," in name:
+        raise InvalidArgument("policy name", name[:128], "remove the comma, which separates names in lists.")
+    effective = effective_policy(text)
+    return managed_policies.put_translated(
+        tenant.pk, name, effective, json.dumps(load_document(text.strip())), origin=origin
+    )
+
+
+def get_attachable(tenant: Tenant, name: str, *, origin: AuditOrigin) -> IamPolicy:
+    """Return the row of a policy, creating that of a built-in policy. Raises `NoSuchResource`."""
+    if name in AWS_NAMES:
+        return managed_policies.get_aws_policy(AWS_NAMES[name])
+    return tenant.iam_policies.filter(name=name).first() or put(tenant, name, text_of(tenant, name), origin=origin)
+
+
+def text_of(tenant: Tenant, name: str) -> str:
+    """Return a policy as it was written. Raises `NoSuchResource`."""
+    if (row := tenant.iam_policies.filter(name=name).first()) is not None:
+        version = managed_policies.version(row, row.default_version)
+        return version.minio_text or version.text
+    if name in AWS_NAMES:
+        return AWS_POLICIES[AWS_NAMES[name]]
+    if name not in BUILT_IN:
+        raise NoSuchResource("policy", name)
+    return BUILT_IN[name]
+
+
+def all_texts(tenant: Tenant) -> Iterator[tuple[str, str, str]]:
+    """Yield the name, path and original text of the built-in policies, then of the tenant's, which override them."""
+    yield from ((name, "/", text) for name, text in BUILT_IN.items())
+    versions = IamPolicyVersion.objects.filter(policy__tenant=tenant, number=F("policy__default_version"))
+    for version in versions.select_related("policy").iterator(chunk_size=100):
+        yield version.policy.name, version.policy.path, version.minio_text or version.text
+
+
+def delete(tenant: Tenant, name: str, *, origin: AuditOrigin) -> None:
+    """Delete a policy with all its versions, if it exists. Raises `InUse` if it is attached."""
+    if name in BUILT_IN or name in AWS_NAMES:
+        raise InvalidArgument("policy name", name, "a built-in policy cannot be removed.")
+    with transaction.atomic():
+        entities.lock_tenant(tenant.pk)
+        for row in tenant.iam_policies.filter(name=name):
+            for version in row.versions.exclude(number=row.default_version):
+                managed_policies.delete_version(row, version.number, origin=origin)
+            managed_policies.delete(row, origin=origin)

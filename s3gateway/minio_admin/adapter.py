@@ -1,0 +1,112 @@
+"""Handles requests to MinIO's admin API from authentication to response, separately from the S3 pipeline."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import logging
+import re
+from typing import Final
+
+from dataplane.contracts.minio_admin import MinioAdminError, MinioAdminRequest, MinioAdminResponse
+from dataplane.errors import DomainError, Unavailable
+from dataplane.ports import Accounts, Directory
+from s3gateway.admission.body_buffer import read_full_body
+from s3gateway.admission.inflight import InflightRequest
+from s3gateway.auth.authenticate import Authenticator
+from s3gateway.authorization.condition_values import request_values
+from s3gateway.authorization.context import RequestContext
+from s3gateway.http.errors import S3Error
+from s3gateway.http.headers import check_header_size
+from s3gateway.http.request import S3Request
+from s3gateway.http.response import Response
+from s3gateway.http.stream import RequestStream
+from s3gateway.minio_admin.error_codes import to_admin_error
+from s3gateway.routing.spec import Operation, ResourceScope
+from s3gateway.settings import KIB, GatewaySettings
+
+logger = logging.getLogger(__name__)
+
+ADMIN_PREFIX: Final = b"/minio/admin/"
+MAX_BODY_BYTES: Final = 512 * KIB
+"""The maximum size of a request body. It allows for a group that has all users of a tenant."""
+_PATH: Final = re.compile(r"/minio/admin/(v[0-9]{1,3})/([\w/-]{1,100})", re.ASCII)
+_OPERATION: Final = Operation("MinioAdmin", "POST", ResourceScope.SERVICE, "")
+"""The placeholder operation that represents these requests in metrics and the access log."""
+
+
+class MinioAdminAdapter:
+    """Serves the admin requests of one worker."""
+
+    def __init__(
+        self, accounts: Accounts, directory: Directory, authenticator: Authenticator, settings: GatewaySettings
+    ) -> None:
+        self._accounts = accounts
+        self._directory = directory
+        self._authenticator = authenticator
+        self._settings = settings
+
+    async def serves(self, request: S3Request) -> bool:
+        """Return whether this is an admin request. An existing bucket named `minio` keeps all other paths."""
+        version, route = _split_path(request)
+        return bool(version) and (
+            self._accounts.has_admin_route(request.method, route) or await self._directory.bucket("minio") is None
+        )
+
+    async def handle(
+        self, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
+    ) -> Response:
+        """Return the result or error response for a request. Only `ClientDisconnected` and unexpected errors escape."""
+        context.operation = _OPERATION
+        try:
+            status, body = await self._perform(context, stream, now_seconds, flight)
+        except (DomainError, S3Error, MinioAdminError) as error:
+            if isinstance(error, Unavailable):
+                logger.warning("An admin request failed: %s", error)
+            failure = to_admin_error(error)
+            document = {
+                "Code": failure.code,
+                "Message": str(failure),
+                "Resource": context.request.raw_path.decode(),
+                "RequestId": context.request_id,
+            }
+            status, body = failure.status, json.dumps(document, separators=(",", ":")).encode()
+        return Response(status, [(b"content-type", b"application/json")] if body else [], body)
+
+    async def _perform(
+        self, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
+    ) -> MinioAdminResponse:
+        request, settings = context.request, self._settings
+        check_header_size(request.headers, settings.max_header_bytes)
+        body = await read_full_body(
+            stream, flight, max_bytes=MAX_BODY_BYTES, free_bytes=settings.small_body_bytes, step_bytes=MAX_BODY_BYTES
+        )
+        version, route = _split_path(request)
+        if version != "v3":  # Newer clients repeat the request with v3 after this status.
+            raise MinioAdminError(426, "XMinioAdminVersionMismatch", f"Use version v3 of the admin API, not {version}.")
+        payload_hash = hashlib.sha256(body).hexdigest().encode()
+        credential = await self._authenticator.call_credential(request, now_seconds, "s3", payload_hash)
+        if credential is None:
+            raise S3Error("AccessDenied")
+        principal = context.principal = credential.principal
+        flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
+        return await self._accounts.administer(
+            MinioAdminRequest(
+                method=request.method,
+                route=route,
+                query=request.query.pairs,
+                body=body,
+                credential=credential,
+                values=request_values(request, principal, settings, now_seconds),
+                now_seconds=now_seconds,
+                request_id=context.request_id,
+                host=request.headers.get(b"host", b"").decode("latin-1"),
+                accepts_pbkdf2=request.headers.get(b"x-anvil-sealed-kind") == b"2",
+            )
+        )
+
+
+def _split_path(request: S3Request) -> tuple[str, str]:
+    """Return the API version and the route, or empty strings for any other path."""
+    match = _PATH.fullmatch(request.raw_path.decode("latin-1"))
+    return ("", "") if match is None else (match[1], match[2])
