@@ -103,6 +103,8 @@ class ConditionValues:
     def _request_value(self, key: str) -> str | ConditionValue:
         request = self.request
         match key:
+            case "anvil:s3operation":
+                return self.operation or None
             case "aws:currenttime":
                 return _iso(self.now_seconds)
             case "aws:epochtime":

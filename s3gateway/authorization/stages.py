@@ -28,6 +28,7 @@ from dataplane.access.decide import (
 )
 from dataplane.access.key_scope import key_scope
 from dataplane.access.policy.conditions import Effect
+from dataplane.access.policy.minio import LIST_BY_OBJECT_ACCESS
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
 from dataplane.access.rules import NO_BLOCK, NO_RULES, PublicAccessBlock
 from dataplane.contracts.buckets import BucketRecord
@@ -263,6 +264,7 @@ class Authorization:
         buckets.
         """
         principal, bucket = self._context.principal, replace(bucket, public_read=False)
+        by_objects = self._evaluate((LIST_BY_OBJECT_ACCESS,), actions.WILDCARD, None).standing
         return any(
             decide(
                 self._caller(action, bucket.name),
@@ -275,6 +277,7 @@ class Authorization:
         ) or any(
             decide_any_key(principal, action, bucket, self._evaluate((name,), bucket.name, None, below=True)).allowed
             for action, name in _OBJECT_ACTIONS
+            if action == actions.OBJECT_LIST or by_objects is not IdentityPolicyResult.DENIED
         )
 
     def may_see_not_found(self) -> bool:
