@@ -63,6 +63,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "credentials_show": CommandInfo("admin credentials show", target="--client-id", read_only=True),
     "debug_bundle": CommandInfo("debug bundle"),
     "healthcheck": CommandInfo("healthcheck", database=False),
+    "import_minio": CommandInfo("import minio", database=False),
     "import_s3": CommandInfo("import s3", database=False),
     "index_create": CommandInfo("index create", database=False),
     "index_delete": CommandInfo("index delete", database=False),

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import json
 import re
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 from urllib.parse import unquote_plus
@@ -225,10 +227,13 @@ def is_error_document(body: bytes) -> bool:
 
 
 def read_error(status: int, body: bytes) -> ErrorResponse:
-    """Parse an error response. The text fields are empty if the body is not XML, as after HEAD or from a proxy."""
+    """Parse an error response. The text fields are empty for any other body, as after HEAD or from a proxy."""
     try:
         root = read_document(body)
     except MalformedResponse:
+        with suppress(ValueError, LookupError, TypeError, RecursionError):  # MinIO's admin API answers in JSON.
+            fields = json.loads(body)
+            return ErrorResponse(status, str(fields["Code"]), str(fields["Message"]), "", "")
         root = Element("Error")
     code, name = root.findtext("Code", ""), root.findtext("ArgumentName")
     return ErrorResponse(
