@@ -6,6 +6,7 @@ Results go to standard output and everything else to standard error.
 from __future__ import annotations
 
 import json
+import math
 import sys
 import threading
 import time
@@ -55,7 +56,12 @@ class CommandOutput:
         self._done, self._total, self._is_total_final = 0, 0, False
         self._started_at = time.monotonic()
         self._drawn_at = 0.0
+        self._logged_at, self._log_seconds = self._started_at, math.inf
         self.has_failed = False
+
+    def log_progress(self, seconds: float) -> None:
+        """Print the progress as a line at this interval when no progress bar is shown."""
+        self._log_seconds = seconds
 
     def result(self, line: str, **fields: object) -> None:
         """Print `line`, or `fields` in JSON mode. Names in `line` must already be escaped with `escape_unprintable`."""
@@ -99,6 +105,9 @@ class CommandOutput:
                 total = self._total if self._is_total_final else None
                 sys.stderr.write("\r\x1b[K" + progress_bar(self._done, total, now - self._started_at))
                 sys.stderr.flush()
+            elif not self._has_bar and now - self._logged_at >= self._log_seconds:
+                self._logged_at = now
+                sys.stderr.write(f"anvil: {progress_bar(self._done, self._total, now - self._started_at)}\n")
 
     def close(self) -> None:
         with self._lock:

@@ -11,12 +11,21 @@ from anvil.s3.errors import CommandFailed, S3ResponseError
 from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import element, equivalent, read_text, read_xml, xml_text
-from anvil_cli.s3_import.policies import PolicyTranslation, RawStatement, statement_name, translate_policy
+from anvil_cli.s3_import.journal import SettingRecord
+from anvil_cli.s3_import.policies import (
+    PolicyTranslation,
+    parse_statements,
+    statement_name,
+    translate_minio_policy,
+    translate_policy,
+)
 from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
 from anvil_cli.s3_import.settings import SettingsSync
+from dataplane.access.policy.minio import RawStatement
 
 _BLOCK: Final = "publicAccessBlock"
 _FLAGS: Final = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
+_IGNORE_ACLS: Final = "IgnorePublicAcls"
 _SAMPLES: Final = 5
 """The number of objects under each public prefix that are requested anonymously."""
 
@@ -26,16 +35,22 @@ class AccessSync:
         self._context = context
         self._settings = settings
         self._policy = PolicyTranslation()
+        self._is_migration = context.options.is_minio_migration
         self._block: set[str] = set()
         self._is_policy_pending = False
 
     def before_objects(self) -> None:
         """Apply everything that restricts reading. Raises `CommandFailed` if objects must not be copied."""
+        self._restrict_reading()
+        context = self._context
+        if self._is_migration and _BLOCK not in context.options.skip:
+            with context.report.attempt(context.setting_name(_BLOCK)):
+                self._ignore_public_acls()
+
+    def _restrict_reading(self) -> None:
         context, skip = self._context, self._context.options.skip
         if "policy" not in skip:
-            self._policy = translate_policy(read_text(context.source, context.path, "policy"))
-            if context.source_product.startswith("minio"):
-                self._policy.deny_versions()
+            self._read_policy()
         if _BLOCK not in skip:
             self._block = self._flags(context.source)
             self._detect_account_block()
@@ -49,7 +64,7 @@ class AccessSync:
         is_new = not equivalent(policy.text(policy.statements), context.journal.setting("policy").source)
         is_equal = equivalent(policy.text(policy.statements), self._settings.read(context.target, "policy"))
         # A new Deny of writes, as on a source that is frozen for the cut-over, would stop the import's own writes.
-        self._is_policy_pending = is_new and not is_equal and policy.denies_writes
+        self._is_policy_pending = is_new and not is_equal and policy.denies_writes and not self._is_migration
         is_imported = self._sync(policy.without_writes() if self._is_policy_pending else policy.statements)
         if not is_imported or not policy.allows:
             self._require_private()
@@ -62,7 +77,8 @@ class AccessSync:
                 self._sync(self._policy.statements)
         if _BLOCK not in context.options.skip:
             with context.report.attempt(context.setting_name(_BLOCK)):
-                if own := self._tighten(self._block) - self._block:
+                expected = self._block | ({_IGNORE_ACLS} if self._is_migration else set())
+                if own := self._tighten(self._block) - expected:
                     detail = f"the target also has {', '.join(sorted(own))}; an import never turns these off"
                     context.report.add(ImportOutcome.KEPT, context.setting_name(_BLOCK), detail)
 
@@ -71,12 +87,38 @@ class AccessSync:
         """Whether the imported policy has an Allow statement."""
         return bool(self._policy.allows)
 
+    def _read_policy(self) -> None:
+        context = self._context
+        text = read_text(context.source, context.path, "policy")
+        if not self._is_migration:
+            self._policy = translate_policy(text)
+            if context.source_product.startswith("minio"):
+                self._policy.deny_versions()
+            return
+        try:
+            self._policy = translate_minio_policy(text)
+        except CommandFailed:
+            self._withdraw_allows()
+            raise
+        for detail in self._policy.changed:
+            context.report.add(ImportOutcome.CHANGED, context.setting_name("policy"), detail)
+
+    def _ignore_public_acls(self) -> None:
+        """Keep uploads with a public ACL private, as MinIO does. This is done once, so that it can be undone."""
+        context, flag = self._context, _IGNORE_ACLS
+        if context.journal.setting(flag).source is None:
+            if flag not in self._flags(context.target):
+                self._settings.require_only_imports(_BLOCK, f"{flag}, which keeps uploads private as in MinIO,")
+                self._tighten({flag})
+            context.journal.save_setting(flag, SettingRecord("true", "true"))
+
     def _sync(self, statements: list[RawStatement]) -> bool:
         statements = self._without_widening(statements)
         context, policy = self._context, replace(self._policy, statements=statements)
 
         def apply() -> list[str]:
-            if policy.denies and context.source_product.startswith("minio") and not self._is_policy_pending:
+            binds_more = context.source_product.startswith("minio") and not self._is_migration
+            if policy.denies and binds_more and not self._is_policy_pending:
                 detail = "its Deny statements now apply to all callers; MinIO applies them only to anonymous ones"
                 context.report.add(ImportOutcome.CHANGED, context.setting_name("policy"), detail)
             if self._settings.try_write("policy", policy.text(statements)) is None:
@@ -101,7 +143,8 @@ class AccessSync:
         context = self._context
         if not self._settings.would_write("policy", self._policy.text(statements)):
             return statements
-        present = translate_policy(self._settings.read(context.target, "policy"))
+        parse = parse_statements if self._is_migration else translate_policy
+        present = parse(self._settings.read(context.target, "policy"))
         narrowed = [each for each in statements if each.get("Effect") != "Allow" or each in present.allows]
         narrowed += [each for each in present.denies if each not in statements]
         try:

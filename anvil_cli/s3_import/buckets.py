@@ -45,10 +45,12 @@ def import_bucket(
     output: CommandOutput,
 ) -> None:
     """Import the bucket or prefix `place` and print a summary. Raise only errors that would affect every bucket."""
-    report = ImportReport(output, place.bucket)
+    report = ImportReport(output, place.bucket, options.record_finding)
     try:
         listing = {"list-type": "2", "max-keys": "1", "prefix": place.key}
         product = source.connection.request("GET", f"/{place.bucket}", listing).header("server").lower()
+        if options.is_minio_migration:
+            product = "minio"  # A proxy may have replaced the header.
         with open_journal(journal_folder(options.journal_folder, source, target), place.bucket) as journal:
             _import(ImportContext(source, target, place, options, workers, journal, report, product))
     except CommandFailed as error:
@@ -66,7 +68,7 @@ def report_deleted_buckets(
     journals = journal_paths(journal_folder(options.journal_folder, source, target))
     for bucket in sorted(journals.keys() - listed):
         if _is_missing(source, bucket) and not _is_missing(target, bucket):
-            report = ImportReport(output, bucket)
+            report = ImportReport(output, bucket, options.record_finding)
             detail = f"delete the bucket at the target, or keep it and remove its journal {journals[bucket]}"
             report.add(ImportOutcome.GONE, bucket, detail)
             report.summarize()
@@ -112,12 +114,14 @@ def _import(context: ImportContext) -> None:
     )
     listings = source_versions(context.source, context.place), list_versions(context.target, context.place)
     context.journal.load(*listings, source_has_versions=source_has_versions)
+    settings.copy_quota(only_if_raised=True)
     settings.wait_until_effective()
     _sync_objects(context, KeySync(context, facts, VersionCopier(context, encryption), left_out))
     _report_target_only(context, created)
     for name in PLAIN_SETTINGS:
         settings.copy(name)
     settings.copy_lifecycle()  # Rules must not act on a key whose history is incomplete.
+    settings.copy_quota()  # MinIO enforces quotas with a delay, so a bucket can hold more than its quota.
     access.after_objects()
     left_out.report_settings()
 
@@ -213,9 +217,14 @@ def _sync_objects(context: ImportContext, keys: KeySync) -> None:
 
 
 def _report_target_only(context: ImportContext, bucket_created: datetime) -> None:
+    count = 0
     for version in context.journal.target_only():
         if version.predates(bucket_created):
             detail = "it is older than the target bucket, so it was imported, but this journal has no record; it stays"
             context.report.add(ImportOutcome.GONE, version, detail)
         else:
             context.report.count(ImportOutcome.TARGET_ONLY)
+            count += 1
+    if count and context.options.record_finding:
+        detail = f"{count:,} of its versions were written at the target"
+        context.options.record_finding(ImportOutcome.TARGET_ONLY, context.place.bucket, detail)

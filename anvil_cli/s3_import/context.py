@@ -7,7 +7,7 @@ from pathlib import Path
 
 from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3_import.journal import ImportJournal
-from anvil_cli.s3_import.report import ImportReport
+from anvil_cli.s3_import.report import FindingRecorder, ImportReport
 from anvil_cli.transfers.workers import TransferPool
 
 
@@ -20,6 +20,9 @@ class ImportOptions:
     restore_missing: bool = False
     skip: frozenset[str] = frozenset()
     """The names of the bucket settings that are not imported."""
+    is_minio_migration: bool = False
+    """Whether to import quotas too, and to reproduce MinIO's access rules for the imported users."""
+    record_finding: FindingRecorder | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,10 +31,12 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LISTING_COLUMNS: Final = (
     "key TEXT, id TEXT, size INT, etag TEXT, modified INT, is_marker INT, is_latest INT, owner TEXT"
 )
-_SCHEMA: Final = f"""
+_PRAGMAS: Final = f"""
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = NORMAL;
     PRAGMA user_version = {_FORMAT};
+"""
+_SCHEMA: Final = f"""
     CREATE TABLE IF NOT EXISTS bucket (identity TEXT);
     CREATE TABLE IF NOT EXISTS replaced_source (prefix TEXT PRIMARY KEY);
     CREATE TABLE IF NOT EXISTS settings (name TEXT PRIMARY KEY, source TEXT, target TEXT, refused TEXT);
@@ -92,9 +94,15 @@ def journal_paths(folder: Path) -> dict[str, Path]:
 
 @contextmanager
 def open_journal(folder: Path, bucket: str) -> Iterator[ImportJournal]:
-    path = folder / f"{quote(bucket, safe='')}.sqlite"
+    with open_database(folder / f"{quote(bucket, safe='')}.sqlite", _SCHEMA) as database:
+        yield ImportJournal(database, bucket)
+
+
+@contextmanager
+def open_database(path: Path, schema: str) -> Iterator[sqlite3.Connection]:
+    """Open or create a journal file that only its owner can read."""
     try:
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         path.touch(mode=0o600)
     except OSError as error:
         raise FatalError(
@@ -105,8 +113,8 @@ def open_journal(folder: Path, bucket: str) -> Iterator[ImportJournal]:
             [(version,)] = database.execute("PRAGMA user_version")
             if version > _FORMAT:
                 raise FatalError(f"the journal {path} has format {version}, from a newer release: use that release")
-            database.executescript(_SCHEMA)
-            yield ImportJournal(database, bucket)
+            database.executescript(_PRAGMAS + schema)
+            yield database
     except sqlite3.DatabaseError as error:
         raise FatalError(f"cannot use the journal {path}: {error}; free some space, or remove it if damaged") from error
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from anvil.s3.errors import FatalError, S3ResponseError
+from anvil.s3.errors import CommandFailed, FatalError
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import read_xml
 from anvil_cli.s3_import.listing import ImportListingEntry
+from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportOutcome
 
 _NOT_COPIED: Final = {
@@ -49,7 +49,9 @@ class OmissionReporter:
                     root = read_xml(context.source, context.path, name)
                     if root is not None and root.find(sign) is not None:
                         context.report.add(ImportOutcome.LEFT_OUT, context.setting_name(name), reason)
-        if "quota" not in context.options.skip and context.source_product.startswith("minio"):
+        if context.options.is_minio_migration:
+            self._report_versioning_exclusions()
+        elif "quota" not in context.options.skip and context.source_product.startswith("minio"):
             self._report_quota()
 
     def report_acl(self, version: ImportListingEntry) -> None:
@@ -70,17 +72,24 @@ class OmissionReporter:
         if grants:
             self._context.report.add(ImportOutcome.LEFT_OUT, name, f"the ACL grants {', '.join(grants)}")
 
+    def _report_versioning_exclusions(self) -> None:
+        context = self._context
+        root = read_xml(context.source, context.path, "versioning")
+        if root is not None and (
+            root.find("ExcludedPrefixes") is not None or root.findtext("ExcludeFolders") == "true"
+        ):
+            detail = "the prefixes and folders that MinIO excludes are versioned too; add a lifecycle rule for them"
+            context.report.add(ImportOutcome.CHANGED, context.setting_name("versioning"), detail)
+
     def _report_quota(self) -> None:
         context, name = self._context, self._context.setting_name("quota")
-        query = {"bucket": context.place.bucket}
         try:
-            quota = json.loads(context.source.connection.request("GET", "/minio/admin/v3/get-bucket-quota", query).body)
+            size = MinioAdminClient(context.source).quota(context.place.bucket)
         except FatalError:
             raise
-        except (S3ResponseError, ValueError) as error:
-            if not (isinstance(error, S3ResponseError) and error.http_status == 404):
-                context.report.add(ImportOutcome.LEFT_OUT, name, f"it cannot be read ({error}); use --skip quota")
+        except CommandFailed as error:
+            context.report.add(ImportOutcome.LEFT_OUT, name, f"it cannot be read ({error}); use --skip quota")
             return
-        if size := quota.get("size") or quota.get("quota"):
+        if size:
             command = f"anvil admin buckets set-quota --bucket {context.place.bucket} --bytes {size}"
             context.report.add(ImportOutcome.LEFT_OUT, name, f"S3 cannot set a quota; run `{command}`")

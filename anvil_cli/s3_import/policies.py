@@ -5,15 +5,25 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass, field
-from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from anvil.s3.errors import CommandFailed
-
-RawStatement = dict[str, Any]
+from dataplane.access.policy.minio import (
+    POLICY_VERSION,
+    RawStatement,
+    as_list,
+    effective_bucket_statement,
+    version_denial,
+)
+from dataplane.errors import MalformedPolicy
 
 _READ_ACTIONS: Final = ("s3:get", "s3:list")
 _WRITE_ACTIONS: Final = ("s3:put", "s3:delete", "s3:abort", "s3:replicate")
+_MC_ACTIONS: Final = frozenset((
+    "s3:getbucketlocation", "s3:listbucket", "s3:listbucketmultipartuploads", "s3:getobject", "s3:putobject",
+    "s3:deleteobject", "s3:abortmultipartupload", "s3:listmultipartuploadparts",
+))  # fmt: skip
+"""The actions that `mc anonymous set` grants and revokes."""
 _EVERYONE: Final = ("*", {"AWS": "*"}, {"AWS": ["*"]})
 _IDENTITY_KEY: Final = re.compile(r"aws:(principal|userid|username|source(account|arn|identity))", re.IGNORECASE)
 
@@ -24,6 +34,7 @@ class PolicyTranslation:
     """The top-level fields of the policy, except for its statements."""
     statements: list[RawStatement] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
+    changed: list[str] = field(default_factory=list)
 
     @property
     def allows(self) -> list[RawStatement]:
@@ -40,15 +51,7 @@ class PolicyTranslation:
 
     def deny_versions(self) -> None:
         """Extend each Deny of reads or deletions to requests with a version ID, as MinIO does implicitly."""
-        for statement in self.denies:
-            missing = [
-                f"{action}Version"
-                for action in ("s3:GetObject", "s3:DeleteObject")
-                if _covers(statement, action) and not _covers(statement, f"{action}Version")
-            ]
-            if missing:
-                scope = {name: value for name, value in statement.items() if name not in ("Sid", "NotAction")}
-                self.statements.append({**scope, "Action": missing})
+        self.statements += filter(None, map(version_denial, self.denies))
 
     def without_writes(self) -> list[RawStatement]:
         """Return the statements that allow no write, and deny every read that the policy denies."""
@@ -65,21 +68,80 @@ class PolicyTranslation:
             re.split(r"[*?$]", resource.partition("/")[2])[0]
             for each in self.allows
             if "Condition" not in each and {"*", "s3:*", "s3:get*", "s3:getobject"} & set(_actions(each))
-            for resource in _values(each.get("Resource"))
+            for resource in as_list(each.get("Resource"))
             if "/" in resource
         ]
 
 
-def translate_policy(text: str | None) -> PolicyTranslation:
-    """Parse a policy and omit its grants to named identities, whose names may mean other principals at the target."""
+def parse_statements(text: str | None) -> PolicyTranslation:
+    """Parse a policy without changing it."""
     if text is None or text.startswith("<"):  # A store without policies may list the bucket instead.
         return PolicyTranslation()
     try:
         head = dict(json.loads(text))
-        statements = [dict(each) for each in _values(head.pop("Statement", []))]
+        statements = [dict(each) for each in as_list(head.pop("Statement", []))]
     except (ValueError, TypeError) as error:
         raise CommandFailed(f"the policy is not a valid document: {error}") from error
-    policy = PolicyTranslation(head)
+    return PolicyTranslation(head, statements)
+
+
+def translate_minio_policy(text: str | None) -> PolicyTranslation:
+    """Return a policy that has the effect of a MinIO bucket policy. Raises `CommandFailed` if a Deny has no equivalent.
+
+    A policy from `mc anonymous set` stays as it is, because `mc anonymous set none` would not remove its translation.
+    """
+    statements = list(map(canonical_statement, parse_statements(text).statements))
+    policy = PolicyTranslation({"Version": POLICY_VERSION})
+    if statements and all(map(_is_mc_grant, statements)):
+        policy.statements = statements
+        policy.changed.append("it now allows the same to signed requests, and gives no access to older versions")
+        return policy
+    for statement in statements:
+        try:
+            effective = effective_bucket_statement(statement)
+        except MalformedPolicy as error:
+            detail = f"{statement_name(statement)} cannot be translated: {error}"
+            if statement.get("Effect") != "Allow":
+                raise CommandFailed(
+                    f"{detail} Or put an equivalent policy at the target and use --skip policy"
+                ) from error
+            policy.left_out.append(detail)
+        else:
+            policy.statements += effective.statements
+            policy.changed += sorted(effective.differences)
+    return policy
+
+
+def canonical_statement(statement: RawStatement) -> RawStatement:
+    """Sort the elements and values of a statement, which MinIO returns in a different order each time."""
+
+    def ordered(value: Any) -> Any:
+        if isinstance(value, dict):
+            return {name: ordered(value[name]) for name in sorted(value)}
+        return sorted(as_list(value), key=str)
+
+    return {
+        name: value if name in ("Sid", "Effect") or (name, value) == ("Principal", "*") else ordered(value)
+        for name, value in sorted(statement.items())
+        if value
+    }
+
+
+def _is_mc_grant(statement: RawStatement) -> bool:
+    return (
+        statement.get("Effect") == "Allow"
+        and statement.get("Principal") in _EVERYONE
+        and "Action" in statement
+        and _MC_ACTIONS.issuperset(_actions(statement))
+        and all(keys.keys() == {"s3:prefix"} for keys in statement.get("Condition", {}).values())
+        and "${" not in json.dumps(statement)
+    )
+
+
+def translate_policy(text: str | None) -> PolicyTranslation:
+    """Parse a policy and omit its grants to named identities, whose names may mean other principals at the target."""
+    parsed = parse_statements(text)
+    policy, statements = PolicyTranslation(parsed.head), parsed.statements
     has_exemptions = any(each.get("Effect") != "Allow" and _depends_on_identity(each) for each in statements)
     for statement in statements:
         name = statement_name(statement)
@@ -105,20 +167,10 @@ def _depends_on_identity(statement: RawStatement) -> bool:
     return "NotPrincipal" in statement or _IDENTITY_KEY.search(json.dumps(statement)) is not None
 
 
-def _covers(statement: RawStatement, action: str) -> bool:
-    patterns = _values(statement.get("NotAction", statement.get("Action")))
-    is_listed = any(fnmatchcase(action.lower(), str(pattern).lower()) for pattern in patterns)
-    return not is_listed if "NotAction" in statement else is_listed
-
-
 def _has_only_actions(statement: RawStatement, prefixes: tuple[str, ...]) -> bool:
     actions = _actions(statement)
     return bool(actions) and all(action.startswith(prefixes) for action in actions)
 
 
 def _actions(statement: RawStatement) -> list[str]:
-    return [str(action).lower() for action in _values(statement.get("Action"))]
-
-
-def _values(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else [] if value is None else [value]
+    return [str(action).lower() for action in as_list(statement.get("Action"))]

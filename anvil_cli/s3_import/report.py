@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 import threading
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -33,6 +33,9 @@ class ImportOutcome(enum.Enum):
     GONE = "deleted at the source"
 
 
+FindingRecorder = Callable[[ImportOutcome, object, object], None]
+"""Receives the outcome, the item and the detail of each finding."""
+
 _ALWAYS_SHOWN: Final = (ImportOutcome.COPIED, ImportOutcome.THERE, ImportOutcome.FAILED)
 _INCOMPLETE: Final = (ImportOutcome.LEFT_OUT, ImportOutcome.CONFLICT, ImportOutcome.GONE)
 
@@ -42,9 +45,10 @@ class ImportConflict(CommandFailed):
 
 
 class ImportReport:
-    """A thread-safe report on the import of one bucket."""
+    """A thread-safe report on the import of one bucket, or of the identities."""
 
-    def __init__(self, output: CommandOutput, bucket: str) -> None:
+    def __init__(self, output: CommandOutput, bucket: str, record: FindingRecorder | None = None) -> None:
+        self._record = record
         self.output = output
         self._bucket = bucket
         self._counts: Counter[ImportOutcome] = Counter()
@@ -57,9 +61,11 @@ class ImportReport:
     def add(self, outcome: ImportOutcome, name: object, detail: object) -> None:
         """Count a finding and print it. `detail` may contain text from the source."""
         self.count(outcome)
+        if self._record:
+            self._record(outcome, name, detail)
         if outcome is ImportOutcome.FAILED:
             self.output.failure(str(name), escape_unprintable(str(detail)))
-        else:
+        elif not self._record or outcome in _INCOMPLETE:  # The others can wait for the final report.
             self.output.left_out(escape_unprintable(f"{name}: {outcome.value}: {detail}"), outcome in _INCOMPLETE)
 
     @contextmanager
@@ -75,10 +81,11 @@ class ImportReport:
     def add_error(self, name: object, error: CommandFailed) -> None:
         self.add(ImportOutcome.CONFLICT if isinstance(error, ImportConflict) else ImportOutcome.FAILED, name, error)
 
-    def summarize(self) -> None:
+    def summarize(self, label: str = "bucket") -> None:
+        """Print the counts. `label` is the JSON field that holds the name."""
         counts = self._counts
         text = ", ".join(
             f"{counts[each]:,} {each.value}" for each in ImportOutcome if counts[each] or each in _ALWAYS_SHOWN
         )
         fields = {each.name.lower(): counts[each] for each in ImportOutcome}
-        self.output.result(f"{escape_unprintable(self._bucket)}: {text}", bucket=self._bucket, **fields)
+        self.output.result(f"{escape_unprintable(self._bucket)}: {text}", **{label: self._bucket}, **fields)

@@ -16,6 +16,7 @@ from anvil_cli.s3_import.encryption import default_encryption_xml
 from anvil_cli.s3_import.journal import SettingRecord
 from anvil_cli.s3_import.lifecycle import lifecycle_text, rule_name, translate_rules
 from anvil_cli.s3_import.listing import list_versions
+from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
 
 Part = TypeVar("Part")
@@ -38,6 +39,9 @@ class SettingsSync:
         """Return a setting in a form that is comparable across stores, or None if it is as in a new bucket."""
         if name == "policy":
             return read_text(store, self._context.path, name)
+        if name == "quota":
+            size = MinioAdminClient(store).quota(self._context.place.bucket)
+            return str(size) if size else None
         root = read_xml(store, self._context.path, name)
         if root is None or (name == "object-lock" and root.find("Rule/DefaultRetention/Mode") is None):
             return None
@@ -51,7 +55,10 @@ class SettingsSync:
     def write(self, name: str, text: str | None) -> None:
         if name == "object-lock" and text is None:
             text = xml_text(element("ObjectLockConfiguration", ObjectLockEnabled="Enabled"))
-        write(self._context.target, self._context.path, name, text)
+        if name == "quota":
+            MinioAdminClient(self._context.target).set_quota(self._context.place.bucket, int(text or 0))
+        else:
+            write(self._context.target, self._context.path, name, text)
         self._effective_at = time.monotonic() + _PROPAGATION_SECONDS
 
     def wait_until_effective(self) -> None:
@@ -66,6 +73,16 @@ class SettingsSync:
                 if name in _NEEDS_OWN_BUCKET and wanted is not None and self.would_write(name, wanted):
                     self.require_only_imports(name, "it")
                 self.sync(name, wanted)
+
+    def copy_quota(self, *, only_if_raised: bool = False) -> None:
+        context = self._context
+        if not context.options.is_minio_migration or "quota" in context.options.skip:
+            return
+        with context.report.attempt(context.setting_name("quota")):
+            wanted, imported = self.read(context.source, "quota"), context.journal.setting("quota").source
+            is_raised = imported is not None and (wanted is None or int(wanted) > int(imported))
+            if not only_if_raised or (is_raised and self.would_write("quota", wanted)):
+                self.sync("quota", wanted)
 
     def would_write(self, name: str, wanted: str | None) -> bool:
         """Return whether `sync` would change the target."""
@@ -153,9 +170,11 @@ class SettingsSync:
             translated.rules = self._without_new_rules(translated.rules)
             wanted = lifecycle_text(translated.rules)
 
-            def apply() -> list[str]:
+            if context.options.is_minio_migration or self.would_write("lifecycle", wanted):
                 for detail in translated.changed:
                     context.report.add(ImportOutcome.CHANGED, label, detail)
+
+            def apply() -> list[str]:
                 if self.try_write("lifecycle", wanted) is None:
                     return []
                 return self.write_parts("lifecycle", [], translated.rules, lifecycle_text, rule_name)

@@ -26,15 +26,23 @@ class Command(AnvilCommand):
         "it changes or leaves out. Exit 1 if anything failed, was left out, is in conflict, or was deleted at the "
         "source and is still at the target."
     )
+    skippable: tuple[str, ...] = SKIPPABLE_SETTINGS
+    json_help = "one JSON object for each bucket"
 
-    def add_arguments(self, parser: ArgumentParser) -> None:
-        add = parser.add_argument
-        add(
+    def add_source_argument(self, parser: ArgumentParser) -> None:
+        parser.add_argument(
             "sources",
             nargs="+",
             metavar="ALIAS:BUCKET",
             help="`anvil alias set` names a store; ALIAS: is all its buckets, ALIAS:BUCKET/PREFIX a part of one",
         )
+
+    def run_import(self, session: CommandSession, given: dict[str, Any], options: ImportOptions) -> None:
+        _import(session, given["sources"], given["to"], options)
+
+    def add_arguments(self, parser: ArgumentParser) -> None:
+        self.add_source_argument(parser)
+        add = parser.add_argument
         add("--to", metavar="ALIAS:", default="s3://", help="default: the endpoint of the environment")
         add("--delete", action="store_true", help="delete unchanged copies of versions that the source has deleted")
         add("--delete-all", action="store_true", help="as --delete, even if the source has lost all that was imported")
@@ -43,9 +51,9 @@ class Command(AnvilCommand):
         add(
             "--skip",
             action="append",
-            choices=SKIPPABLE_SETTINGS,
+            choices=self.skippable,
             metavar="SETTING",
-            help=f"neither copy nor check this setting; may be repeated: {', '.join(SKIPPABLE_SETTINGS)}",
+            help=f"neither copy nor check this setting; may be repeated: {', '.join(self.skippable)}",
         )
         add(
             "--journal",
@@ -54,7 +62,7 @@ class Command(AnvilCommand):
             help="where runs record what they wrote; default: anvil/imports in XDG_STATE_HOME or ~/.local/state",
         )
         add("--jobs", type=int, choices=range(1, 65), default=8, metavar="N", help="default: 8")
-        add("--json", action="store_true", help="one JSON object for each bucket")
+        add("--json", action="store_true", help=self.json_help)
 
     def handle(self, *_: Any, **given: Any) -> None:
         output = CommandOutput(as_json=given["json"])
@@ -68,7 +76,7 @@ class Command(AnvilCommand):
             frozenset(given["skip"] or ()),
         )
         try:
-            _import(CommandSession(os.environ, output, given["jobs"]), given["sources"], given["to"], options)
+            self.run_import(CommandSession(os.environ, output, given["jobs"]), given, options)
         except CommandFailed as error:
             raise CommandError(str(error), returncode=error.status) from error
         except KeyboardInterrupt:  # Threads may be waiting for the network.

@@ -210,6 +210,8 @@ class _StatementTranslator:
             self._describe_stricter_denial()
         elif self._objects or self._negated:
             yield from self._implied_statements()
+        if "s3:GetObject" in self._covered and not self._negated:
+            yield from self._missing_key_statements()
 
     def other_statements(self) -> Iterator[RawStatement]:
         """Yield the statements for actions outside S3. MinIO ignores the resources of `admin:` actions."""
@@ -284,9 +286,9 @@ class _StatementTranslator:
         return ()
 
     def _implied_statements(self) -> Iterator[RawStatement]:
-        """Allow the additional actions that Anvil checks during uploads, copies and reads.
+        """Allow the additional actions that Anvil checks during uploads and copies.
 
-        Uploads and copies also need their main action, which carries the conditions on the request's content.
+        These also need their main action, which carries the conditions on the request's content.
         """
         general = [clause for clause, condition in self._clauses.items() if not condition.key.startswith("s3:")]
         if "s3:PutObject" in self._covered:
@@ -295,19 +297,20 @@ class _StatementTranslator:
                 yield self._statement(sorted(_SET_BY_UPLOAD), self._objects, uploading)
             private = _Clause("StringEquals", "s3:x-amz-acl", _PRIVATE_ACLS)
             yield self._statement(["s3:PutObjectAcl"], self._objects, [*uploading, private])
-        if "s3:GetObject" not in self._covered:
-            return
-        if "s3:GetObjectTagging" not in self._covered:
+        if "s3:GetObject" in self._covered and "s3:GetObjectTagging" not in self._covered:
             copying = _Clause("StringEquals", _OPERATION, ("CopyObject",))
             yield self._statement(sorted(_READ_BY_COPY), self._objects, [*general, copying])
-        if self._negated or len(general) < len(self._clauses):
+
+    def _missing_key_statements(self) -> Iterator[RawStatement]:
+        """Let a reader get 404 for a missing key, for which Anvil requires the permission to list that key."""
+        if any(condition.key.startswith("s3:") for condition in self._clauses.values()):
             return
-        for name in self._objects:  # A reader gets 404 for a missing key only if it may list that key.
+        for name in self._objects:
             bucket, slash, key = name.partition("/")
             is_listable = "s3:ListBucket" in self._covered and bucket in self._buckets
             if not is_listable and (key if slash else bucket.endswith("*")):
                 reading = _Clause("StringEquals", _OPERATION, _READS), _Clause("StringLike", "s3:prefix", (key or "*",))
-                yield self._statement(["s3:ListBucket"], (bucket,), [*general, *reading])
+                yield self._statement(["s3:ListBucket"], (bucket,), [*self._clauses, *reading])
 
     def _describe_stricter_denial(self) -> None:
         covered = self._covered

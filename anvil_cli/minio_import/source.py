@@ -1,0 +1,128 @@
+"""Reads MinIO's identities. The export contains secret keys, so it is only ever held in memory."""
+
+from __future__ import annotations
+
+import hmac
+import io
+import json
+import zipfile
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from anvil.s3.errors import FatalError, S3ResponseError
+from anvil_cli.minio_import.entities import (
+    DOCUMENT,
+    EXPIRATION,
+    FINGERPRINT,
+    PARENT,
+    EntityKind,
+    EntityName,
+    Fields,
+    SourceEntity,
+    account_fields,
+    document_field,
+    link_fields,
+    status_field,
+)
+from anvil_cli.s3_import.minio_admin import MinioAdminClient
+from dataplane.access.policy.minio import effective_identity_policy, uses_user_name
+from dataplane.errors import MalformedPolicy
+
+_FILES: Final = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings", "stsuser_mappings")
+_MAX_EXPORT_BYTES: Final = 256 << 20
+_PROVIDER_CLAIMS: Final = frozenset(("ldapUser", "ldapUsername", "sub", "iss", "roleArn"))
+
+
+@dataclass(frozen=True, slots=True)
+class SourceIdentities:
+    entities: dict[EntityName, SourceEntity]
+    external: list[EntityName]
+    """The users and groups of identity providers that have policies."""
+    is_root: bool
+    """Whether the export was read with the root user's key."""
+
+
+def read_identities(admin: MinioAdminClient, fingerprint_key: str) -> SourceIdentities:
+    """Read all identities. Raises `FatalError` for an incomplete export, whose gaps would look like deletions."""
+    try:
+        archive = admin.request("GET", "export-iam")
+    except S3ResponseError as error:
+        raise FatalError(
+            f"the source does not export its identities ({error}); use the root key of a MinIO server, or copy only "
+            "the buckets with `anvil import s3`"
+        ) from error
+    caller = "" if admin.credential.session_token else admin.credential.access_key
+    try:
+        with zipfile.ZipFile(io.BytesIO(archive)) as opened:
+            if sum(each.file_size for each in opened.infolist()) > _MAX_EXPORT_BYTES:
+                raise FatalError(f"the source's identities exceed {_MAX_EXPORT_BYTES >> 20} MiB; use --skip identities")
+            files = {name: json.loads(opened.read(f"iam-assets/{name}.json")) or {} for name in _FILES}
+        return parse_export(files, caller, fingerprint_key)
+    except (zipfile.BadZipFile, KeyError, ValueError, TypeError, AttributeError) as error:
+        raise FatalError(  # The text of the error could quote a secret.
+            f"the source's export of identities is incomplete or has an unknown format ({type(error).__name__}); "
+            "try again, or use --skip identities"
+        ) from None
+
+
+def parse_export(files: dict[str, Any], caller: str, fingerprint_key: str) -> SourceIdentities:
+    """Convert the files of an export that was requested with the access key `caller`."""
+    users, groups, accounts = files["users"], files["groups"], files["svcaccts"]
+    root = "" if caller in users or caller in accounts else caller
+
+    def attached(mappings: str, name: str) -> Fields:
+        names = map(str.strip, files[mappings].get(name, {}).get("policy", "").split(","))
+        return link_fields(EntityKind.POLICY, (each for each in names if each in files["policies"]))
+
+    entities = {
+        EntityName(EntityKind.POLICY, name): SourceEntity(document_field(document))
+        for name, document in files["policies"].items()
+    }
+    for name, user in users.items():
+        fields = status_field(user["status"]) | attached("user_mappings", name)
+        entities[EntityName(EntityKind.USER, name)] = SourceEntity(fields, user["secretKey"])
+    for name, group in groups.items():
+        fields = status_field(group["status"]) | attached("group_mappings", name)
+        entities[EntityName(EntityKind.GROUP, name)] = SourceEntity(fields)
+        for member in users.keys() & (group.get("members") or ()):
+            entities[EntityName(EntityKind.USER, member)].fields |= link_fields(EntityKind.GROUP, [name])
+    for name, account in accounts.items():
+        entities[EntityName(EntityKind.SERVICE_ACCOUNT, name)] = _service_account(account, users, root)
+    for each, entity in entities.items():
+        _check_document(entity)
+        if each.has_key:
+            message = f"import\0{each}\0{entity.secret_key}".encode()
+            entity.fields[FINGERPRINT] = hmac.digest(fingerprint_key.encode(), message, "sha256").hex()
+    mapped = [
+        *(EntityName(EntityKind.USER, name) for name in files["user_mappings"] | files["stsuser_mappings"]),
+        *(EntityName(EntityKind.GROUP, name) for name in files["group_mappings"]),
+    ]
+    return SourceIdentities(entities, [each for each in mapped if each not in entities], bool(root))
+
+
+def _service_account(account: dict[str, Any], users: dict[str, Any], root: str) -> SourceEntity:
+    parent, claims, policy = account["parent"], account.get("claims") or {}, account.get("sessionPolicy") or {}
+    belongs_to_root = bool(root) and parent == root
+    fields = status_field(account["status"]) | account_fields(account) | {PARENT: "" if belongs_to_root else parent}
+    if policy.get("Statement") or claims.get("sa-policy") == "embedded-policy":
+        fields |= document_field(policy, empty_denies=True)
+    entity = SourceEntity(fields, account["secretKey"])
+    entity.is_expired = bool(fields[EXPIRATION]) and datetime.fromisoformat(fields[EXPIRATION]) <= datetime.now(UTC)
+    if _PROVIDER_CLAIMS & claims.keys():
+        entity.refusal = f"its parent {parent} belongs to an identity provider; create the key again at the target"
+    elif parent not in users and not belongs_to_root:
+        entity.refusal = f"its parent {parent} is not a MinIO user; if that is the root user, import with the root key"
+    elif belongs_to_root and uses_user_name(fields.get(DOCUMENT, "")):
+        entity.refusal = "its policy depends on the root user's name, which differs here; use a fixed value instead"
+    if '"admin:' in fields.get(DOCUMENT, "") or (belongs_to_root and fields[EXPIRATION]):
+        entity.differences.append("a key with a policy or an expiration cannot change identities at the target")
+    return entity
+
+
+def _check_document(entity: SourceEntity) -> None:
+    if DOCUMENT in entity.fields:
+        try:
+            entity.differences += sorted(effective_identity_policy(entity.fields[DOCUMENT]).differences)
+        except MalformedPolicy as error:
+            entity.refusal = str(error)
