@@ -147,6 +147,11 @@ class DjangoDirectory:
         """Return the app with its rights, bypassing the cache. None means that it or its tenant is gone or disabled."""
         return await self._readers.submit(load_app, app_id, self._accountless_tenant)
 
+    async def key_principal(self, access_key: str) -> Principal | None:
+        """Return the principal of a usable access key, bypassing the cache."""
+        found = await self._readers.submit(_load_credential, access_key, self._key_ring, self._accountless_tenant)
+        return None if found is None or _unless_expired(found) is None else found.principal
+
     async def role(self, role_id: int) -> Principal | None:
         return await self._readers.submit(load_role, str(role_id), self._accountless_tenant)
 

@@ -22,9 +22,7 @@ from dataplane.access.policy.minio import as_list, effective_identity_policy
 from dataplane.access.policy.parse import load_document
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.principals import Principal
-from dataplane.errors import MalformedPolicy
 
-MAX_POLICY_CHARACTERS: Final = 20 * 1024
 _ALL_BUCKETS: Final = "arn:aws:s3:::*"
 _STORED_PREFIX: Final = "minio-"
 
@@ -66,8 +64,6 @@ DENY_EVERYTHING: Final = policy_document({"Effect": "Deny", "Action": "*", "Reso
 
 def effective_policy(text: str) -> str:
     """Return the IAM document that means at Anvil what `text` means at MinIO. Raises `MalformedPolicy`."""
-    if (length := len("".join(text.split()))) > MAX_POLICY_CHARACTERS:
-        raise MalformedPolicy(f"The policy has {length} characters. Shorten it to {MAX_POLICY_CHARACTERS} or split it.")
     effective = effective_identity_policy(text)
     effective.statements = [_with_stored_actions(item) for item in effective.statements]
     parse_identity_policy(effective.text)

@@ -24,8 +24,8 @@ class MinioAdminRequest:
     now_seconds: float
     request_id: str
     host: str
-    accepts_pbkdf2: bool
-    """Whether the client asked for the cheaper key derivation in an encrypted response."""
+    is_anvil_client: bool
+    """Whether the client, such as `anvil import`, accepts PBKDF2 and additional fields in the response."""
 
 
 class MinioAdminResponse(NamedTuple):

@@ -32,6 +32,8 @@ class IdentityLookup(Protocol):
 
     async def app(self, app_id: int) -> Principal | None: ...
 
+    async def key_principal(self, access_key: str) -> Principal | None: ...
+
     async def role(self, role_id: int) -> Principal | None: ...
 
     async def bucket_by_id(self, bucket_id: int) -> BucketRecord | None: ...
@@ -87,13 +89,13 @@ class GatewayDelegates:
         return acting_principal(mandate, identity)
 
     async def _service_account(self, access_key: str, credential_id: int) -> Principal:
-        credential = await self._services.directory.credential(access_key)
-        if credential is None or credential.principal.credential_id != credential_id:
+        identity = await self._identities.key_principal(access_key)
+        if identity is None or identity.credential_id != credential_id:
             raise AccessDenied(
                 f"The service account {access_key!r} requested this work and is deleted, disabled or expired. Enable "
                 "it, or put the configuration again with another credential."
             )
-        return credential.principal
+        return identity
 
 
 class GatewayDelegate:

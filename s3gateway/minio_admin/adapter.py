@@ -101,7 +101,7 @@ class MinioAdminAdapter:
                 now_seconds=now_seconds,
                 request_id=context.request_id,
                 host=request.headers.get(b"host", b"").decode("latin-1"),
-                accepts_pbkdf2=request.headers.get(b"x-anvil-sealed-kind") == b"2",
+                is_anvil_client=request.headers.get(b"x-anvil-sealed-kind") == b"2",
             )
         )
 

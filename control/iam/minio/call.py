@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -16,7 +17,7 @@ from control.iam.minio.fields import BodyFields
 from control.iam.resource_types import IamResourceType
 from control.iam.resources import resource_arns
 from control.iam.table import IAM
-from control.models import App, IamGroup
+from control.models import App, Credential, IamGroup
 from dataplane.access.minio_admin import AdminAction, allows_admin_call
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.contracts.minio_admin import MinioAdminRequest
@@ -103,6 +104,13 @@ class AdminCall:
 
     def group(self, name: str) -> IamGroup:
         return _get_exact(self.tenant.iam_groups.all(), "group", name)
+
+    def revision_fields(self, row_id: int, key: Credential | None) -> dict[str, str]:
+        """Return the fields by which `anvil import` detects a reused name or a secret that was changed here."""
+        if not self.request.is_anvil_client:
+            return {}
+        revision = "" if key is None else hashlib.sha256(key.sealed_secret).hexdigest()[:16]
+        return {"anvilId": str(row_id), "anvilSecretRevision": revision}
 
     def _iam_requests(self, operation: str, parameters: dict[str, str]) -> Iterator[PolicyRequest]:
         call = self._iam_call(IAM[operation].subject, parameters)

@@ -70,7 +70,7 @@ class AdminDispatcher:
                 raise RuntimeError(f"The handler of {route.path} did not authorize its call.")
         body = b"" if result is None else json.dumps(result, default=_format_time, separators=(",", ":")).encode()
         if route.sealed_response:
-            algorithm = SealAlgorithm.PBKDF2_AES_GCM if request.accepts_pbkdf2 else SealAlgorithm.ARGON2ID_AES_GCM
+            algorithm = SealAlgorithm.PBKDF2_AES_GCM if request.is_anvil_client else SealAlgorithm.ARGON2ID_AES_GCM
             body = seal_body(secret, body, algorithm)
         return MinioAdminResponse(route.status, body)
 

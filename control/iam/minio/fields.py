@@ -28,6 +28,9 @@ class BodyFields:
             raise bad_body("The body must be a JSON object.")
         self._fields = {name.lower(): value for name, value in document.items() if value is not None}
 
+    def has(self, name: str) -> bool:
+        return name.lower() in self._fields
+
     def text(self, name: str) -> str:
         return _checked_text(name, self._get(name, "", "a string"))
 
@@ -41,7 +44,7 @@ class BodyFields:
         return int(self._get(name, 0, "an integer"))
 
     def document(self, name: str) -> dict[str, Any] | None:
-        return self._get(name, {}, "an object") if name.lower() in self._fields else None
+        return self._get(name, {}, "an object") if self.has(name) else None
 
     def timestamp(self, name: str) -> datetime | None:
         if not (text := self.text(name)):

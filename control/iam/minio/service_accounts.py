@@ -22,6 +22,7 @@ from dataplane.contracts.minio_admin import MinioAdminError
 from dataplane.errors import AccessDenied, AlreadyExists, InvalidArgument, NoSuchResource
 
 NO_EXPIRY: Final = datetime.fromtimestamp(0, UTC)
+_TEXT_FIELDS: Final = {"Name": "name", "Comment": "description", "Description": "description"}
 _MAX_LISTED: Final = 20_000
 _LIST_TYPES: Final = ("all", "svcacc-only", "sts-only", "users-only")
 
@@ -69,6 +70,7 @@ def service_account_info(call: AdminCall) -> dict[str, Any]:
         **_describe(row, _user_name(call, row.app)),
         "policy": row.minio_policy or _implied_policy(call, row.app),
         **without_empty(expiration=row.expires_at),
+        **call.revision_fields(row.pk, row),
     }
 
 
@@ -101,8 +103,9 @@ def list_access_keys(call: AdminCall) -> dict[str, Any]:
 def _settings(call: AdminCall, prefix: str) -> dict[str, Any]:
     """Return the settings in the request by column name. The fields of an update have the prefix `new`."""
     fields = call.fields
-    description = fields.text(f"{prefix}Description") or fields.text(f"{prefix}Comment")
-    settings = without_empty(name=fields.text(f"{prefix}Name"), description=description)
+    settings: dict[str, Any] = {
+        column: fields.text(prefix + name) for name, column in _TEXT_FIELDS.items() if fields.has(prefix + name)
+    }
     if (expiration := fields.timestamp(f"{prefix}Expiration")) is not None:
         settings["expires_at"] = expiration if expiration > NO_EXPIRY else None
     if (document := fields.document(f"{prefix}Policy")) is not None:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from django.db.models import F, QuerySet
+
 from control.iam.minio.call import AdminCall, parse_status, without_empty
 from control.iam.minio.policies import attached_names
-from control.models import App, Credential
+from control.models import App, BucketAccess, Credential
 from control.services.accounts import apps, credentials
 from control.services.iam import users
 from dataplane.access.key_rules import validate_secret_key, validate_user_name
@@ -19,9 +21,7 @@ def add_user(call: AdminCall) -> None:
     """Create a user, or set the secret and status of an existing one."""
     name, secret = call.parameter("accessKey"), call.fields.text("secretKey")
     enabled = parse_status(call.fields.text("status") or "disabled")
-    key = Credential.objects.filter(
-        app__in=call.iam.users, app__name=name, access_key=name, service_account=False
-    ).first()
+    key = _user_keys(call).filter(access_key=name).first()
     if key is None:
         call.require("CreateUser", "CreateAccessKey", UserName=name)
     else:
@@ -47,13 +47,27 @@ def _create(call: AdminCall, name: str, secret: str) -> Credential:
 def user_info(call: AdminCall) -> dict[str, Any]:
     name = call.parameter("accessKey")
     call.require(UserName=name, own=name == call.principal.access_key)
-    return _describe(call.user(name))
+    app, key = call.user(name), _user_keys(call).filter(access_key=name).first()
+    result = _describe(app) | call.revision_fields(app.pk, key)
+    if call.request.is_anvil_client:
+        result["anvilHasOtherAccess"] = (
+            app.boundary is not None
+            or app.grants.exists()
+            or app.inline_policies.exists()
+            or BucketAccess.objects.filter(app=app).exists()
+            or app.credentials.count() > int(key is not None)
+        )
+    return result
 
 
 def list_users(call: AdminCall) -> dict[str, Any]:
     call.require()
     rows = call.iam.users.prefetch_related("policies", "iam_groups")
-    return {app.name: _describe(app) for app in rows.iterator(chunk_size=200)}
+    keys = {key.app_id: key for key in _user_keys(call)}
+    return {
+        app.name: _describe(app) | call.revision_fields(app.pk, keys.get(app.pk))
+        for app in rows.iterator(chunk_size=200)
+    }
 
 
 def set_user_status(call: AdminCall) -> None:
@@ -73,6 +87,11 @@ def _set_enabled(call: AdminCall, app: App, *, enabled: bool) -> None:
     if enabled:  # The user's key may have been disabled separately, through another interface.
         for key in app.credentials.filter(access_key=app.name, service_account=False, enabled=False):
             credentials.set_enabled(key, enabled=True, origin=call.origin)
+
+
+def _user_keys(call: AdminCall) -> QuerySet[Credential]:
+    """Return the access keys that have the name of their user."""
+    return Credential.objects.filter(app__in=call.iam.users, access_key=F("app__name"), service_account=False)
 
 
 def _other_user(call: AdminCall) -> App:
