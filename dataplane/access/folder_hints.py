@@ -12,7 +12,7 @@ from dataplane.access.grants import covers_action, matches, overlaps_prefix
 from dataplane.access.policy.catalog import PRINCIPAL_TAG
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import ARN_PREFIX, Policy, PolicyRequest, PolicyStatement
-from dataplane.access.policy.identity import NO_POLICY, IdentityPolicies
+from dataplane.access.policy.identity import NO_POLICY, IdentityPolicies, merge_policies
 from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern
 from dataplane.access.policy.principals import user_id
 from dataplane.contracts.principals import Principal
@@ -28,7 +28,9 @@ def candidate_folders(principal: Principal, bucket: str, bucket_policy: Policy) 
             stem = grant.resource.removesuffix("*")
             if stem != grant.resource or stem.endswith("/"):
                 found.add(stem[len(below) :])
-    for statement in _allowing(principal, bucket_policy, "s3:ListBucket"):
+    # The policy of a service account, or a boundary, can narrow the access to folders that no other rule names.
+    limits = principal.policies.limits if isinstance(principal.policies, IdentityPolicies) else ()
+    for statement in _allowing(principal, merge_policies((bucket_policy, *limits)), "s3:ListBucket"):
         if statement.matches_resource(bucket, values):
             found |= _listed_prefixes(statement, values)
     return found

@@ -50,11 +50,13 @@ def _delete(call: AdminCall, group: IamGroup) -> None:
 def group_info(call: AdminCall) -> dict[str, Any]:
     call.require(GroupName=call.parameter("group"))
     group = call.group(call.parameter("group"))
+    enabled = _is_enabled(group)
     return {
         "name": group.name,
-        "status": "enabled" if _is_enabled(group) else "disabled",
+        "status": "enabled" if enabled else "disabled",
         "members": list(group.apps.values_list("name", flat=True)),
-        "policy": ",".join(attached_names(group)),
+        # MinIO hides the policies of a disabled group, but the importer must compare them.
+        "policy": ",".join(attached_names(group)) if enabled or call.request.is_anvil_client else "",
         "updatedAt": group.created_at,
     }
 

@@ -74,6 +74,12 @@ def service_account_info(call: AdminCall) -> dict[str, Any]:
     }
 
 
+def access_key_info(call: AdminCall) -> dict[str, Any]:
+    """Describe a service account in the form that newer versions of mc request."""
+    kind = {"AccessKey": call.parameter("accessKey"), "userType": "Service Account", "userProvider": "builtin"}
+    return service_account_info(call) | kind
+
+
 def list_service_accounts(call: AdminCall) -> dict[str, Any]:
     app = _authorized_user(call, call.parameter("user"))
     return {"accounts": None if app is None else _list(call, app) or None}

@@ -115,6 +115,15 @@ _ROUTES: Final = (
     ),
     AdminRoute(
         "GET",
+        "info-access-key",
+        service_accounts.access_key_info,
+        (AdminAction.LIST_SERVICE_ACCOUNTS,),
+        ("ListAccessKeys",),
+        sealed_response=True,
+        self_service=True,
+    ),
+    AdminRoute(
+        "GET",
         "list-service-accounts",
         service_accounts.list_service_accounts,
         (AdminAction.LIST_SERVICE_ACCOUNTS,),
