@@ -94,6 +94,7 @@ nav:
       - security/give-access.md
       - security/access.md
       - security/identity.md
+      - security/minio-admin.md
       - security/sign-in.md
       - security/single-sign-on.md
       - security/ldap.md
@@ -120,6 +121,7 @@ nav:
           - decisions/schema-changes.md
           - decisions/text-passages.md
           - decisions/vault-keys.md
+          - decisions/minio-admin.md
           - decisions/http-server.md
           - decisions/tls.md
           - decisions/direct-statements.md
