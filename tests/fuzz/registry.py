@@ -13,6 +13,7 @@ from tests.fuzz.targets import (
     identities,
     listener,
     membership,
+    minio_admin,
     names,
     native,
     peers,
@@ -51,6 +52,7 @@ TARGETS: dict[str, Target] = {
         tokens,
         settings,
         membership,
+        minio_admin,
         peers,
     )
     for target in module.TARGETS
