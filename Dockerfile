@@ -1,8 +1,10 @@
 # One node. Data lives in /data: mount a volume there, or several and name them in STORAGE_PATH.
 #
 #     docker build -t anvil . && docker run -p 50051:50051 -v anvil-data:/data anvil
+#
+# The image also accepts MinIO's command line: see docs/start/in-place-of-minio.md.
 
-FROM python:3.11-slim AS build
+FROM python:3.11-slim-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev libldap-dev libsasl2-dev \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/anvil
@@ -14,7 +16,9 @@ RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
     -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt \
     -r requirements/brokers.txt -r requirements/cluster.txt
 RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes --no-build-isolation -r requirements/ldap.txt
-COPY pyproject.toml README.md LICENSE manage.py setup.py ./
+WORKDIR /src
+COPY requirements requirements
+COPY pyproject.toml README.md LICENSE setup.py ./
 COPY anvil anvil
 COPY anvil_cli anvil_cli
 COPY anvil_http anvil_http
@@ -24,23 +28,31 @@ COPY control control
 COPY dataplane dataplane
 COPY gossip gossip
 COPY s3gateway s3gateway
-RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --no-build-isolation --editable . \
-    && .venv/bin/python -m compileall -q .venv/lib anvil anvil_* client control dataplane gossip s3gateway
+RUN /opt/anvil/.venv/bin/python -m pip install --no-cache-dir --no-deps --no-build-isolation .
 
-FROM python:3.11-slim
-# ldap-utils depends on the OpenLDAP library, whose package has a different name in each Debian release.
-RUN apt-get update && apt-get install --yes --no-install-recommends ldap-utils && rm -rf /var/lib/apt/lists/*
+# The Debian release is fixed because it determines the version of etcd, whose upgrades cannot skip a minor version.
+FROM python:3.11-slim-bookworm
+# curl is for health checks, and ldap-utils brings the OpenLDAP library. libnss-unknown gives a name to any uid, such
+# as that of `--user 1000`, because PostgreSQL's initdb requires one.
+RUN apt-get update && apt-get install --yes --no-install-recommends curl etcd-server ldap-utils libnss-unknown \
+    && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 anvil && useradd --uid 10001 --gid anvil --home-dir /data --no-create-home anvil \
     && install -d -o anvil -g anvil -m 0700 /data
 COPY --from=build /opt/anvil /opt/anvil
-WORKDIR /opt/anvil
-USER anvil
+COPY deploy/docker /usr/bin/
+# Certificates for MinIO are often mounted at /root/.minio/certs. Unlike dash, bash replaces itself with the last
+# command of `sh -c "mkdir ... && minio server ..."`, so the node receives the stop signal.
+RUN chmod 0755 /root /usr/bin/docker-entrypoint.sh /usr/bin/mc && ln -sf bash /bin/sh \
+    && for name in /usr/bin/minio /manage.py /opt/anvil/manage.py; do ln -s /opt/anvil/.venv/bin/anvil "$name"; done
+# There is no USER, because Docker creates bind mounts for root. With ANVIL_IMAGE_STORAGE_PATH set, every `anvil`
+# command switches from root to the account that owns the stores, which is `anvil` by default.
 ENV PATH=/opt/anvil/.venv/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     STORAGE_PATH=/data \
-    API_LISTEN_ADDR=0.0.0.0:50051
+    ANVIL_IMAGE_STORAGE_PATH=/data
 VOLUME /data
-EXPOSE 50051
+EXPOSE 50051 9000
 STOPSIGNAL SIGTERM
 HEALTHCHECK --start-period=60s --interval=10s --timeout=6s CMD ["anvil", "healthcheck"]
+ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
 CMD ["anvil", "serve"]

@@ -47,11 +47,23 @@ exec "$@"
 """
 
 USE = """set -e
+[ "$(stat -c %u /proc/1)" = 10001 ]
+etcd --version
+python manage.py --version
 set -a; . /data/credentials.env; set +a
 echo "from a container" > /tmp/note
 anvil mb s3://notes
 anvil cp /tmp/note s3://notes/
 [ "$(anvil cat s3://notes/note)" = "from a container" ]
+"""
+
+USE_AS_MINIO = """set -e
+[ "$(stat -c %u /proc/1)" = "$OWNER" ]
+mc ready local
+echo "from a container" > /tmp/note
+anvil cp /tmp/note s3://notes/
+signed="--aws-sigv4 aws:amz:us-east-1:s3 --user minioadmin:minioadmin -H x-amz-content-sha256:UNSIGNED-PAYLOAD"
+[ "$(curl -fsS $signed http://localhost:9000/notes/note)" = "from a container" ]
 """
 
 
@@ -67,6 +79,7 @@ class Image:
     folder: str = "/"
     user: str = "root"
     environment: Mapping[str, str] = field(default_factory=lambda: {"PATH": PATH})
+    entrypoint: tuple[str, ...] = ()
     command: tuple[str, ...] = ()
     health: tuple[str, ...] = ()
     signal: str = "SIGTERM"
@@ -155,6 +168,8 @@ class Builder:
                     name: re.sub(r"\$(\w+)", lambda found: known.get(found[1], ""), value) for name, _, value in given
                 }
                 return replace(image, environment={**known, **named})
+            case "ENTRYPOINT":
+                return replace(image, entrypoint=as_command(arguments))
             case "CMD":
                 return replace(image, command=as_command(arguments))
             case "HEALTHCHECK":
@@ -216,18 +231,18 @@ def give_python(root: Path) -> None:
         (root / "usr/local/bin/python").symlink_to("/usr/bin/python3.11")
 
 
-def use(image: Image) -> None:
+def use(image: Image, script: str = USE) -> None:
     """Its command as process 1, its health check until that passes, one object there and back, and its end."""
     start = ["unshare", "--mount", "--pid", "--net", "--fork", "--kill-child", "sh", "-c", MOUNTS, "mounts"]
     log = image.root.with_suffix(".log")
     with log.open("wb") as output:
         outer = subprocess.Popen(
-            [*start, str(image.root), *image.inside(*image.command)],
+            [*start, str(image.root), *image.inside(*image.entrypoint, *image.command)],
             env={"PATH": PATH}, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
         )  # fmt: skip
     try:
         _wait_healthy(image, outer, log)
-        _beside(image, outer, "sh", "-c", USE).check_returncode()
+        _beside(image, outer, "sh", "-c", script).check_returncode()
         subprocess.run(["kill", "-s", image.signal.removeprefix("SIG"), _first_process(outer)], check=True)
         if code := outer.wait(START_SECONDS):
             raise Unsuitable(f"the node ended with {code}:\n{log.read_text()[-3000:]}")
@@ -236,6 +251,20 @@ def use(image: Image) -> None:
     finally:
         outer.kill()
         outer.wait()
+
+
+def use_as_minio(image: Image) -> None:
+    """Run MinIO's command lines on a root-owned directory, and on one whose owner has no account in the image."""
+    (image.root / "owned/notes").mkdir(parents=True)
+    os.chown(image.root / "owned", 1234, 1234)
+    keys = {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "minioadmin", "WORKERS": "1"}
+    health = ("curl", "-fs", "http://localhost:9000/minio/health/live")
+    for owner, command in (
+        ("10001", ("sh", "-c", "mkdir -p /export/notes && /usr/bin/minio server /export --console-address :9001")),
+        ("1234", ("server", "owned", "--address", ":9000")),
+    ):
+        environment = {**image.environment, **keys, "OWNER": owner}
+        use(replace(image, command=command, health=health, environment=environment), USE_AS_MINIO)
 
 
 def _children(outer: subprocess.Popen[bytes]) -> list[str]:
@@ -280,6 +309,7 @@ def main() -> int:
         give_python(base)
         image = Builder(work, base).build((ROOT / "Dockerfile").read_text())
         use(image)
+        use_as_minio(image)
     except (Unsuitable, subprocess.CalledProcessError) as error:
         print(error, file=sys.stderr)
         return 1
