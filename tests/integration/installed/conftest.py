@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
-import sysconfig
 from pathlib import Path
 
 import pytest
@@ -59,7 +58,7 @@ class Installed:
         subprocess.run([sys.executable, "-m", "venv", "--without-pip", str(folder / "env")], check=True)
         self.packages = next((folder / "env" / "lib").glob("python*")) / "site-packages"
         # Only a line of a path: the checkout that is installed over there is not found through it.
-        (self.packages / "dependencies.pth").write_text(sysconfig.get_path("purelib") + "\n")
+        (self.packages / "dependencies.pth").write_text(f"{Path(pytest.__file__).parents[1]}\n")
         self.run(
             "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-index", "--no-deps",
             "--no-build-isolation", "--ignore-installed", source,
