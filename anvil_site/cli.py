@@ -67,6 +67,7 @@ usage: anvil COMMAND ...
   healthcheck        exit 0 if the node is ready
   backup create      back up everything while the nodes run; also list, verify, restore
   recover            rebuild lost databases from the metadata snapshots in the stores
+  import minio       move a MinIO server: buckets, users, policies and keys
   import s3          copy buckets from another S3 store, with versions and policies
   smoke              try everything that users depend on, after a deployment
   verify             check that every object has all its shards, intact

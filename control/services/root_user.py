@@ -65,10 +65,11 @@ def _set_key(name: str, password: str, key_ring: KeyRing, origin: AuditOrigin) -
     key = Credential.objects.filter(access_key=name).first()
     if key is None:
         return credentials.issue(app, key_ring=key_ring, origin=origin, access_key=name, secret_key=password).credential
-    if key.app_id != app.pk:
-        reason = f"the app {key.app} already has this access key. Choose another name, or delete that key."
+    if key.app_id != app.pk or key.service_account:
+        owner = f"a service account of {key.app}" if key.service_account else f"the app {key.app}"
+        reason = f"{owner} already has this access key. Choose another name, or delete that key."
         raise InvalidArgument("ROOT_USER", name, reason)
-    if credentials.decrypt_secret(key, key_ring=key_ring) != password:
+    if not credentials.has_secret(key, password, key_ring=key_ring):
         credentials.reset_secret(key, key_ring=key_ring, origin=origin, secret_key=password)
     return key
 

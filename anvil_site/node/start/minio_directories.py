@@ -29,7 +29,7 @@ def refuse_minio_data(paths: Sequence[Path]) -> None:
             raise StorageError(
                 f"{path} contains MinIO's data (.minio.sys), which Anvil cannot read. Nothing was changed. Start Anvil "
                 "on an empty directory or volume, keep MinIO running on this one, and copy the data with `anvil import "
-                "s3` (docs/start/from-minio.md)."
+                "minio` (docs/start/from-minio.md)."
             )
 
 

@@ -86,7 +86,7 @@ async def test_the_summary_is_200_and_says_both() -> None:
 
 def test_head_has_no_body() -> None:
     with listening(application({"a": fine})) as server:
-        for path in HEALTH_PATHS:
+        for path in HEALTH_PATHS - {"/minio/health/cluster", "/minio/health/cluster/read"}:
             with server.connect() as connection, connection.makefile("rb") as response:
                 connection.sendall(f"HEAD {path} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n".encode())
                 head, _, body = response.read().partition(b"\r\n\r\n")

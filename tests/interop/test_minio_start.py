@@ -1,0 +1,179 @@
+"""Runs `anvil server` with MinIO's command line and variables, and uses it with `mc`, boto3 and Anvil's commands."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+import requests
+from botocore.exceptions import ClientError
+
+from anvil_site.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
+from anvil_site.node.start.minio_directories import OWN_DIRECTORIES
+from tests.support.node_process import PRESENT, READY_SECONDS, STOP_SECONDS, free_ports, node_environment
+from tests.support.postgres import Cluster
+from tests.support.programs.other_stores import program
+from tests.support.s3_node import App
+from tests.support.waiting import wait_until
+
+USER, PASSWORD, REGION = "minioadmin", "it's \"$a #b'", "eu-west-1"
+VARIABLES = {
+    "MINIO_ROOT_USER": USER,
+    "MINIO_ROOT_PASSWORD": PASSWORD,
+    "MINIO_REGION": REGION,
+    "MINIO_DEFAULT_BUCKETS": "private,download:download,upload:upload,public:public",
+    "WORKERS": "1",
+}
+
+
+class Server:
+    def __init__(self, directory: Path, drives: str = "d1") -> None:
+        directory.mkdir(exist_ok=True)
+        self.directory = directory
+        api, console = (f"127.0.0.1:{port}" for port in free_ports(2))
+        self.url, self.console = f"http://{api}", f"http://{console}"
+        self.arguments = ("--json", "server", drives, "--address", api, "--console-address", console)
+        self.environment = node_environment() | {"HOME": str(directory), "TMPDIR": str(directory)}
+
+    @contextmanager
+    def running(self, **variables: str) -> Iterator[None]:
+        environment, path = self.environment | VARIABLES | variables, self.directory / "log"
+        with path.open("wb") as log:
+            command = PRESENT.command(*self.arguments)
+            process = subprocess.Popen(command, cwd=self.directory, env=environment, stdout=log, stderr=log)
+        try:
+            wait_until(lambda: process.poll() is not None or self.health("ready") == 200, "ready", READY_SECONDS)
+            assert process.poll() is None, path.read_text()
+            yield
+        finally:
+            process.terminate()
+            process.wait(STOP_SECONDS)
+
+    def health(self, path: str) -> int:
+        try:
+            return requests.get(f"{self.url}/minio/health/{path}", timeout=30).status_code
+        except requests.ConnectionError:
+            return 0
+
+    def s3(self, user: str = USER, password: str = PASSWORD) -> Any:
+        return App(self.url, REGION, user, password).s3()
+
+    def run(self, *command: str, status: int = 0, **variables: str) -> str:
+        options: dict[str, Any] = {"cwd": self.directory, "env": self.environment | variables, "timeout": READY_SECONDS}
+        result = subprocess.run(command, capture_output=True, text=True, check=False, **options)
+        assert result.returncode == status, result.stdout + result.stderr
+        return str(result.stderr if status else result.stdout)
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    server = Server(tmp_path_factory.mktemp("s"), "d{1...2}")
+    for name in ("made", "logs"):
+        (server.directory / "d1" / name).mkdir(parents=True)
+    with server.running():
+        yield server
+
+
+def test_mc_sees_a_ready_node_with_its_default_buckets(server: Server) -> None:
+    names = {bucket["Name"] for bucket in server.s3().list_buckets()["Buckets"]}
+    assert names - {"minio"} == {"private", "download", "upload", "public", "made", "logs"}
+    assert {path.name.partition(".")[0] for path in server.directory.glob("d?/*/")} <= OWN_DIRECTORIES
+    server.run(program("mc"), "alias", "set", "node", server.url, USER, PASSWORD)
+    assert "is ready" in server.run(program("mc"), "ready", "node")
+    assert [server.health(path) for path in ("live", "cluster/read", "cluster?maintenance=true")] == [200, 200, 412]
+    for name, statuses in {
+        "private": (403, 403),
+        "download": (200, 403),
+        "upload": (403, 200),
+        "public": (200, 200),
+    }.items():
+        assert f"is `{name}`" in server.run(program("mc"), "anonymous", "get", f"node/{name}")
+        server.s3().put_object(Bucket=name, Key="a", Body=b"a")
+        url = f"{server.url}/{name}/a"
+        assert (requests.get(url).status_code, requests.put(url, b"b").status_code) == statuses
+
+
+def test_the_root_user_is_a_super_admin(server: Server) -> None:
+    token = requests.post(f"{server.console}/api/v1/token/", json={"username": USER, "password": PASSWORD}).json()
+    users = requests.get(f"{server.console}/api/v1/users/", headers={"Authorization": f"Token {token['token']}"}).json()
+    assert [(user["username"], user["role"]) for user in users["results"]] == [(USER, "SuperAdmin")]
+
+
+def test_commands_find_the_node_and_its_password(server: Server) -> None:
+    assert '"ready"' in server.run(*PRESENT.command("healthcheck"))
+    assert "made/" in server.run(*PRESENT.command("ls"))
+    assert server.run("sh", "-c", '. d1/credentials.env; printf %s "$AWS_SECRET_ACCESS_KEY"') == PASSWORD
+
+
+def test_an_existing_bucket_named_minio_keeps_working(server: Server) -> None:
+    s3, location = server.s3(), {"LocationConstraint": REGION}
+    assert REGION in server.run(*PRESENT.command("admin", "buckets", "create", "earlier"))
+    socket_dir = running_socket_dir(server.directory / "d1/postgres")
+    assert socket_dir is not None
+    with pytest.raises(ClientError, match="InvalidBucketName"):
+        s3.create_bucket(Bucket="minio", CreateBucketConfiguration=location)
+    with psycopg.connect(socket_url(socket_dir, GLOBAL_DATABASE)) as connection:
+        connection.execute("UPDATE control_bucket SET name = 'minio' WHERE name = 'earlier'")
+        connection.execute("NOTIFY anvil_invalidate, 'bucket:minio'")
+    with pytest.raises(ClientError, match="BucketAlreadyOwnedByYou"):
+        s3.create_bucket(Bucket="minio", CreateBucketConfiguration=location)
+    name = {"Bucket": "minio", "Key": "health/live"}
+    s3.put_object(**name, Body=b"mine")
+    assert s3.get_object(**name)["Body"].read() == b"mine"
+    assert requests.get(s3.generate_presigned_url("get_object", name)).content == b"mine"
+    assert server.health("live") == 200
+
+
+def test_a_directory_of_minio_is_refused_and_unchanged(tmp_path: Path) -> None:
+    server = Server(tmp_path)
+    for name in (".minio.sys", "logs"):
+        (tmp_path / "d1" / name).mkdir(parents=True)
+    assert "anvil import minio" in server.run(*PRESENT.command(*server.arguments), status=1)
+    assert sorted(os.listdir(tmp_path / "d1")) == [".minio.sys", "logs"]
+
+
+@pytest.mark.long
+def test_a_restart_replaces_the_root_user_and_leaves_buckets_alone(tmp_path_factory: pytest.TempPathFactory) -> None:
+    server = Server(tmp_path_factory.mktemp("s"))
+    with server.running():
+        server.s3().delete_bucket_policy(Bucket="public")
+        server.run(*PRESENT.command("admin", "tenants", "create", "acme"))
+        server.run(*PRESENT.command("admin", "buckets", "create", "theirs", "--tenant-name", "acme"))
+    variables = VARIABLES | {"MINIO_DEFAULT_BUCKETS": "theirs:public"}
+    assert "another tenant owns" in server.run(*PRESENT.command(*server.arguments), status=1, **variables)
+    with server.running(MINIO_ROOT_USER="new", MINIO_ROOT_PASSWORD="password"):
+        with pytest.raises(ClientError, match="InvalidAccessKeyId"):
+            server.s3().list_buckets()
+        assert len(server.s3("new", "password").list_buckets()["Buckets"]) == 4
+        assert "public/" in server.run(*PRESENT.command("ls"))
+        assert {requests.get(f"{server.url}/{name}").status_code for name in ("public", "theirs")} == {403}
+
+
+@pytest.mark.long
+def test_cluster_health_follows_the_nodes(tmp_path_factory: pytest.TempPathFactory, postgres_cluster: Cluster) -> None:
+    shared = {name: os.urandom(32).hex() for name in ("JWT_SECRET", "CLUSTER_SECRET", "ANVIL_SECRET_ENCRYPTION_KEY")}
+    shared |= {f"{name.upper()}_DATABASE_URL": postgres_cluster.create(f"mh_{name}") for name in ("global", "regional")}
+    shared |= {"ENABLE_MDNS": "false", "MIN_PROFILE": "1+1"}
+    servers = [Server(tmp_path_factory.mktemp("s")) for _ in range(3)]
+    first = servers[0]
+
+    def expect(*statuses: int) -> None:
+        paths = ("cluster", "cluster/read", "cluster?maintenance=true")
+        wait_until(lambda: tuple(map(first.health, paths)) == statuses, f"{statuses}", 120, pause_seconds=0.5)
+
+    with ExitStack() as one, ExitStack() as two, ExitStack() as three:
+        for stack, server, port in zip((one, two, three), servers, free_ports(3), strict=True):
+            stack.enter_context(server.running(**shared, CLUSTER_LISTEN_ADDR=f"/ip4/127.0.0.1/udp/{port}/quic-v1"))
+        expect(200, 200, 200)
+        first.s3().put_object(Bucket="private", Key="large", Body=os.urandom(1 << 20))
+        three.close()
+        expect(200, 200, 412)
+        two.close()
+        expect(503, 503, 412)
+        assert first.health("ready") == 200

@@ -1,0 +1,126 @@
+"""Tests the options that `anvil server` derives from MinIO's command line, and how commands find such a node."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from pathlib import Path
+
+import pytest
+
+from anvil_site.configuration.ignored_options import ignored_option_warnings
+from anvil_site.configuration.minio_command_line import translate_command_line
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.configuration.option_sources import format_option_value, load_options
+from anvil_site.management.commands.server import Command
+from anvil_site.node.start.minio_directories import find_bucket_directories
+from anvil_site.server_registry import IMAGE_STORAGE_PATH, register_server, server_variables
+
+ROOT = {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "hunter22"}
+OLD_ROOT = {"MINIO_ACCESS_KEY": "old", "MINIO_SECRET_KEY": "old-secret"}
+
+
+def translate(line: str, environ: dict[str, str]) -> dict[str, str]:
+    flags = Command().create_parser("anvil", "server").parse_args(shlex.split(line))
+    return translate_command_line(environ, vars(flags))[0]
+
+
+@pytest.mark.parametrize(
+    ("line", "environ", "option", "value"),
+    [
+        ("/data", {}, "api_listen", "0.0.0.0:9000"),
+        ("/data", {}, "root_user", "None"),
+        ("/d{1...2} -address :1 /e", {"MINIO_VOLUMES": "/x"}, "storage_paths", "/d1,/d2,/e"),
+        ("", {"MINIO_VOLUMES": "/a /b{1...2}", "STORAGE_PATH": "/data"}, "storage_paths", "/a,/b1,/b2"),
+        ("/d", {"MINIO_OPTS": '--console-address ":9001"'}, "admin_listen", "0.0.0.0:9001"),
+        ("/d --address=:1", {"MINIO_OPTS": "--address :2", "GRPC_BIND_ADDR": ":3"}, "api_listen", "0.0.0.0:1"),
+        ("/d --console-address :9001", {"MINIO_BROWSER": "off"}, "admin_listen", "127.0.0.1:50052"),
+        ("/d", {"MINIO_API_PORT_NUMBER": "9100"}, "api_listen", "0.0.0.0:9100"),
+        ("/d", {"MINIO_REGION": "eu", "REGION": "us-east-1"}, "region", "us-east-1"),
+        ("/d", {"MINIO_BROWSER_REDIRECT_URL": "https://a.test/ui"}, "admin_trusted_origins", "https://a.test"),
+        ("/d", {"MINIO_DEFAULT_BUCKETS": "one;two:public, one"}, "default_buckets", "one,two:public"),
+        ("/d", OLD_ROOT, "root_password", "old-secret"),
+        ("/d", OLD_ROOT | ROOT | {"ROOT_PASSWORD": "of-mysql"}, "root_password", "hunter22"),
+        ("/d --quiet", {}, "log_level", "warning"),
+    ],
+)
+def test_translation(line: str, environ: dict[str, str], option: str, value: str) -> None:
+    assert format_option_value(getattr(load_options(translate(line, environ)), option)) == value
+
+
+@pytest.mark.parametrize(
+    ("line", "environ", "message"),
+    [
+        ("", {}, "DIR is missing"),
+        ("http://node{1...4}.test/data", {}, "anvil cluster init"),
+        ("/d --sftp=address=:22", {}, "no SFTP server"),
+        ("/d --address 9000", {}, "--address: '9000' is not HOST:PORT"),
+        ("/d", {"MINIO_OPTS": "--nonsense"}, "MINIO_OPTS: unrecognized"),
+        ("/d", OLD_ROOT | {"MINIO_ROOT_USER": "abc"}, "MINIO_ROOT_PASSWORD is missing"),
+        ("/d", ROOT | {"MINIO_ROOT_PASSWORD": "hunter2"}, "MINIO_ROOT_PASSWORD: .* 7 characters"),
+        ("/d", ROOT | {"MINIO_ROOT_PASSWORD_FILE": "/nonexistent"}, "_FILE: cannot read /nonexistent"),
+        ("/d", {"MINIO_DEFAULT_BUCKETS": "abc:open"}, "unknown policy 'open'"),
+        ("/d", {"MINIO_DEFAULT_BUCKETS": "minio"}, "reserved"),
+    ],
+)
+def test_errors_name_what_the_user_wrote(line: str, environ: dict[str, str], message: str) -> None:
+    with pytest.raises(InvalidOptions, match=message) as raised:
+        translate(line, environ)
+    assert "hunter2" not in str(raised.value)
+
+
+@pytest.mark.parametrize("variable", ["ENV_FILE", "MINIO_CONFIG_ENV_FILE"])
+def test_files_are_read_and_only_ignored_variables_are_reported(variable: str, tmp_path: Path) -> None:
+    (tmp_path / "password").write_text("from a file\n")
+    (tmp_path / "env").write_text(
+        f'export MINIO_ROOT_USER="ann"\nMINIO_ROOT_PASSWORD_FILE={tmp_path}/password\nMINIO_COMPRESSION_ENABLE=on\n'
+    )
+    environ = translate("/d", {variable: str(tmp_path / "env"), "MINIO_PORT_9000_TCP_PROTO": "tcp"})
+    options = load_options(environ)
+    assert (options.root_user, options.root_password) == ("ann", "from a file")
+    [warning] = ignored_option_warnings(environ, options, embedded=True)
+    assert warning.startswith("MINIO_COMPRESSION_ENABLE is ignored")
+
+
+def test_serve_only_warns_about_leftover_variables() -> None:
+    environ = ROOT | {"MINIO_REGION": "eu", "MINIO_DEFAULT_BUCKETS": "abc:public"}
+    assert load_options(environ) == load_options({})
+    warnings = ignored_option_warnings(environ, load_options(environ), embedded=True)
+    assert [line.split()[0] for line in warnings if "only `anvil server`" in line] == sorted(environ)
+
+
+def test_tls_depends_on_the_content_of_the_certificate_directory(tmp_path: Path) -> None:
+    certs, environ = tmp_path / ".minio/certs", {"HOME": str(tmp_path)}
+    (certs / "CAs").mkdir(parents=True)
+    assert load_options(translate(f"/d -S {certs}", {})).tls_directory is None
+    (certs / "CAs/ca.crt").touch()
+    options = load_options(translate("/d", environ))
+    assert (options.tls_directory, options.refuses_plain_http) == (certs, False)
+    (certs / "public.crt").touch()
+    assert load_options(translate("/d", environ)).refuses_plain_http
+
+
+def test_only_empty_directories_of_the_user_become_buckets(tmp_path: Path) -> None:
+    for name in ("logs", "media", "lost+found", "full/file"):
+        (tmp_path / name).mkdir(parents=True)
+    names, [warning] = find_bucket_directories([tmp_path])
+    assert names == ["logs", "media"]
+    assert "full is not empty" in warning
+    (tmp_path / "store.json").touch()
+    assert find_bucket_directories([tmp_path])[0] == ["media"]
+
+
+def test_commands_use_only_an_unambiguous_running_server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    environ, first = {"TMPDIR": str(tmp_path)}, {"STORAGE_PATH": "/a1,/a2", "REGION": "eu"}
+    with os.fdopen(register_server(environ, first), "wb"):
+        assert server_variables(environ) == first
+        assert server_variables(environ | {"STORAGE_PATH": "/data", IMAGE_STORAGE_PATH: "/data"}) == first
+        for variable in ("STORAGE_PATH", "ENV_FILE", "GLOBAL_DATABASE_URL"):
+            assert server_variables(environ | {variable: "/other"}) == {}
+        with os.fdopen(register_server(environ, {"STORAGE_PATH": "/b"}), "wb"):
+            assert server_variables(environ) == {}
+            assert server_variables(environ | {"STORAGE_PATH": "/a{1...2}"}) == first
+        assert server_variables(environ) == first
+        next(tmp_path.iterdir()).chmod(0o777)
+        assert server_variables(environ) == {}
