@@ -40,11 +40,13 @@ nav:
       - start/quickstart.md
       - start/install.md
       - start/console.md
+      - start/in-place-of-minio.md
       - start/from-minio.md
   - Use:
       - use/clients.md
       - use/anvil-command.md
       - use/python-client.md
+      - use/pytest.md
       - use/rest.md
       - use/object-browser.md
       - use/bucket-settings.md
@@ -128,6 +130,7 @@ nav:
           - decisions/native-modules.md
           - decisions/cli-transport.md
           - decisions/launcher.md
+          - decisions/minio-start.md
           - decisions/package-boundaries.md
   - Reference:
       - reference/options.md

@@ -47,7 +47,7 @@ OF_OTHER_PROGRAMS = re.compile(
     r"INTEROP_TLS|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|VAULT_SKIP_VERIFY|VAULT_TOKEN|"
     r"STORAGE_PATHS|"  # The manual shows the warning for this misspelling.
     r"RCLONE_CONFIG_\w+|ANVIL_(SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
-    r"|ANVIL_FAILPOINTS|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
+    r"|ANVIL_FAILPOINTS|ANVIL_IMAGE_STORAGE_PATH|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
 PROTOCOL_CODES = {code.name for code in (*grpc.StatusCode, *ErrorCodes, *AclPermission)} | set(STORAGE_CLASSES)
 SECTIONS = ("start", "use", "extensions", "deploy", "operate", "security", "design", "develop")
@@ -169,6 +169,7 @@ def test_scripts_can_be_run() -> None:
 def test_metrics_in_documents_exist() -> None:
     measured = {metric.name for metric in (*DEFINITIONS, *NODE_METRICS)}
     known = measured | {*repository.PACKAGES, "anvil_serve", "anvil_store", "anvil_global", "anvil_regional"}
+    known |= set(re.findall(r"def (anvil_\w+)", repository.text(Path("anvil_site/launcher/pytest_plugin.py"))))
     pages = (*prose(), Path("docs/reference/metrics.md"))
     named = {name for path in pages for name in re.findall(r"\banvil_[a-z0-9_]+", repository.text(path))}
     assert any(name.endswith("_total") for name in named)
