@@ -40,11 +40,13 @@ nav:
       - start/quickstart.md
       - start/install.md
       - start/console.md
+      - start/in-place-of-minio.md
       - start/from-minio.md
   - Use:
       - use/clients.md
       - use/anvil-command.md
       - use/python-client.md
+      - use/pytest.md
       - use/rest.md
       - use/object-browser.md
       - use/bucket-settings.md
@@ -95,6 +97,7 @@ nav:
       - security/give-access.md
       - security/access.md
       - security/identity.md
+      - security/minio-admin.md
       - security/sign-in.md
       - security/single-sign-on.md
       - security/ldap.md
@@ -122,6 +125,7 @@ nav:
           - decisions/minio-events.md
           - decisions/text-passages.md
           - decisions/vault-keys.md
+          - decisions/minio-admin.md
           - decisions/http-server.md
           - decisions/tls.md
           - decisions/direct-statements.md
@@ -129,6 +133,7 @@ nav:
           - decisions/cli-transport.md
           - decisions/launcher.md
           - decisions/fast-start.md
+          - decisions/minio-start.md
           - decisions/package-boundaries.md
   - Reference:
       - reference/options.md
