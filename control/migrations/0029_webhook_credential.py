@@ -5,7 +5,7 @@ from django.db import migrations, models
 
 class Migration(migrations.Migration):
     dependencies = [
-        ("control", "0027_vault_keys"),
+        ("control", "0028_service_accounts"),
     ]
 
     operations = [
