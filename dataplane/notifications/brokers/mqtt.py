@@ -29,11 +29,24 @@ class _Client(Client):
         super()._on_publish(client, userdata, mid, reason_code, properties)
 
 
+class _TlsSocket(ssl.SSLSocket):
+    """A socket that closes itself after a failed handshake, which paho-mqtt leaves to the garbage collector."""
+
+    def do_handshake(self, block: bool = False) -> None:
+        try:
+            super().do_handshake(block)
+        except OSError:
+            self.close()
+            raise
+
+
 class MqttPublisher:
     _connecting: asyncio.Task[_Client]
 
     def __init__(self, address: BrokerAddress, credential: str, tls: ssl.SSLContext | None) -> None:
         self._topic = address.path
+        if tls is not None:
+            tls.sslsocket_class = _TlsSocket
         [server] = address.servers
         self._client = _Client(
             server.host,

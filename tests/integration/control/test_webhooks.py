@@ -118,13 +118,14 @@ def test_subscribed_buckets_come_with_their_tenants_webhooks(
     assert (found.bucket.name, found.document, dict(found.webhooks)) == ("telling", "[]", {"hook": hook.pk})
 
 
-def test_a_credential_is_sealed_and_never_shown(key_ring: KeyRing, tmp_path: Path) -> None:
+def test_a_credential_is_sealed_and_never_shown(origin: AuditOrigin, tmp_path: Path) -> None:
     named, file = ("--webhook-name", "queue"), tmp_path / "password"
     file.write_text("broker-password\n")
     shown = [run("create", *named, "--url", "mqtts://user@broker/a", "--credential-file", str(file))]
     shown += [run("reset_secret", *named), run("list"), list(AuditEntry.objects.values())]
-    row = Webhook.objects.get()
-    assert webhooks.decrypt_credential(row, key_ring=key_ring) == "broker-password"
+    rotated = KeyRing("k2", {"k1": b"1" * 32, "k2": b"2" * 32})
+    row = webhooks.reset_secret(Webhook.objects.get(), key_ring=rotated, origin=origin).webhook
+    assert webhooks.decrypt_credential(row, key_ring=rotated) == "broker-password"
     assert "broker-password" not in str([shown, bytes(row.sealed_credential or b"")])
     assert shown[0]["minio_arn"] == "arn:minio:sqs::queue:mqtt"
     assert run("set_credential", *named, "--none")["has_credential"] is False
