@@ -114,7 +114,7 @@ def temporary_node(options: Mapping[str, str] | None = None, *, timeout: float =
     """Start a node on free loopback ports, and delete it on exit. `options` are variables such as DEFAULT_BUCKETS."""
     if unsupported := sorted(_UNSUPPORTED_OPTIONS.intersection(options or ())):
         raise ValueError(f"A temporary node serves HTTP from its own directory. Remove {' and '.join(unsupported)}.")
-    with tempfile.TemporaryDirectory(prefix="anvil-test-") as name:
+    with tempfile.TemporaryDirectory(prefix="anvil-node-") as name:
         store, log_path = Path(name, "data"), Path(name, "node.log")
         store.mkdir()
         if os.geteuid() == 0:  # PostgreSQL then runs under another account, which must reach its directory.

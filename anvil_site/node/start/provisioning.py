@@ -31,6 +31,7 @@ from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expec
 from anvil_site.drive_calls import call_on_drives
 from anvil_site.durable_files import write_private
 from anvil_site.node.drives.stores import LocalStore, boot_id
+from anvil_site.node.features.minio_targets import provision_targets
 from anvil_site.node.start.default_buckets import create_default_bucket
 from anvil_site.node.start.minio_directories import (
     BUCKET_DIRECTORIES_VARIABLE,
@@ -173,7 +174,7 @@ def provision(
 
 
 def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) -> None:
-    """Set the root user and create the default buckets. Every node calls this after `register`."""
+    """Apply the root user, default buckets and event targets. Every node calls this after `register`."""
     key_ring = KeyRing(*options.secret_keys)
     if (root := _root_secrets(options)) is not None:
         _apply_root_user(root, layout, key_ring, origin)
@@ -182,6 +183,7 @@ def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) 
     for bucket in (*options.default_buckets, *map(DefaultBucket, sorted(directories))):
         create_default_bucket(bucket, tenant, origin)
     remove_bucket_directories(options.storage_paths, directories - OWN_DIRECTORIES)
+    provision_targets(os.environ, tenant, key_ring=key_ring, origin=origin)
 
 
 def _root_secrets(options: Options) -> InitialSecrets | None:

@@ -55,7 +55,7 @@ def test_an_outside_project_gets_a_node(sources: Path, tmp_path: Path) -> None:
         "AWS_EC2_METADATA_DISABLED": "true",
         "LOG_LEVEL": "verbose",
     }
-    command = [str(installed.python), "-m", "pytest", "-q", "-W", "error"]
+    command = [str(installed.python), "-m", "pytest", "-q", "-W", "error", "-p", "no:asyncio"]
     result = subprocess.run(command, cwd=project, env=environment, capture_output=True, text=True, check=False)
     assert (result.returncode, "5 passed" in result.stdout) == (0, True), result.stdout + result.stderr
     pid, directory = (project / "node").read_text().split()
