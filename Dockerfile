@@ -32,12 +32,13 @@ RUN /opt/anvil/.venv/bin/python -m pip install --no-cache-dir --no-deps --no-bui
 
 # The Debian release is fixed because it determines the version of etcd, whose upgrades cannot skip a minor version.
 FROM python:3.11-slim-bookworm
-# curl is for health checks, and ldap-utils brings the OpenLDAP library. libnss-unknown gives a name to any uid, such
-# as that of `--user 1000`, because PostgreSQL's initdb requires one.
-RUN apt-get update && apt-get install --yes --no-install-recommends curl etcd-server ldap-utils libnss-unknown \
-    && rm -rf /var/lib/apt/lists/*
 RUN groupadd --gid 10001 anvil && useradd --uid 10001 --gid anvil --home-dir /data --no-create-home anvil \
     && install -d -o anvil -g anvil -m 0700 /data
+# curl is for health checks, and ldap-utils brings the OpenLDAP library. libnss-unknown gives a name to any uid, such
+# as that of `--user 1000`, because PostgreSQL's initdb requires one. It is installed last, because every uid then
+# appears to be taken and no account can be added.
+RUN apt-get update && apt-get install --yes --no-install-recommends curl etcd-server ldap-utils \
+    && apt-get install --yes --no-install-recommends libnss-unknown && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/anvil /opt/anvil
 COPY deploy/docker /usr/bin/
 # Certificates for MinIO are often mounted at /root/.minio/certs. Unlike dash, bash replaces itself with the last
