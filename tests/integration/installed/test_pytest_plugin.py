@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.integration.installed.conftest import Installed
 from tests.support.manual.blocks import code_blocks
-from tests.support.node_process import is_alive
+from tests.support.node_process import ROOT, is_alive
 
 ISOLATION_TESTS = """
 import json, os, pathlib, sys
@@ -45,6 +45,8 @@ def test_an_outside_project_gets_a_node(sources: Path, tmp_path: Path) -> None:
         "control.py": "OWNER = 'project'\n",
     }
     project.mkdir()
+    [django_storages] = (ROOT / ".venv-interop").glob("lib/python*/site-packages/storages")
+    (installed.packages / "storages").symlink_to(django_storages)
     for name, text in files.items():
         (project / name).write_text(text)
     environment = {
