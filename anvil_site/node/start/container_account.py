@@ -36,7 +36,7 @@ def drop_container_root(paths: Sequence[Path], *, prepare: bool) -> None:
             f"Cannot switch from root to uid {account.uid}: {error.strerror}. Run the container with "
             f"`--user {account.uid}:{account.gid}`, or give it the capabilities SETUID and SETGID."
         ) from error
-    if os.environ.get("HOME", "/root") == "/root":
+    if account.uid == default.uid and os.environ.get("HOME", "/root") == "/root":
         os.environ["HOME"] = os.environ[IMAGE_STORAGE_PATH]
 
 
