@@ -40,11 +40,13 @@ nav:
       - start/quickstart.md
       - start/install.md
       - start/console.md
+      - start/in-place-of-minio.md
       - start/from-minio.md
   - Use:
       - use/clients.md
       - use/anvil-command.md
       - use/python-client.md
+      - use/pytest.md
       - use/rest.md
       - use/object-browser.md
       - use/bucket-settings.md
@@ -52,6 +54,7 @@ nav:
       - use/object-lock.md
       - use/replication.md
       - use/notifications.md
+      - use/minio-events.md
       - use/access-logs.md
       - use/websites.md
       - use/storage-classes.md
@@ -98,6 +101,7 @@ nav:
       - security/give-access.md
       - security/access.md
       - security/identity.md
+      - security/minio-admin.md
       - security/sign-in.md
       - security/single-sign-on.md
       - security/ldap.md
@@ -123,8 +127,10 @@ nav:
           - decisions/second-factor.md
           - decisions/identity-providers.md
           - decisions/schema-changes.md
+          - decisions/minio-events.md
           - decisions/text-passages.md
           - decisions/vault-keys.md
+          - decisions/minio-admin.md
           - decisions/http-server.md
           - decisions/tls.md
           - decisions/cluster-enrollment.md
@@ -134,6 +140,7 @@ nav:
           - decisions/cli-transport.md
           - decisions/launcher.md
           - decisions/fast-start.md
+          - decisions/minio-start.md
           - decisions/package-boundaries.md
   - Reference:
       - reference/options.md

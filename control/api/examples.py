@@ -99,7 +99,7 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     },
     "DatabaseMirror": {"path": "/data/d2", "state": "current", "size_bytes": 83_000_000},
     "EmbeddedDatabase": {"path": "/data/d1", "wanted_mirrors": 1, "current_mirrors": 1, "problems": [], "notices": []},
-    "Credential": {"app": "acme/web"},
+    "NewCredential": {"app": "acme/web"},
     "EncryptionKey": {"name": "payroll", "id": "0c5e8a52-1d1f-4c0e-9a53-1f1f4f7f7e0b"},
     "Grant": {"app": "acme/web"},
     "IamGroup": {"name": "developers", **_OWNER},
@@ -128,7 +128,7 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "UnusualStores": {"full": [], "away": [], "leaving": [], "read_only": []},
     "User": {"tenant": None},
     "UserChange": {"tenant": None},
-    "Webhook": {"name": "thumbnails"},
+    "Webhook": {"name": "thumbnails", "credential": "never shown", "minio_arn": "arn:minio:sqs::thumbnails:webhook"},
 }  # fmt: skip
 """Example values for specific schemas, keyed by schema name without `Patched`, `Change` and `Request`."""
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser, ArgumentTypeError
+from argparse import ArgumentParser, ArgumentTypeError, _ActionsContainer
 from collections.abc import Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from anvil.s3.text_files import read_text_file
 from control.management.output import MAX_LIST_LIMIT
 from control.sizes import parse_size
 from dataplane.errors import InvalidArgument
@@ -53,6 +55,20 @@ def webhook_of(options: Mapping[str, Any]) -> Webhook:
     from control.services.lookup import get_webhook
 
     return get_webhook(options["webhook_name"], tenant_name=options["tenant_name"])
+
+
+def add_credential_file(parser: _ActionsContainer) -> None:
+    parser.add_argument(
+        "--credential-file", help="holds the bearer token or the broker's password; - reads standard input"
+    )
+
+
+def credential_of(options: Mapping[str, Any]) -> str | None:
+    if (path := options["credential_file"]) is None:
+        return None
+    if not (credential := read_text_file(path, secret=True).strip("\r\n")):
+        raise InvalidArgument("--credential-file", path, "the file is empty.")
+    return credential
 
 
 def add_store(parser: ArgumentParser) -> None:
@@ -135,3 +151,21 @@ def _number_or_none(text: str) -> int | str:
         return _UNLIMITED if text == _UNLIMITED else int(text)
     except ValueError:
         raise ArgumentTypeError(f"{text!r} is neither a whole number nor none") from None
+
+
+def add_chosen_key(parser: ArgumentParser) -> None:
+    parser.add_argument("--access-key", help="the client id to use, of 3 to 128 characters; default: generated")
+    add_chosen_secret(parser)
+
+
+def add_chosen_secret(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "--secret-key-file",
+        type=Path,
+        help="a file with the secret to use, of 8 to 256 characters; - reads standard input; default: generated",
+    )
+
+
+def chosen_secret(options: Mapping[str, Any]) -> str | None:
+    path = options["secret_key_file"]
+    return None if path is None else read_text_file(path, secret=True).rstrip("\r\n")

@@ -44,7 +44,7 @@ KEY_COLUMNS = ("name", "tenant", "key_id", "enabled", "version", "created_at", "
 GRANT_COLUMNS = ("tenant", "app", "action", "resource", "created_at")
 BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public", "object_lock", "created_at")
 REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at", "paused")
-WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused")
+WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused", "has_credential", "minio_arn")
 USER_COLUMNS = ("username", "email", "role", "tenant", "active", "last_login", "created_at")
 AUDIT_COLUMNS = ("id", "created_at", "actor", "action", "target", "reason")
 
@@ -107,6 +107,10 @@ def credential_row(credential: Credential) -> dict[str, Any]:
         "enabled": credential.enabled,
         "created_at": credential.created_at,
         "rotated_at": credential.rotated_at,
+        "service_account": credential.service_account,
+        "name": credential.name,
+        "expires_at": credential.expires_at,
+        "policy": credential.minio_policy,
     }
 
 
@@ -173,6 +177,8 @@ def webhook_row(webhook: Webhook) -> dict[str, Any]:
         "enabled": webhook.enabled,
         "created_at": webhook.created_at,
         "paused": webhook.paused,
+        "has_credential": webhook.has_credential,
+        "minio_arn": webhook.minio_arn,
     }
 
 

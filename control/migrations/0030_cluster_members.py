@@ -7,7 +7,7 @@ from django.db.models.functions import Now
 
 class Migration(migrations.Migration):
     dependencies = [
-        ("control", "0027_vault_keys"),
+        ("control", "0029_webhook_credential"),
     ]
 
     operations = [
