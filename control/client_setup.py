@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from dataclasses import dataclass
 
@@ -52,7 +53,7 @@ def _boto3(store: SnippetSettings) -> str:
         values |= {"aws_access_key_id": store.access_key, "aws_secret_access_key": store.secret_key}
     if store.session_token:
         values["aws_session_token"] = store.session_token
-    lines = (f'    {name}="{value}",' for name, value in values.items())
+    lines = (f"    {name}={json.dumps(value, ensure_ascii=False)}," for name, value in values.items())
     call = "\n".join(["import boto3", "", "s3 = boto3.client(", '    "s3",', *lines, ")"])
     return f'{call}\nprint([bucket["Name"] for bucket in s3.list_buckets()["Buckets"]])'
 
@@ -92,7 +93,12 @@ def _terraform(store: SnippetSettings) -> str:
         "skip_region_validation",
     )
     width = max(map(len, flags))
-    lines = [f'  {name:<{width}} = "{value}"' for name, value in values.items()]
+    lines = [f"  {name:<{width}} = {_hcl_string(value)}" for name, value in values.items()]
     lines += [f"  {name:<{width}} = true" for name in flags]
     endpoints = (f'    {name:<9} = "{store.endpoint}"' for name in ("s3", "s3control", "iam", "sts"))
     return "\n".join(['provider "aws" {', *lines, "", "  endpoints {", *endpoints, "  }", "}"])
+
+
+def _hcl_string(value: str) -> str:
+    """Quote a value for Terraform, including the sequences that would start a template."""
+    return json.dumps(value, ensure_ascii=False).replace("${", "$${").replace("%{", "%%{")

@@ -91,7 +91,7 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "ClusterStatus": {"well": True, "troubles": [], "lost_stores": []},
     "DatabaseMirror": {"path": "/data/d2", "state": "current", "size_bytes": 83_000_000},
     "EmbeddedDatabase": {"path": "/data/d1", "wanted_mirrors": 1, "current_mirrors": 1, "problems": [], "notices": []},
-    "NewCredential": {"app": "acme/web"},
+    "Credential": {"app": "acme/web", "name": "", "policy": "", "service_account": False, "expires_at": None},
     "EncryptionKey": {"name": "payroll", "id": "0c5e8a52-1d1f-4c0e-9a53-1f1f4f7f7e0b"},
     "Grant": {"app": "acme/web"},
     "IamGroup": {"name": "developers", **_OWNER},
@@ -136,6 +136,9 @@ _FIXED_EXAMPLES: Final[dict[str, dict[str, Any]]] = {
     "PatchedIamUserChangeRequest": {"permissions_boundary": "acme/read-photos"},
     "PatchedStoreRequest": {"read_only": True},
     "PatchedCredentialRequest": {"enabled": False},
+    "AppRequest": {"tenant": "acme", "name": "web"},
+    "CredentialRequest": {"app": "acme/web"},
+    "SecretResetRequest": {"client_secret": "replace with your own secret"},
     "RepairRunRequest": {"stores": [0, 1]},
     "SearchRequest": {"bucket": "photos", "prefix": "2026/", "filter": {"size": {"$gte": 1024}}, "limit": 10},
 }

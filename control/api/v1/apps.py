@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django.db import transaction
-from drf_spectacular.utils import extend_schema
+from drf_spectacular.utils import extend_schema, extend_schema_serializer
 from rest_framework import mixins, serializers, status, viewsets
 from rest_framework.decorators import action
 from rest_framework.request import Request
@@ -155,6 +155,7 @@ class CredentialSerializer(StrictFieldsMixin, serializers.ModelSerializer[Creden
         raise AssertionError("credentials are changed by control.services.accounts.credentials")
 
 
+@extend_schema_serializer(component_name="Credential")
 class NewCredentialSerializer(CredentialSerializer):
     client_id = _chosen_field(_CHOSEN_ID)
     client_secret = _chosen_field(_CHOSEN_SECRET)

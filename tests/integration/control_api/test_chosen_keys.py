@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import io
 from pathlib import Path
 
@@ -20,7 +21,7 @@ from dataplane.errors import EncryptionKeyMissing
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 
-KEY, SECRET = "web/1.a@example.com", " 8 chars"
+KEY, SECRET = "web/1.a@example.com", ' 8"${a}x'
 
 
 @pytest.fixture
@@ -61,7 +62,9 @@ def test_commands_read_the_secret_from_a_file(app: App, tmp_path: Path) -> None:
 def test_the_console_accepts_a_chosen_key_and_shows_a_service_account(app: App) -> None:
     browser, fields = Client(), {"app": app.pk, "client_id": KEY, "client_secret": SECRET}
     browser.force_login(AdminUser.objects.get(role=Role.SUPER_ADMIN))
-    browser.post(reverse("admin:control_credential_add"), fields)
+    shown = html.unescape(browser.post(reverse("admin:control_credential_add"), fields).content.decode())
+    assert r'aws_secret_access_key=" 8\"${a}x"' in shown
+    assert r'= " 8\"$${a}x"' in shown
     assert secret_of(KEY) == SECRET
     assert b"exists already" in browser.post(reverse("admin:control_credential_add"), fields).content
     page = browser.get(reverse("admin:control_credential_change", args=[service_account(app).pk]))

@@ -14,6 +14,10 @@ from django.contrib import auth
 from django.test import Client
 from rest_framework.authtoken.models import Token
 
+from control.deployment import get_deployment
+from control.models import Tenant
+from control.services.accounts import apps
+from control.services.origin import AuditOrigin
 from control.sign_in.attempts import PER_ADDRESS
 from control.sign_in.provider_accounts import current_config
 from control.sign_in.provider_calls import MAX_CONCURRENT_CALLS
@@ -96,6 +100,12 @@ def test_a_tls_failure_at_localhost_explains_the_name_check(
 def test_the_directory_cannot_open_a_local_account() -> None:
     assert "do not match" in submit("ada").text
     assert sign_in("Ada") != sign_in("ada", console.PASSWORD)
+
+
+def test_a_chosen_access_key_does_not_lock_out_a_person_with_that_name() -> None:
+    person, tenant = sign_in("olga"), Tenant.objects.create(name="stranger")
+    apps.create(tenant, "web", key_ring=get_deployment().key_ring, origin=AuditOrigin("test"), access_key="olga")
+    assert sign_in("olga") == person
 
 
 def test_an_account_follows_the_entry_and_not_its_name(slapd: Slapd) -> None:
