@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import html
 import io
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from django.test import Client
 from django.urls import reverse
 from rest_framework.test import APIClient
 
+from control.client_setup import SnippetSettings, setup_snippets
 from control.deployment import get_deployment
 from control.models import AdminUser, App, AuditEntry, Credential, Role, Tenant
 from control.services.accounts import credentials
@@ -62,13 +62,18 @@ def test_commands_read_the_secret_from_a_file(app: App, tmp_path: Path) -> None:
 def test_the_console_accepts_a_chosen_key_and_shows_a_service_account(app: App) -> None:
     browser, fields = Client(), {"app": app.pk, "client_id": KEY, "client_secret": SECRET}
     browser.force_login(AdminUser.objects.get(role=Role.SUPER_ADMIN))
-    shown = html.unescape(browser.post(reverse("admin:control_credential_add"), fields).content.decode())
-    assert r'aws_secret_access_key=" 8\"${a}x"' in shown
-    assert r'= " 8\"$${a}x"' in shown
+    browser.post(reverse("admin:control_credential_add"), fields)
     assert secret_of(KEY) == SECRET
     assert b"exists already" in browser.post(reverse("admin:control_credential_add"), fields).content
     page = browser.get(reverse("admin:control_credential_change", args=[service_account(app).pk]))
     assert b"nightly" in page.content
+
+
+def test_setup_snippets_quote_a_chosen_secret() -> None:
+    settings = SnippetSettings("http://127.0.0.1:9000", "local", access_key=KEY, secret_key=SECRET)
+    shown = "".join(snippet.text for snippet in setup_snippets(settings))
+    assert r'aws_secret_access_key=" 8\"${a}x"' in shown
+    assert r'= " 8\"$${a}x"' in shown
 
 
 def test_an_older_version_can_neither_read_nor_replace_the_secret_of_a_service_account(app: App) -> None:
