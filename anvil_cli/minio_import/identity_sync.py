@@ -286,6 +286,7 @@ class IdentitySync:
             detail = f"the import does not enable it without the {missing}, which may restrict it"
             self._report.add(ImportOutcome.LEFT_OUT, entity, detail)
         if entity in self._incomplete and self._records[entity].is_suspended:
+            self._report.add(ImportOutcome.LEFT_OUT, entity, "it stays disabled until a run completes its changes")
             return
         is_complete = not missing and entity not in self._incomplete
         self._set_status(entity, enabled=is_complete and bool(self._source[entity].fields[ENABLED]), resume=True)
@@ -293,6 +294,8 @@ class IdentitySync:
     def _set_status(self, entity: EntityName, *, enabled: bool, resume: bool = False) -> None:
         """Apply a key's status if it differs from the imported one. With `resume`, also end the key's suspension."""
         record, present = self._records[entity], self._present[entity]
+        if not enabled and not present.fields[ENABLED] and not record.is_suspended:
+            return  # If it was disabled at the target, a later run must not enable it.
         status = SET if enabled else ""
         if status != record.imported.get(ENABLED, ""):
             record.pending = record.pending | {ENABLED: status}
@@ -318,10 +321,10 @@ class IdentitySync:
     def _remove(self, entity: EntityName) -> None:
         record, present = self._records[entity], self._read_unchanged(entity)
         assert present is not None, "records of entities that neither side has are forgotten"
-        if holders := self._holders(entity):
-            advice = f"the {min(holders)} still has it at the target"
-        elif not (self._options.delete or self._options.delete_all):
+        if not (self._options.delete or self._options.delete_all):
             advice = "use --delete"
+        elif holders := self._holders(entity):
+            advice = f"the {min(holders)} still has it at the target"
         elif record.is_adopted or present.has_other_access or differing(record.imported, self._target_fields(entity)):
             advice = "it was created or changed at the target, so delete it there yourself"
         else:

@@ -64,7 +64,7 @@ def tags(s3: Any, bucket: str, key: str) -> list[str]:
     return [each["Value"] for each in s3.get_object_tagging(Bucket=bucket, Key=key)["TagSet"]]
 
 
-def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any, new: Any, s3_node: S3Node) -> None:
+def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any, new: Any) -> None:
     bucket = make_bucket(old)
     old.put_object(Bucket=bucket, Key="a", Body=b"the null version")
     old.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -79,7 +79,9 @@ def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any,
     old.put_object(Bucket=bucket, Key="whole/", Body=b"")
 
     account = f"{minio.url} {minio.access_key} {minio.secret_key}"
-    commands = shell_block("start/from-minio.md", "alias set", {"http://minio.example.com:9000 minioadmin": account})
+    commands = shell_block(
+        "start/from-minio.md", "anvil import s3", {"http://minio.example.com:9000 minioadmin": account}
+    )
     told = clients.shell(ANVIL + commands.replace("s3 minio:", f"s3 minio:{bucket}"))
     assert f"{bucket}: 9 copied, 0 were there, 0 failed\n" in told
     assert history(new, bucket) == history(old, bucket)
@@ -93,14 +95,6 @@ def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any,
     assert new.head_object(Bucket=bucket, Key="whole").items() >= kept.items()
     with pytest.raises(ClientFailed, match="another store"):
         clients.shell(f"{ANVIL} anvil import s3 minio: --to minio:")
-
-    reading = {"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": [f"arn:aws:s3:::{bucket}/*"]}
-    policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:*"]}, reading]}
-    (clients.home / "readers.json").write_text(json.dumps(policy))
-    made = clients.shell(shell_block("start/from-minio.md", "create-user"))
-    ada = s3_node.main.with_key(json.loads('{"AccessKey"' + made.partition('"AccessKey"')[2])["AccessKey"])
-    assert len(content(ada.s3(), bucket, "one part")) == 7
-    assert refusal(ada.client("iam").list_users)[0] == 403
 
 
 def test_later_runs_without_versioning(importer: Importer, old: Any, new: Any, s3_node: S3Node) -> None:

@@ -2,7 +2,7 @@
 
 The two use the same syntax, but check different actions for many requests and match resources differently. The rules
 here were measured against a MinIO server, and `tests/interop/test_import_minio.py` compares the results with one.
-Where no exact translation exists, the result allows less than the original, or the policy is refused.
+Where no exact translation exists, the result gives less access to objects and settings, or the policy is refused.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ _VARIABLE: Final = re.compile(r"\$\{[^}]*\}")
 class EffectivePolicy:
     statements: list[RawStatement] = field(default_factory=list)
     differences: set[str] = field(default_factory=set)
-    """Descriptions of the cases in which the translation allows less than the original."""
+    """Descriptions of the cases in which the translation has another effect than the original."""
 
     @property
     def text(self) -> str:
@@ -210,6 +210,8 @@ class _StatementTranslator:
             self._describe_stricter_denial()
         elif self._objects or self._negated:
             yield from self._implied_statements()
+        if not self._denies and not self._in_bucket_policy:
+            self._describe_visible_bucket()
         if "s3:GetObject" in self._covered and not self._negated:
             yield from self._missing_key_statements()
 
@@ -312,6 +314,10 @@ class _StatementTranslator:
                 reading = _Clause("StringEquals", _OPERATION, _READS), _Clause("StringLike", "s3:prefix", (key or "*",))
                 yield self._statement(["s3:ListBucket"], (bucket,), [*self._clauses, *reading])
 
+    def _describe_visible_bucket(self) -> None:
+        if "s3:ListBucket" in self._covered and not all(_holds(each, ("",)) for each in self._clauses.values()):
+            self._differences.add("ListBuckets names the buckets that it may list, regardless of its conditions")
+
     def _describe_stricter_denial(self) -> None:
         covered = self._covered
         if self._buckets and ("s3:ListBucket" in covered) != ("s3:ListBucketVersions" in covered):
@@ -343,7 +349,7 @@ def _normalize(item: Any) -> RawStatement:
     """Validate a statement, and remove the elements that MinIO ignores."""
     if not isinstance(item, dict):
         raise MalformedPolicy("Syntax errors in policy. Statement must be a list of one or more JSON objects.")
-    kept = {name: value for name, value in item.items() if name not in ("Sid", "Principal") and value}
+    kept = {name: value for name, value in item.items() if name not in ("Sid", "Principal") and value not in (None, [])}
     text = json.dumps(kept, ensure_ascii=False).replace("${aws:userid}", "${aws:username}")
     for variable in _VARIABLE.findall(text):
         if variable != "${aws:username}":

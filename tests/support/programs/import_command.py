@@ -38,10 +38,13 @@ class Importer:
     target: Account
     home: Path
 
-    def run(self, *arguments: str) -> Run:
+    def write_aliases(self) -> None:
         aliases = self.home / ".config" / "anvil" / "aliases.json"
         aliases.parent.mkdir(parents=True, exist_ok=True)
         aliases.write_text(json.dumps({"old": _alias(self.source), "new": _alias(self.target)}))
+
+    def run(self, *arguments: str) -> Run:
+        self.write_aliases()
         inherited = {name: value for name, value in node_environment().items() if not name.startswith("XDG_")}
         finished = subprocess.run(
             PRESENT.command("import_s3", "--json", "--to", "new:", *arguments),
