@@ -74,6 +74,7 @@ class ExtraValues:
     """The lock in the body, once that has been read."""
     if_match: str | None = None
     """The ETag that the body names for one of the keys to delete."""
+    delimiter: str | None = None
 
 
 NO_EXTRA_VALUES: Final = ExtraValues()
@@ -243,6 +244,8 @@ class ConditionValues:
             found = self.request.query.find(name.removeprefix(PREFIX))
             if name == "s3:prefix" and self.known.prefix is not None:
                 found = self.known.prefix
+            elif name == "s3:delimiter":
+                found = self.known.delimiter or found
         elif name == "s3:versionid":
             found = self.known.version_id or self.request.query.find("versionId")
         elif self.operation in _CONTINUES_UPLOAD and name not in _PER_REQUEST_KEYS:

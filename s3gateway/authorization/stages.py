@@ -265,19 +265,20 @@ class Authorization:
         """
         principal, bucket = self._context.principal, replace(bucket, public_read=False)
         by_objects = self._evaluate((LIST_BY_OBJECT_ACCESS,), actions.WILDCARD, None).standing
+        as_minio = by_objects is IdentityPolicyResult.DENIED
+        known = ExtraValues(prefix="", delimiter="/") if as_minio else NO_EXTRA_VALUES
         return any(
             decide(
                 self._caller(action, bucket.name),
                 action,
                 bucket.name,
                 None,
-                self._evaluate((name,), bucket.name, None),
+                self._evaluate((name,), bucket.name, None, known=known),
             ).allowed
             for action, name in _BUCKET_ACTIONS
         ) or any(
             decide_any_key(principal, action, bucket, self._evaluate((name,), bucket.name, None, below=True)).allowed
-            for action, name in _OBJECT_ACTIONS
-            if action == actions.OBJECT_LIST or by_objects is not IdentityPolicyResult.DENIED
+            for action, name in (() if as_minio else _OBJECT_ACTIONS)
         )
 
     def may_see_not_found(self) -> bool:
