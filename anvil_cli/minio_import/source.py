@@ -48,10 +48,11 @@ def read_identities(admin: MinioAdminClient, fingerprint_key: str) -> SourceIden
     try:
         archive = admin.request("GET", "export-iam")
     except S3ResponseError as error:
-        raise FatalError(
-            f"the source does not export its identities ({error}); use the root key of a MinIO server, or copy only "
-            "the buckets with `anvil import s3`"
-        ) from error
+        advice = "use the root key of a MinIO server, or copy only the buckets with `anvil import s3`"
+        if "empty actions" in str(error):
+            advice = "MinIO cannot export a policy with NotAction, so rewrite such policies with Action"
+        # MinIO's message can quote the stored files, which hold secrets.
+        raise FatalError(f"the source does not export its identities ({error.code}); {advice}") from None
     caller = "" if admin.credential.session_token else admin.credential.access_key
     try:
         with zipfile.ZipFile(io.BytesIO(archive)) as opened:

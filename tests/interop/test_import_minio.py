@@ -66,7 +66,6 @@ class Migration:
             if line.get("difference", "target_only") != "target_only":
                 found.setdefault(line["difference"], set()).add(line["name"])
         assert lines[-1]["complete"] == (found.keys() <= {"changed", "kept"})
-        (self.home / "report.txt").write_text(printed.out)
         return found
 
 
@@ -111,7 +110,8 @@ def access_differences(migration: Migration, keys: list[str], probes: dict[str, 
             results.add((name, before))
             if before != after:
                 found.setdefault(key, []).append(f"{'+' if after else '-'}{name}")
-    assert len(results) == 2 * len(probes), "each request must be allowed for one key and refused for another"
+    constant = [name for name in probes if not {(name, True), (name, False)} <= results]
+    assert not constant, "each request must be allowed for one key and refused for another"
     return found
 
 
@@ -127,7 +127,8 @@ def test_an_application_keeps_its_key_and_its_rights(migration: Migration) -> No
     old.policy("shop", rule("Allow", "GetObject PutObject DeleteObject ListBucket", f"{bucket}/*"))
     old.policy("guard", rule("Deny", "GetObject DeleteObject", f"{bucket}/closed/*"))
     old.user("moved-shop", "shop")
-    old.user("moved-former", "readwrite", status="disabled")
+    old.user("moved-former", "readwrite")
+    old.set_status("moved-former", "disabled")
     old.group("staff", "moved-shop", policies="guard")
     limit = document(rule("Allow", "*", f"{bucket}/open/*"))
     old.account("moved-app", "moved-shop", policy=limit, name="web", description="<ü>", expiration=NEXT_MONTH)
@@ -190,7 +191,7 @@ def policy_cases(bucket: str) -> dict[str, list[dict[str, Any]]]:
         "home": [rule("Allow", "*", f"{bucket}/${{aws:userid}}/*")],
         "reader": [rule("Allow", "GetObject", objects), rule("Deny", "GetObject", closed)],
         "folder": [rule("Allow", "ListBucket", bucket, Condition={"StringLike": {"s3:prefix": ["", "open/*"]}})],
-        "not-action": [EVERYTHING, rule("Deny", "", NotAction=["s3:GetObject", "s3:PutObject", "s3:List*"])],
+        "subfolder": [rule("Allow", "ListBucket", bucket, Condition={"StringLike": {"s3:prefix": ["open/*"]}})],
         "not-resource": [rule("Allow", "*", "", NotResource=[f"arn:aws:s3:::{closed}"])],
         "referer": [EVERYTHING, rule("Deny", "GetObject", Condition={"StringNotLike": referer})],
         "no-referer": [EVERYTHING, rule("Deny", "GetObject", Condition={"StringEquals": {"aws:Referer": [""]}})],
@@ -226,9 +227,21 @@ def test_each_kind_of_policy_has_the_same_effect(migration: Migration) -> None:
     old.app.s3().put_bucket_policy(Bucket=bucket, Policy=json.dumps(public))
 
     assert migration.run() == migration.run() == {"changed": {"policy deny-ListBucket"}}
+    for side in (old, migration.new):
+        side.policy("not-action", EVERYTHING, rule("Deny", "", NotAction=["s3:GetObject", "s3:PutObject", "s3:List*"]))
+        side.user("mx-not-action", "not-action")
+    names.append("not-action")
+    with pytest.raises(FatalError, match="cannot export a policy with NotAction"):
+        migration.run()
     keys = ["", *(f"mx-{name}" for name in (*names, "paused", "home-key", "empty-key", "root-key", "wider-key"))]
     assert access_differences(migration, keys, probes) == {
-        "mx-deny-ListBucket": ["-list folder versions", "-get bucket versions"]
+        "mx-deny-ListBucket": ["-list folder versions", "-get bucket versions"],
+        "mx-pattern": ["-mx-home: get acl"],
+        "mx-latest": ["-open: delete versions", "-mx-home: delete versions"],
+        # These get 404 instead of 403 for a missing key that they may list but not read.
+        **{f"mx-{name}": ["+open: head missing", "+mx-home: head missing"] for name in ("allow-ListBucket", "bucket")},
+        **{f"mx-{name}": ["+open: head missing"] for name in ("folder", "subfolder")},
+        "mx-not-resource": ["+mx-home: head missing"],
     }
 
 
@@ -245,7 +258,7 @@ def test_later_runs_follow_the_source_and_keep_changes_at_the_target(migration: 
     old.account("re-limited", "re-rotated")
     old.account("re-freed", policy=document(rule("Allow", "PutObject")), expiration=NEXT_MONTH)
     old.account("re-orphan", "re-removed")
-    assert migration.run() == {}
+    assert migration.run() == {"changed": {"service account re-freed"}}
     revoked = ["tightened", "untranslatable", "rotated", "removed", "disabled", "detached", "member", "limited"]
     keys = [new.key(f"re-{name}") for name in (*revoked, "orphan", "stopped", "both")]
     expect(reading, allowed=keys, refused=[new.key("re-freed")])

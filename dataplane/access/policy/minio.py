@@ -2,7 +2,7 @@
 
 The two use the same syntax, but check different actions for many requests and match resources differently. The rules
 here were measured against a MinIO server, and `tests/interop/test_import_minio.py` compares the results with one.
-Where no exact translation exists, the result gives less access to objects and settings, or the policy is refused.
+Where no exact translation exists, the result allows less than the original, or the policy is refused.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ RawStatement = dict[str, Any]
 
 POLICY_VERSION: Final = "2012-10-17"
 LIST_BY_OBJECT_ACCESS: Final = "s3:ListBucketsByObjectAccess"
-"""Denying this action hides from ListBuckets the buckets in which the caller may only read or write objects."""
+"""Denying this action hides from ListBuckets the buckets of which the caller may use only objects or folders."""
 
 
 def _s3(names: str) -> frozenset[str]:
@@ -91,7 +91,7 @@ _VARIABLE: Final = re.compile(r"\$\{[^}]*\}")
 class EffectivePolicy:
     statements: list[RawStatement] = field(default_factory=list)
     differences: set[str] = field(default_factory=set)
-    """Descriptions of the cases in which the translation has another effect than the original."""
+    """Descriptions of the cases in which the translation allows less than the original."""
 
     @property
     def text(self) -> str:
@@ -210,8 +210,6 @@ class _StatementTranslator:
             self._describe_stricter_denial()
         elif self._objects or self._negated:
             yield from self._implied_statements()
-        if not self._denies and not self._in_bucket_policy:
-            self._describe_visible_bucket()
         if "s3:GetObject" in self._covered and not self._negated:
             yield from self._missing_key_statements()
 
@@ -313,10 +311,6 @@ class _StatementTranslator:
             if not is_listable and (key if slash else bucket.endswith("*")):
                 reading = _Clause("StringEquals", _OPERATION, _READS), _Clause("StringLike", "s3:prefix", (key or "*",))
                 yield self._statement(["s3:ListBucket"], (bucket,), [*self._clauses, *reading])
-
-    def _describe_visible_bucket(self) -> None:
-        if "s3:ListBucket" in self._covered and not all(_holds(each, ("",)) for each in self._clauses.values()):
-            self._differences.add("ListBuckets names the buckets that it may list, regardless of its conditions")
 
     def _describe_stricter_denial(self) -> None:
         covered = self._covered

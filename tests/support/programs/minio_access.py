@@ -51,8 +51,8 @@ class AdminSession(MinioAdminClient):
     def policy(self, name: str, *statements: dict[str, Any]) -> None:
         self.request("PUT", "add-canned-policy", {"name": name}, json.dumps(document(*statements)).encode())
 
-    def user(self, name: str, policies: str = "", *, secret: str = "", status: str = "enabled") -> None:
-        body = self.seal({"secretKey": secret or secret_of(name), "status": status})
+    def user(self, name: str, policies: str = "", *, secret: str = "") -> None:
+        body = self.seal({"secretKey": secret or secret_of(name), "status": "enabled"})
         self.request("PUT", "add-user", {"accessKey": name}, body)
         if policies:
             self.set_policies(name, policies)
@@ -70,7 +70,7 @@ class AdminSession(MinioAdminClient):
         if policies:
             self.set_policies(name, policies, is_group=True)
 
-    def account(self, name: str, parent: str = "", **fields: Any) -> None:
+    def account(self, name: str, parent: str = "", /, **fields: Any) -> None:
         body = self.seal({"accessKey": name, "secretKey": secret_of(name), "targetUser": parent, **fields})
         self.request("PUT", "add-service-account", body=body)
 
@@ -98,7 +98,10 @@ class Probe(NamedTuple):
         headers = {**self.headers, **(content_md5(self.body) if self.body else {})}
         reply = app.raw(self.method, path, query, headers=headers, body=self.body)
         assert reply.status < 500, (self, reply)
-        return reply.status != 403 and b"AccessDenied" not in reply.body
+        if self.url == "/":
+            return b"<Bucket>" in reply.body or (reply.status == 200 and bool(app.access_key))
+        # DeleteObjects reports refusals with status 200.
+        return reply.status != 403 and not any(code in reply.body for code in (b"AccessDenied", b"InvalidAccessKeyId"))
 
 
 def bucket_probes(bucket: str) -> dict[str, Probe]:
