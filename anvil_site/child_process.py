@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 _PR_SET_PDEATHSIG = 1
+_PR_SET_DUMPABLE = 4
 _PR_SET_KEEPCAPS = 8
 _PR_SET_SECUREBITS = 28
 _PR_SET_CHILD_SUBREAPER = 36
@@ -104,6 +105,12 @@ def make_preexec_fn(
         die_with_parent(parent_pid, death_signal)
 
     return prepare
+
+
+def switch_account(account: UnixAccount) -> None:
+    """Permanently switch this process from root to `account`. Raise OSError."""
+    _drop_privileges(account, keep_search=False)
+    _check(_libc.prctl(_PR_SET_DUMPABLE, 1, 0, 0, 0))  # Otherwise, its files in /proc would still belong to root.
 
 
 def die_with_parent(parent_pid: int, death_signal: signal.Signals) -> None:
