@@ -98,8 +98,8 @@ class Probe(NamedTuple):
         headers = {**self.headers, **(content_md5(self.body) if self.body else {})}
         reply = app.raw(self.method, path, query, headers=headers, body=self.body)
         assert reply.status < 500, (self, reply)
-        if self.url == "/":
-            return b"<Bucket>" in reply.body or (reply.status == 200 and bool(app.access_key))
+        if self.url == "/":  # Anvil answers an anonymous request with its health status.
+            return b"<ListAllMyBucketsResult" in reply.body
         # DeleteObjects reports refusals with status 200.
         return reply.status != 403 and not any(code in reply.body for code in (b"AccessDenied", b"InvalidAccessKeyId"))
 
