@@ -26,7 +26,7 @@ RawStatement = dict[str, Any]
 
 POLICY_VERSION: Final = "2012-10-17"
 LIST_BY_OBJECT_ACCESS: Final = "s3:ListBucketsByObjectAccess"
-"""Denying this action hides from ListBuckets the buckets in which the caller may only read or write objects."""
+"""Denying this action hides from ListBuckets the buckets of which the caller may use only objects or folders."""
 
 
 def _s3(names: str) -> frozenset[str]:
@@ -343,7 +343,7 @@ def _normalize(item: Any) -> RawStatement:
     """Validate a statement, and remove the elements that MinIO ignores."""
     if not isinstance(item, dict):
         raise MalformedPolicy("Syntax errors in policy. Statement must be a list of one or more JSON objects.")
-    kept = {name: value for name, value in item.items() if name not in ("Sid", "Principal") and value}
+    kept = {name: value for name, value in item.items() if name not in ("Sid", "Principal") and value not in (None, [])}
     text = json.dumps(kept, ensure_ascii=False).replace("${aws:userid}", "${aws:username}")
     for variable in _VARIABLE.findall(text):
         if variable != "${aws:username}":
