@@ -8,7 +8,6 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -100,9 +99,10 @@ def option_text(variable: str, environ: Mapping[str, str]) -> str:
 
 
 def is_option_set(variable: str, environ: Mapping[str, str]) -> bool:
-    """Return whether the environment or ENV_FILE gives an option a value, even if it equals the default."""
-    option = replace(next(option for option in OPTIONS if option.variable == variable), default="")
-    return bool(_lookup(option, [environ, _env_file(environ, [])], [])[0])
+    """Return whether the environment or ENV_FILE sets an option, under any of its names."""
+    option = next(option for option in OPTIONS if option.variable == variable)
+    names = [f"{name}{end}" for name in option.variables for end in ("", "_FILE")]
+    return any(source.get(name, "").strip() for source in (environ, _env_file(environ, [])) for name in names)
 
 
 def client_variables(environ: Mapping[str, str]) -> dict[str, str]:

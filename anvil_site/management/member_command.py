@@ -16,12 +16,19 @@ from typing import TYPE_CHECKING, Any
 from django.core.management.base import CommandError
 
 from anvil_site.cluster import addresses
-from anvil_site.cluster.membership import ClusterError, Member, MembershipRecord, load_membership, save_membership
+from anvil_site.cluster.membership import (
+    PORT_COUNT,
+    ClusterError,
+    Member,
+    MembershipRecord,
+    load_membership,
+    save_membership,
+)
 from anvil_site.cluster.option_defaults import remembered_flags
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import environment_with_flags, is_option_set, load_options
-from anvil_site.configuration.options import Options
+from anvil_site.configuration.options import OPTIONS, Options
 from anvil_site.management.commands import anvil_serve
 from anvil_site.storage_layout import StorageError, StorageLayout
 from control.management.output import EXIT_FAILURE, EXIT_USAGE
@@ -74,7 +81,11 @@ class MemberCommand(anvil_serve.Command, ABC):
         super().add_arguments(parser)
 
     @abstractmethod
-    def enroll(self, survey: StorageSurvey, options: Options, flags: Flags) -> None:
+    def primary_store(self, survey: StorageSurvey) -> StorageLayout:
+        """Return the store for the membership record, or raise `ClusterError` if the stores are unsuitable."""
+
+    @abstractmethod
+    def enroll(self, layout: StorageLayout, options: Options, flags: Flags) -> None:
         """Make the stores a member of a cluster, or raise `ClusterError`."""
 
     @abstractmethod
@@ -132,6 +143,9 @@ class MemberCommand(anvil_serve.Command, ABC):
         from anvil_site.node.drives.storage_lock import StorageLock
         from anvil_site.node.state.survey import survey_storage
 
+        for option in (each for each in OPTIONS if each.secret and flags[each.name]):
+            message = f"A secret in {option.flag} would be lost at the next start. Use {option.flag}-file or ENV_FILE."
+            raise CommandError(message, returncode=EXIT_USAGE)
         options = load_options(environment_with_flags(os.environ, flags))
         if not options.embedded_database:
             raise ClusterError(
@@ -144,9 +158,10 @@ class MemberCommand(anvil_serve.Command, ABC):
             if (member := find_member(survey)) is not None:
                 self._repeat(member.record, survey, options, flags)
                 return
-            if not any(facts.was_used for facts in survey.found.values()):
-                lock.claim(survey.paths[0])
-            self.enroll(survey, options, flags)
+            layout = self.primary_store(survey)
+            lock.claim(layout.root)
+            self.enroll(layout, options, flags)
+            lock.claim(layout.root)  # Now that the record exists, this also locks out earlier versions.
         finally:
             lock.release()
 
@@ -179,7 +194,6 @@ def _default_address(options: Options, peers: Sequence[addresses.Endpoint]) -> s
 def _check_node(options: Options) -> None:
     """Raise the errors that would otherwise stop the node after it has become a member."""
     from anvil_site.checks import storage_path_problem, weak_secrets
-    from anvil_site.cluster.membership import PORT_COUNT
     from anvil_site.node.processes.sockets import bind
     from anvil_site.tls.directory import trust_authorities
     from anvil_site.tls.reloading import open_certificate
