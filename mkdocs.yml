@@ -90,6 +90,7 @@ nav:
       - operate/quotas.md
       - operate/limits.md
       - operate/back-up.md
+      - operate/cluster-database.md
       - operate/recover.md
       - operate/upgrade.md
       - operate/troubleshoot.md
@@ -109,6 +110,7 @@ nav:
       - design/request-paths.md
       - design/durability.md
       - design/cluster.md
+      - design/database-failover.md
       - design/crash-recovery.md
       - design/background-work.md
       - Decisions:
@@ -126,6 +128,7 @@ nav:
           - decisions/http-server.md
           - decisions/tls.md
           - decisions/cluster-enrollment.md
+          - decisions/cluster-database.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/cli-transport.md
