@@ -14,7 +14,8 @@ RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
     -r requirements/build.txt -r requirements/base.txt -r requirements/embedded.txt \
     -r requirements/relations.txt -r requirements/select.txt -r requirements/extract.txt \
     -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt \
-    -r requirements/brokers.txt -r requirements/cluster.txt
+    -r requirements/kafka.txt -r requirements/amqp.txt -r requirements/nats.txt -r requirements/mqtt.txt \
+    -r requirements/cluster.txt
 RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes --no-build-isolation -r requirements/ldap.txt
 WORKDIR /src
 COPY requirements requirements

@@ -401,9 +401,9 @@ requirements: $(DEV_STAMP) ## Compile requirements/*.in and npm's lock file; ARG
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/ldap.txt requirements/ldap.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/vault.txt requirements/vault.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/cluster.txt requirements/cluster.in
-	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/brokers.txt $(patsubst %,requirements/%.in,kafka amqp nats mqtt)
+	for name in kafka amqp nats mqtt; do $(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/$$name.txt requirements/$$name.in; done
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/relations.txt -o requirements/tracing.txt requirements/tracing.in
-	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/embeddings.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -c requirements/vault.txt -c requirements/cluster.txt -c requirements/brokers.txt -o requirements/dev.txt requirements/dev.in
+	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/embeddings.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -c requirements/vault.txt -c requirements/cluster.txt $(patsubst %,-c requirements/%.txt,kafka amqp nats mqtt) -o requirements/dev.txt requirements/dev.in
 	$(UV_COMPILE) $(ARGS) -o requirements/interop.txt requirements/interop.in
 	$(UV_COMPILE) $(ARGS) -o requirements/fuzz.txt requirements/fuzz.in
 	$(UV_COMPILE) $(ARGS) -o requirements/rest-fuzz.txt requirements/rest-fuzz.in
