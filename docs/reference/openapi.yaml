@@ -380,6 +380,11 @@ paths:
         required: true
       tags:
       - apps
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/SecretResetRequest'
       security:
       - tokenAuth: []
       - cookieAuth: []
@@ -1041,6 +1046,7 @@ paths:
         name: access_key
         schema:
           type: string
+          pattern: ^(?:(?!/reset-secret/$).)+$
         required: true
       tags:
       - credentials
@@ -1070,6 +1076,7 @@ paths:
         name: access_key
         schema:
           type: string
+          pattern: ^(?:(?!/reset-secret/$).)+$
         required: true
       tags:
       - credentials
@@ -1110,6 +1117,7 @@ paths:
         name: access_key
         schema:
           type: string
+          pattern: ^(?:(?!/reset-secret/$).)+$
         required: true
       tags:
       - credentials
@@ -1142,9 +1150,15 @@ paths:
         name: access_key
         schema:
           type: string
+          pattern: ^(?:(?!/reset-secret/$).)+$
         required: true
       tags:
       - credentials
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/SecretResetRequest'
       security:
       - tokenAuth: []
       - cookieAuth: []
@@ -5587,6 +5601,18 @@ components:
           minLength: 1
           description: A new one has at most 63 characters; an IAM user may have 64.
           maxLength: 64
+        client_id:
+          type: string
+          writeOnly: true
+          minLength: 1
+          description: The access key to use, of 3 to 128 characters. It is generated
+            if omitted.
+        client_secret:
+          type: string
+          writeOnly: true
+          minLength: 1
+          description: The secret key to use, of 8 to 256 characters. It is generated
+            if omitted.
       required:
       - name
       - tenant
@@ -5954,6 +5980,81 @@ components:
         name: rack-1
         region: us-east-1
         created_at: '2026-01-31T09:30:00Z'
+    ClusterCertificate:
+      type: object
+      properties:
+        name:
+          type: string
+          description: node (the responding node's certificate) or authority.
+        expires_at:
+          type: string
+          format: date-time
+      required:
+      - expires_at
+      - name
+      example:
+        name: node
+        expires_at: '2026-01-31T09:30:00Z'
+    ClusterDatabase:
+      type: object
+      properties:
+        primary:
+          type: string
+          nullable: true
+          description: 'null: the responding node reaches no primary.'
+        summary:
+          type: string
+        members:
+          type: array
+          items:
+            $ref: '#/components/schemas/DatabaseMember'
+        strict:
+          type: boolean
+          description: Whether commits wait when no standby is available.
+        tolerated_failures:
+          type: integer
+          description: The number of further database nodes that may fail.
+        not_survived:
+          type: array
+          items:
+            type: string
+          description: The failures that a cluster of this size does not survive.
+        problems:
+          type: array
+          items:
+            type: string
+          description: These are also among the troubles.
+        certificates:
+          type: array
+          items:
+            $ref: '#/components/schemas/ClusterCertificate'
+      required:
+      - certificates
+      - members
+      - not_survived
+      - primary
+      - problems
+      - strict
+      - summary
+      - tolerated_failures
+      example:
+        primary: anvil1
+        summary: The database tolerates the failure of 1 node.
+        members:
+        - name: anvil2
+          address: 10.0.0.8
+          role: standby
+          synchronous: true
+          lag_bytes: 0
+          voter: true
+          leaving: false
+        strict: true
+        tolerated_failures: 1
+        not_survived: []
+        problems: []
+        certificates:
+        - name: node
+          expires_at: '2026-01-31T09:30:00Z'
     ClusterNode:
       type: object
       properties:
@@ -6064,7 +6165,13 @@ components:
           - $ref: '#/components/schemas/EmbeddedDatabase'
           nullable: true
           description: 'null: the node has no embedded database.'
+        cluster_database:
+          allOf:
+          - $ref: '#/components/schemas/ClusterDatabase'
+          nullable: true
+          description: 'null: the cluster was not created by `anvil cluster init`.'
       required:
+      - cluster_database
       - database
       - healing
       - lost_stores
@@ -6131,6 +6238,24 @@ components:
             size_bytes: 83000000
           problems: []
           notices: []
+        cluster_database:
+          primary: anvil1
+          summary: The database tolerates the failure of 1 node.
+          members:
+          - name: anvil2
+            address: 10.0.0.8
+            role: standby
+            synchronous: true
+            lag_bytes: 0
+            voter: true
+            leaving: false
+          strict: true
+          tolerated_failures: 1
+          not_survived: []
+          problems: []
+          certificates:
+          - name: node
+            expires_at: '2026-01-31T09:30:00Z'
     Concern:
       type: object
       properties:
@@ -6176,14 +6301,33 @@ components:
           type: string
           format: date-time
           readOnly: true
+        service_account:
+          type: boolean
+          readOnly: true
+        name:
+          type: string
+          readOnly: true
+        expires_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+        policy:
+          type: string
+          readOnly: true
+          description: The policy of a service account.
       required:
       - access_key
       - app
       - app_name
       - created_at
+      - expires_at
       - id
       - key_id
+      - name
+      - policy
       - rotated_at
+      - service_account
       - tenant
       example:
         id: 7
@@ -6195,6 +6339,10 @@ components:
         key_id: primary
         created_at: '2026-01-31T09:30:00Z'
         rotated_at: '2026-01-31T09:30:00Z'
+        service_account: false
+        name: ''
+        expires_at: null
+        policy: ''
     CredentialRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -6207,11 +6355,61 @@ components:
           description: Its number, or `TENANT/NAME`.
         enabled:
           type: boolean
+        client_id:
+          type: string
+          writeOnly: true
+          minLength: 1
+          description: The access key to use, of 3 to 128 characters. It is generated
+            if omitted.
+        client_secret:
+          type: string
+          writeOnly: true
+          minLength: 1
+          description: The secret key to use, of 8 to 256 characters. It is generated
+            if omitted.
       required:
       - app
       example:
         app: acme/web
-        enabled: true
+    DatabaseMember:
+      type: object
+      properties:
+        name:
+          type: string
+        address:
+          type: string
+        role:
+          type: string
+          description: primary, standby, starting or unreachable.
+        synchronous:
+          type: boolean
+          description: Whether this standby can confirm commits.
+        lag_bytes:
+          type: integer
+          nullable: true
+          description: The WAL that a standby has not yet flushed.
+        voter:
+          type: boolean
+          description: Whether the member votes in etcd.
+        leaving:
+          type: boolean
+          description: Whether the member is handing its role to another node.
+      required:
+      - address
+      - lag_bytes
+      - leaving
+      - name
+      - role
+      - synchronous
+      - voter
+      example:
+        name: anvil2
+        address: 10.0.0.8
+        role: standby
+        synchronous: true
+        lag_bytes: 0
+        voter: true
+        leaving: false
     DatabaseMirror:
       type: object
       properties:
@@ -8619,6 +8817,11 @@ components:
         paused:
           type: boolean
           description: Nothing is sent, and events are queued.
+        credential:
+          type: string
+          writeOnly: true
+          description: The bearer token, or the broker's password. It is stored encrypted.
+            An empty string removes it.
       example:
         url: https://events.example.com/new
     Pause:
@@ -9348,6 +9551,19 @@ components:
           size:
             $gte: 1024
         limit: 10
+    SecretResetRequest:
+      type: object
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
+      properties:
+        client_secret:
+          type: string
+          writeOnly: true
+          minLength: 1
+          description: The secret key to use, of 8 to 256 characters. It is generated
+            if omitted.
+      example:
+        client_secret: replace with your own secret
     Statistics:
       type: object
       properties:
@@ -10193,10 +10409,18 @@ components:
           type: string
           format: date-time
           readOnly: true
+        has_credential:
+          type: boolean
+          readOnly: true
+        minio_arn:
+          type: string
+          readOnly: true
       required:
       - created_at
       - enabled
+      - has_credential
       - id
+      - minio_arn
       - name
       - paused
       - tenant
@@ -10209,6 +10433,8 @@ components:
         enabled: true
         paused: false
         created_at: '2026-01-31T09:30:00Z'
+        has_credential: false
+        minio_arn: arn:minio:sqs::thumbnails:webhook
     WebhookChange:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -10235,9 +10461,17 @@ components:
           type: string
           format: date-time
           readOnly: true
+        has_credential:
+          type: boolean
+          readOnly: true
+        minio_arn:
+          type: string
+          readOnly: true
       required:
       - created_at
+      - has_credential
       - id
+      - minio_arn
       - name
       - tenant
       example:
@@ -10248,6 +10482,8 @@ components:
         enabled: true
         paused: false
         created_at: '2026-01-31T09:30:00Z'
+        has_credential: false
+        minio_arn: arn:minio:sqs::thumbnails:webhook
     WebhookRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -10264,6 +10500,11 @@ components:
           type: string
           minLength: 1
           maxLength: 2000
+        credential:
+          type: string
+          writeOnly: true
+          description: The bearer token, or the broker's password. It is stored encrypted.
+            An empty string removes it.
       required:
       - name
       - tenant
@@ -10272,6 +10513,7 @@ components:
         tenant: acme
         name: thumbnails
         url: https://events.example.com/anvil
+        credential: never shown
   securitySchemes:
     cookieAuth:
       type: apiKey

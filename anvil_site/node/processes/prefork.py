@@ -36,8 +36,9 @@ def prefork(
     """
     with contextlib.ExitStack() as stack:
 
-        def socket_pair() -> list[socket.socket]:
-            return [stack.enter_context(end) for end in socket.socketpair(type=socket.SOCK_SEQPACKET)]
+        def socket_pair() -> tuple[socket.socket, socket.socket]:
+            local, remote = socket.socketpair(type=socket.SOCK_SEQPACKET)
+            return stack.enter_context(local), stack.enter_context(remote)
 
         report, remote_report = socket_pair()
         channels = [(child, *socket_pair()) for child in children]
@@ -79,7 +80,7 @@ def fork_children() -> list[str]:
         if not os.read(channel, 1):
             os._exit(0)
         die_with_parent(supervisor, signal.SIGKILL)
-        return arguments
+        return list(arguments)
     os.write(report, json.dumps(pids).encode())
     os.read(report, 1)  # Stay the children's parent until the supervisor is ready to adopt them.
     sys.exit(1)
