@@ -7,11 +7,10 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
-from dataplane.crypto.sealed_body import SealAlgorithm, open_body, seal_body
-
 from anvil.s3.errors import CommandFailed, NotFoundError, UsageError
 from anvil.s3.request_signing import Credential
 from anvil_cli.s3.client import S3Client
+from dataplane.crypto.sealed_body import SealAlgorithm, open_body, seal_body
 
 _ALGORITHM: Final = SealAlgorithm.PBKDF2_AES_GCM
 """The default algorithm, Argon2id, would cost each side 150 ms for every body."""

@@ -81,7 +81,7 @@ class TemporaryNode:
 
     def django_storage(self, bucket: str) -> dict[str, Any]:
         """Return an entry for Django's STORAGES setting that uses the bucket through django-storages."""
-        options = {
+        options: dict[str, object] = {
             "bucket_name": bucket,
             "endpoint_url": self.endpoint_url,
             "region_name": self.region,

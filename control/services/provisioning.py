@@ -38,7 +38,7 @@ class InitialSecrets:
     client_secret: str = field(repr=False)
     admin_username: str
     admin_password: str = field(repr=False)
-    is_generated: bool = False
+    is_generated: bool = field(default=False, kw_only=True)
     """Whether the password is known to be random, so that it needs no slow hash."""
 
 

@@ -68,6 +68,9 @@ def is_known(variable: str) -> bool:
 def test_variables_in_documents_exist(path: Path) -> None:
     text = re.sub(r"`[A-Z_]+_\*`|`CLUSTER_\*`|`NAME_FILE`", "", repository.text(path))
     named = set(VARIABLE.findall(text))
+    if path.name == "minio-events.md":  # This page lists the suffixes of MINIO_NOTIFY_* variables.
+        source = repository.text(Path("dataplane/notifications/minio_variables.py")).upper()
+        named -= {"CERTIFICATE_VERIFY_FAILED", *VARIABLE.findall(source)}
     assert not {variable for variable in named if not is_known(variable)}
 
 

@@ -22,7 +22,9 @@ class ServiceError(Exception):
 
 class HttpsClient:
     def __init__(self, tls: TlsContexts, address: str, port: int, timeout_seconds: float = _TIMEOUT_SECONDS) -> None:
-        self._connect = lambda: http.client.HTTPSConnection(address, port, timeout=timeout_seconds, context=tls.client)
+        self._connect: Callable[[], http.client.HTTPSConnection] = lambda: http.client.HTTPSConnection(
+            address, port, timeout=timeout_seconds, context=tls.client
+        )
         self._connection: http.client.HTTPSConnection | None = None
 
     def call(self, path: str, document: object = None) -> bytes:

@@ -155,7 +155,8 @@ class TunnelServer:
                 writer.write(self.report().encode())
                 await writer.drain()
         elif request["generation"] == self.report().generation:
-            may_forward = {"primary": self.is_primary, "replication": lambda: True}[service]
+            checks: dict[str, Callable[[], bool]] = {"primary": self.is_primary, "replication": lambda: True}
+            may_forward = checks[service]
             if may_forward():
                 server = await asyncio.open_unix_connection(str(self.server_socket))
                 writer.write(b"\n")

@@ -228,7 +228,9 @@ class _StatementTranslator:
         if admin := [name for name in names if name.lower().startswith("admin:")]:
             yield {**common, "Action": admin}
         if others := [name for name in names if name not in admin]:
-            resources = {name: as_list(self._item[name]) for name in ("Resource", "NotResource") if name in self._item}
+            resources: dict[str, Any] = {
+                name: as_list(self._item[name]) for name in ("Resource", "NotResource") if name in self._item
+            }
             yield {**common, "Action": others, **resources}
 
     def _resources_for(self, action: str) -> Iterator[tuple[str, ...]]:

@@ -14,7 +14,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager
 
 from anvil_site.cluster.database.state import DatabaseState
-
 from anvil_site.cluster.membership import ClusterFiles
 from tests.support.cluster.production import ClusterMachine, ProductionCluster
 from tests.support.cluster.production_load import Load, request, retry
