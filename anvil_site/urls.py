@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from django.contrib import admin
+from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import include, path
 from django.views.generic import RedirectView
 
@@ -15,6 +16,11 @@ admin.autodiscover()
 
 handler500 = "control.api.problems.server_error"
 
+
+def _not_found(request: HttpRequest, target: str) -> HttpResponse:
+    raise Http404
+
+
 urlpatterns = [
     path("", RedirectView.as_view(pattern_name="admin:index")),
     path("admin/login/", sign_in_page),
@@ -22,6 +28,8 @@ urlpatterns = [
     path("admin/password_change/", admin.site.admin_view(password_change_page)),
     path("admin/second-factor/", second_factor_page, name="second_factor"),
     path("", include("control.sign_in.oidc")),
+    # Django's "view on site" route loads any row of any model. The console does not use it.
+    path("admin/r/<path:target>", admin.site.admin_view(_not_found)),
     path("admin/", admin.site.urls),
     path("api/v1/", include("control.api.urls")),
 ]
