@@ -25,8 +25,9 @@ def test_a_node_is_drained_removed_and_taken_back(client: APIClient, node: Node)
     refused = client.post(f"{url}/remove/")
     assert (refused.status_code, "Drain it first" in refused.json()["detail"]) == (409, True)
     assert client.post(f"{url}/drain/", {}, format="json").json()["state"] == "draining"
-    assert client.post("/api/v1/nodes/node-2/drain/", {}, format="json").status_code == 400
     assert [each["state"] for each in client.get("/api/v1/cluster/").json()["nodes"]] == ["draining", *["active"] * 4]
+    assert client.post("/api/v1/nodes/node-2/drain/", {}, format="json").json()["state"] == "draining"
+    assert client.post("/api/v1/nodes/node-3/drain/", {}, format="json").status_code == 400
     Store.objects.filter(node=node).update(state="removed")
     assert client.post(f"{url}/remove/").json()["state"] == "removed"
     assert client.post(f"{url}/keep/").json()["state"] == "active"

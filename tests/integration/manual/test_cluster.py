@@ -28,10 +28,10 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 @pytest.fixture
 def machines(databases: Databases) -> Iterator[list[Machine]]:
-    """Five configured machines with one store each. Their nodes are not started."""
+    """Four configured machines with one store each. Their nodes are not started."""
     secret = secrets.token_hex(32)
     with ExitStack() as stack:
-        created = [stack.enter_context(temporary_machine()) for _ in range(5)]
+        created = [stack.enter_context(temporary_machine()) for _ in range(4)]
         for number, machine in enumerate(created, 1):
             use_databases(machine, databases)
             values = {
@@ -44,9 +44,9 @@ def machines(databases: Databases) -> Iterator[list[Machine]]:
 
 
 def test_add_and_remove_a_node(machines: list[Machine]) -> None:
-    first, second, third, fourth, added = machines
+    first, second, third, added = machines
     status = shell_block("operate/nodes.md", "anvil cluster status")
-    with first.serve(), second.serve(), third.serve() as leaving, fourth.serve():
+    with first.serve(), second.serve(), third.serve() as leaving:
         [node_id] = re.findall(r"is ready, node (\w+)", leaving.output)
         app = create_first_app(first)
         first.repeat(status)
@@ -54,7 +54,7 @@ def test_add_and_remove_a_node(machines: list[Machine]) -> None:
         drain, show, remove = shell_block("operate/nodes.md", "nodes drain", {"anvil3": node_id}).splitlines()
         assert "Add a node" in first.run(drain, status=2)
         with added.serve():
-            first.repeat(status, until="rack-5")
+            first.repeat(status, until="rack-4")
             assert "draining" in first.run(drain)
             first.repeat(show, until=r"\bdrained\b")
             assert "removed" in first.run(remove)
