@@ -97,23 +97,39 @@ class _Settings:
         return bare, unquote(url.username or ""), unquote(url.password or "")
 
 
-def read_targets(environment: Mapping[str, str]) -> tuple[list[MinioTarget], dict[str, str]]:
-    """Return the targets, and the reason for each variable that has no effect. Raises `InvalidArgument`."""
+def read_targets(environment: Mapping[str, str], *, strict: bool = True) -> tuple[list[MinioTarget], dict[str, str]]:
+    """Return the targets, and the reason for each variable that has no effect.
+
+    An invalid target raises `InvalidArgument` if `strict` is set, and is otherwise reported as having no effect.
+    """
     groups, ignored = _group_variables(environment)
     targets = []
     for settings in groups:
-        name, switch = f"{settings.id}:{settings.kind.lower()}", settings.variable("ENABLE")
+        switch = settings.variable("ENABLE")
         settings.take("COMMENT")
         if "ENABLE" not in settings.values:
             ignored |= {settings.variable(each): f"{switch} is not set." for each in settings.values}
-        elif not settings.is_on("ENABLE"):
-            targets.append(MinioTarget(name, switch))
-        elif not re.fullmatch(r"[A-Za-z0-9._-]{1,55}", settings.id):
-            raise InvalidArgument(switch, "on", "an ID has at most 55 letters, digits, dots, hyphens and underscores.")
-        else:
-            targets.append(MinioTarget(name, switch, *_TRANSLATORS[settings.kind](settings)))
+            continue
+        try:
+            target = _read_target(settings)
+        except InvalidArgument as error:
+            if strict:
+                raise
+            ignored[switch] = str(error)
+            continue
+        targets.append(target)
+        if target.url:
             ignored |= {settings.variable(each): _IGNORE_REASONS.get(each, _UNUSED) for each in settings.values}
     return targets, ignored
+
+
+def _read_target(settings: _Settings) -> MinioTarget:
+    name, switch = f"{settings.id}:{settings.kind.lower()}", settings.variable("ENABLE")
+    if not settings.is_on("ENABLE"):
+        return MinioTarget(name, switch)
+    if not re.fullmatch(r"[A-Za-z0-9._-]{1,55}", settings.id):
+        raise InvalidArgument(switch, "on", "an ID has at most 55 letters, digits, dots, hyphens and underscores.")
+    return MinioTarget(name, switch, *_TRANSLATORS[settings.kind](settings))
 
 
 def _group_variables(environment: Mapping[str, str]) -> tuple[list[_Settings], dict[str, str]]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import logging
 from collections.abc import Mapping
 
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
 from control.models import Tenant
 from control.services.accounts import webhooks
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
-from dataplane.errors import InvalidArgument
-from dataplane.notifications.minio_variables import read_targets
+from dataplane.errors import InvalidArgument, QuotaExceeded
+from dataplane.notifications.minio_variables import MinioTarget, read_targets
 
 logger = logging.getLogger(__name__)
 
@@ -18,28 +19,44 @@ logger = logging.getLogger(__name__)
 def provision_targets(
     environment: Mapping[str, str], tenant: Tenant | None, *, key_ring: KeyRing, origin: AuditOrigin
 ) -> None:
-    """Apply the variables to the tenant's webhooks. Raise `InvalidArgument` if an enabled target cannot work.
+    """Apply the variables to the tenant's webhooks.
 
-    A target without variables is left unchanged, because another node's environment may define it.
+    An unusable target raises `InvalidArgument` under `anvil server`. Otherwise it causes only a warning, because the
+    variables may be left over from MinIO. A target without variables is left unchanged, because another node's
+    environment may define it.
     """
-    targets, ignored = read_targets(environment)
+    strict = SERVER_MODE_VARIABLE in environment
+    targets, ignored = read_targets(environment, strict=strict)
     for variable, reason in ignored.items():
-        logger.warning("A notification variable is ignored", extra={"variable": variable, "reason": reason})
+        _warn_ignored(variable, reason)
     for target in targets:
-        if not target.url:
-            if tenant is not None and (row := tenant.webhooks.filter(name=target.name).first()):
-                webhooks.update(row, enabled=False, origin=origin)
-            continue
-        if tenant is None:
-            reason = "the target belongs to the root user's tenant; set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD."
-            raise InvalidArgument(target.variable, "on", reason)
         try:
-            row = webhooks.ensure(tenant, target.name, target.url, target.credential, key_ring=key_ring, origin=origin)
+            _provision_target(target, tenant, key_ring, origin)
         except InvalidArgument as error:
-            raise InvalidArgument(target.variable, "on", f"the target is not usable: {error}") from None
-        others = tenant.webhooks.filter(enabled=True).exclude(pk=row.pk)
-        if other := next((each for each in others if each.minio_arn == row.minio_arn), None):
-            reason = f"The webhook {other} has the same ARN and takes precedence. Delete it to use the variables."
-            logger.warning("A notification variable is ignored", extra={"variable": target.variable, "reason": reason})
-        else:
-            logger.info("Notification target configured", extra={"arn": row.minio_arn, "paused": row.paused})
+            if strict:
+                raise
+            _warn_ignored(target.variable, str(error))
+
+
+def _provision_target(target: MinioTarget, tenant: Tenant | None, key_ring: KeyRing, origin: AuditOrigin) -> None:
+    if not target.url:
+        if tenant is not None and (row := tenant.webhooks.filter(name=target.name).first()):
+            webhooks.update(row, enabled=False, origin=origin)
+        return
+    if tenant is None:
+        reason = "the target belongs to the root user's tenant; set ROOT_USER and ROOT_PASSWORD."
+        raise InvalidArgument(target.variable, "on", reason)
+    try:
+        row = webhooks.ensure(tenant, target.name, target.url, target.credential, key_ring=key_ring, origin=origin)
+    except (InvalidArgument, QuotaExceeded) as error:
+        raise InvalidArgument(target.variable, "on", f"the target is not usable: {error}") from None
+    others = tenant.webhooks.filter(enabled=True).exclude(pk=row.pk)
+    if other := next((each for each in others if each.minio_arn == row.minio_arn), None):
+        reason = f"The webhook {other} has the same ARN and takes precedence. Delete it to use the variables."
+        _warn_ignored(target.variable, reason)
+    else:
+        logger.info("Notification target configured", extra={"arn": row.minio_arn, "paused": row.paused})
+
+
+def _warn_ignored(variable: str, reason: str) -> None:
+    logger.warning("A notification variable is ignored", extra={"variable": variable, "reason": reason})

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 from django.core.management import call_command
 
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
 from anvil_site.node.features.minio_targets import provision_targets
 from control import deployment
 from control.deployment import Deployment, RegionalServices
@@ -137,7 +138,7 @@ def test_targets_follow_the_environment(
     def start(**changes: str) -> Webhook:
         settings = {"ENABLE": "on", "ADDRESS": "broker", "SUBJECT": "events", "TOKEN": "first"} | changes
         environment = {f"MINIO_NOTIFY_NATS_{name}": value for name, value in settings.items()}
-        provision_targets(environment, tenant, key_ring=key_ring, origin=origin)
+        provision_targets(environment | {SERVER_MODE_VARIABLE: "1"}, tenant, key_ring=key_ring, origin=origin)
         return Webhook.objects.get()
 
     webhooks.update(start(), paused=True, origin=origin)
@@ -149,3 +150,18 @@ def test_targets_follow_the_environment(
     monkeypatch.setitem(sys.modules, "nats", None)
     with pytest.raises(InvalidArgument, match=r"MINIO_NOTIFY_NATS_ENABLE.*anvil-store\[nats\]"):
         start()
+
+
+@pytest.mark.parametrize("has_tenant", [True, False])
+def test_only_anvil_server_refuses_unusable_targets(
+    has_tenant: bool, tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, caplog: pytest.LogCaptureFixture
+) -> None:
+    owner, prefix = tenant if has_tenant else None, "MINIO_NOTIFY_WEBHOOK_"
+    environment = {f"{prefix}ENABLE_{name}": "on" for name in "ABC"}
+    environment |= {f"{prefix}ENDPOINT_B": "http:///no-host", f"{prefix}ENDPOINT_C": "http://receiver.test"}
+    with pytest.raises(InvalidArgument, match="ENDPOINT_A"):
+        provision_targets(environment | {SERVER_MODE_VARIABLE: "1"}, owner, key_ring=key_ring, origin=origin)
+    provision_targets(environment, owner, key_ring=key_ring, origin=origin)
+    warned = [vars(record)["variable"] for record in caplog.records if "is ignored" in record.message]
+    assert warned == [f"{prefix}ENABLE_{name}" for name in ("AB" if has_tenant else "ABC")]
+    assert [row.name for row in Webhook.objects.all()] == (["C:webhook"] if has_tenant else [])
