@@ -2,7 +2,7 @@
 #
 #     docker build -t anvil . && docker run -p 50051:50051 -v anvil-data:/data anvil
 #
-# The image also accepts MinIO's command line: see docs/start/in-place-of-minio.md.
+# To replace MinIO's image, build with `--target minio`: see docs/start/in-place-of-minio.md.
 
 FROM python:3.11-slim-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev libldap-dev libsasl2-dev \
@@ -32,7 +32,7 @@ COPY s3gateway s3gateway
 RUN /opt/anvil/.venv/bin/python -m pip install --no-cache-dir --no-deps --no-build-isolation .
 
 # The Debian release is fixed because it determines the version of etcd, whose upgrades cannot skip a minor version.
-FROM python:3.11-slim-bookworm
+FROM python:3.11-slim-bookworm AS runtime
 RUN groupadd --gid 10001 anvil && useradd --uid 10001 --gid anvil --home-dir /data --no-create-home anvil \
     && install -d -o anvil -g anvil -m 0700 /data
 # curl is for health checks, and ldap-utils brings the OpenLDAP library. libnss-unknown gives a name to any uid, such
@@ -42,19 +42,30 @@ RUN apt-get update && apt-get install --yes --no-install-recommends curl etcd-se
     && apt-get install --yes --no-install-recommends libnss-unknown && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/anvil /opt/anvil
 COPY deploy/docker /usr/bin/
-# Certificates for MinIO are often mounted at /root/.minio/certs. Unlike dash, bash replaces itself with the last
+# Certificates for MinIO are often mounted in the home of root. Unlike dash, bash replaces itself with the last
 # command of `sh -c "mkdir ... && minio server ..."`, so the node receives the stop signal.
 RUN chmod 0755 /root /usr/bin/docker-entrypoint.sh /usr/bin/mc && ln -sf bash /bin/sh \
-    && for name in /usr/bin/minio /manage.py /opt/anvil/manage.py; do ln -s /opt/anvil/.venv/bin/anvil "$name"; done
-# There is no USER, because Docker creates bind mounts for root. With ANVIL_IMAGE_STORAGE_PATH set, every `anvil`
-# command switches from root to the account that owns the stores, which is `anvil` by default.
+    && for name in /usr/bin/minio /opt/anvil/manage.py; do ln -s /opt/anvil/.venv/bin/anvil "$name"; done
 ENV PATH=/opt/anvil/.venv/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     STORAGE_PATH=/data \
     ANVIL_IMAGE_STORAGE_PATH=/data
 VOLUME /data
-EXPOSE 50051 9000
+EXPOSE 50051
 STOPSIGNAL SIGTERM
 HEALTHCHECK --start-period=60s --interval=10s --timeout=6s CMD ["anvil", "healthcheck"]
 ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
 CMD ["anvil", "serve"]
+
+# Like MinIO's image, this one starts as root in /, because Docker creates bind mounts for root. Every `anvil` command
+# then switches to the account that owns the stores, which is `anvil` by default.
+FROM runtime AS minio
+ENV ANVIL_IMAGE_DROPS_ROOT=1
+EXPOSE 9000
+
+# The default image must remain the last stage. It runs without root and needs no capabilities.
+FROM runtime
+WORKDIR /opt/anvil
+USER anvil
+ENV API_LISTEN_ADDR=0.0.0.0:50051 \
+    ANVIL_IMAGE_LISTEN_ADDR=0.0.0.0:50051

@@ -22,7 +22,8 @@ from typing import TYPE_CHECKING, NoReturn
 
 from anvil_cli import COMMANDS
 from anvil_site import __version__
-from anvil_site.server_registry import IMAGE_STORAGE_PATH, parse_paths, server_variables
+from anvil_site.container_image import IMAGE_DROPS_ROOT
+from anvil_site.server_registry import parse_paths, server_variables
 from control.management import commands
 from control.management.command_names import cli_name, expand_positional_name
 from control.management.command_table import COMMAND_TABLE
@@ -139,8 +140,8 @@ def main(argv: Sequence[str] | None = None) -> None:
 
 
 def _drop_container_root(arguments: Sequence[str], storage_path: str = "") -> None:
-    """In the container image, continue as the account that owns the stores."""
-    if IMAGE_STORAGE_PATH not in os.environ or os.geteuid() != 0:
+    """In the `minio` image, continue as the account that owns the stores."""
+    if IMAGE_DROPS_ROOT not in os.environ or os.geteuid() != 0:
         return
     import argparse  # noqa: PLC0415
 

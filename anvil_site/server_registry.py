@@ -14,8 +14,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-IMAGE_STORAGE_PATH: Final = "ANVIL_IMAGE_STORAGE_PATH"
-"""The variable that identifies the container image. Its value is the image's default for STORAGE_PATH."""
+from anvil_site.container_image import IMAGE_STORAGE_PATH, without_image_address
+
 _DEPLOYMENT_VARIABLES: Final = ("ENV_FILE", "STORAGE_PATH_FILE", "GLOBAL_DATABASE_URL", "GLOBAL_DATABASE_URL_FILE")
 
 
@@ -47,6 +47,7 @@ def server_variables(environ: Mapping[str, str]) -> dict[str, str]:
         found = [each for each in found if paths and paths <= set(each["STORAGE_PATH"].split(","))]
     if len(found) != 1:
         return {}
+    environ = without_image_address(environ)
     return {name: value for name, value in found[0].items() if name == "STORAGE_PATH" or not environ.get(name)}
 
 

@@ -48,6 +48,8 @@ exec "$@"
 
 USE = """set -e
 [ "$(stat -c %u /proc/1)" = 10001 ]
+[ "$(id -u) $PWD" = "10001 /opt/anvil" ]
+curl -fsS http://localhost:50051/ready
 etcd --version
 python manage.py --version
 set -a; . /data/credentials.env; set +a
@@ -99,8 +101,11 @@ class Image:
         _isolated(image, *command, environment={"PATH": PATH, "FROM_HERE": files}).check_returncode()
 
 
-def _isolated(image: Image, *command: str, environment: Mapping[str, str]) -> subprocess.CompletedProcess[bytes]:
-    start = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "sh", "-c", MOUNTS, "mounts", str(image.root)]
+def _isolated(
+    image: Image, *command: str, environment: Mapping[str, str], network: bool = True
+) -> subprocess.CompletedProcess[bytes]:
+    namespaces = ["--mount", "--pid", *([] if network else ["--net"])]
+    start = ["unshare", *namespaces, "--fork", "--kill-child", "sh", "-c", MOUNTS, "mounts", str(image.root)]
     return subprocess.run([*start, *image.inside(*command)], env=environment, stdin=subprocess.DEVNULL, check=False)
 
 
@@ -118,7 +123,7 @@ def as_command(arguments: str) -> tuple[str, ...]:
 
 
 class Builder:
-    """`build()` is the last stage."""
+    """`build()` returns the stages by name. The default image is named `final`."""
 
     def __init__(self, work: Path, base: Path) -> None:
         self._work = work
@@ -126,7 +131,7 @@ class Builder:
         self._stages: dict[str, Image] = {}
         self._context = work / "context"
 
-    def build(self, dockerfile: str) -> Image:
+    def build(self, dockerfile: str) -> Mapping[str, Image]:
         copy_context(self._context)
         image = None
         for instruction, arguments in steps(dockerfile):
@@ -140,15 +145,16 @@ class Builder:
             self._stages[image.root.name] = image
         if image is None:
             raise Unsuitable("the Dockerfile has no FROM")
-        return image
+        return self._stages
 
     def _stage(self, arguments: str) -> Image:
         source, _, name = arguments.partition(" AS ")
-        if not source.startswith("python:3.11"):
+        if source not in self._stages and not source.startswith("python:3.11"):
             raise Unsuitable(f"FROM {source}: this has only Python 3.11 on Debian")
+        parent = self._stages.get(source, Image(self._base))
         root = self._work / (name or "final")
-        subprocess.run(["cp", "--archive", "--reflink=auto", str(self._base), str(root)], check=True)
-        return Image(root)
+        subprocess.run(["cp", "--archive", "--reflink=auto", str(parent.root), str(root)], check=True)
+        return replace(parent, root=root)
 
     def _after(self, image: Image, instruction: str, arguments: str) -> Image:
         match instruction:
@@ -253,18 +259,29 @@ def use(image: Image, script: str = USE) -> None:
         outer.wait()
 
 
-def use_as_minio(image: Image) -> None:
-    """Run MinIO's command lines on a root-owned directory, and on one whose owner has no account in the image."""
-    (image.root / "owned/notes").mkdir(parents=True)
-    os.chown(image.root / "owned", 1234, 1234)
+def use_as_minio(image: Image, *command: str, owner: int = 10001) -> None:
+    """Run one of MinIO's command lines, and check that the node runs as `owner`."""
     keys = {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "minioadmin", "WORKERS": "1"}
     health = ("curl", "-fs", "http://localhost:9000/minio/health/live")
-    for owner, command in (
-        ("10001", ("sh", "-c", "mkdir -p /export/notes && /usr/bin/minio server /export --console-address :9001")),
-        ("1234", ("server", "owned", "--address", ":9000")),
-    ):
-        environment = {**image.environment, **keys, "OWNER": owner}
-        use(replace(image, command=command, health=health, environment=environment), USE_AS_MINIO)
+    environment = {**image.environment, **keys, "OWNER": str(owner)}
+    use(replace(image, command=command, health=health, environment=environment), USE_AS_MINIO)
+
+
+def check_default_image(image: Image) -> None:
+    """Run both commands on the same volume, and check the advice for a root-owned directory."""
+    use(image)
+    use_as_minio(image, "server", "/data")
+    (image.root / "export").mkdir(mode=0o755)
+    script = "timeout 120 minio server /export 2>&1 | grep 'chown 10001:10001.*--target minio'"
+    _isolated(image, "sh", "-c", script, environment={"PATH": PATH}, network=False).check_returncode()
+
+
+def check_minio_image(image: Image) -> None:
+    """Run a node on a root-owned directory, and on one whose owner has no account in the image."""
+    use_as_minio(image, "sh", "-c", "mkdir -p /export/notes && /usr/bin/minio server /export --console-address :9001")
+    (image.root / "owned/notes").mkdir(parents=True)
+    os.chown(image.root / "owned", 1234, 1234)
+    use_as_minio(image, "server", "owned", "--address", ":9000", owner=1234)
 
 
 def _children(outer: subprocess.Popen[bytes]) -> list[str]:
@@ -307,9 +324,9 @@ def main() -> int:
     try:
         base = options.base or make_base()
         give_python(base)
-        image = Builder(work, base).build((ROOT / "Dockerfile").read_text())
-        use(image)
-        use_as_minio(image)
+        images = Builder(work, base).build((ROOT / "Dockerfile").read_text())
+        check_default_image(images["final"])
+        check_minio_image(images["minio"])
     except (Unsuitable, subprocess.CalledProcessError) as error:
         print(error, file=sys.stderr)
         return 1

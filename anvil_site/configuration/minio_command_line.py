@@ -20,6 +20,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, is_option_set, option_text
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.configuration.provisioning_options import root_user_problems
+from anvil_site.container_image import without_image_address
 from anvil_site.tls.directory import PAIR_NAMES
 
 DEFAULT_ADDRESS: Final = ":9000"
@@ -46,7 +47,7 @@ def add_minio_flags(parser: argparse.ArgumentParser) -> None:
 
 def translate_command_line(environ: Mapping[str, str], flags: Mapping[str, Any]) -> tuple[dict[str, str], list[str]]:
     """Return the node's environment and warnings about the flags. Raise `InvalidOptions`."""
-    result = environment_with_flags(environ, flags)
+    result = environment_with_flags(without_image_address(environ), flags)
     result = _read_variables(result, "ENV_FILE") | result
     result |= _read_variables(result, "MINIO_CONFIG_ENV_FILE")
     given = _parse_opts(result.get("MINIO_OPTS", "")) | {name: text for name, text in flags.items() if text is not None}

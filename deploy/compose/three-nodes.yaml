@@ -7,7 +7,6 @@ x-node: &node
   image: anvil
   pull_policy: never
   entrypoint: [anvil]
-  user: anvil
   init: true
   depends_on:
     prepare: {condition: service_completed_successfully}

@@ -49,7 +49,7 @@ OF_OTHER_PROGRAMS = re.compile(
     r"INTEROP_TLS|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|VAULT_SKIP_VERIFY|VAULT_TOKEN|"
     r"STORAGE_PATHS|"  # The manual shows the warning for this misspelling.
     r"RCLONE_CONFIG_\w+|ANVIL_(BIND|SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
-    r"|ANVIL_FAILPOINTS|ANVIL_IMAGE_STORAGE_PATH|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
+    r"|ANVIL_FAILPOINTS|ANVIL_IMAGE_\w+|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
 PROTOCOL_CODES = {code.name for code in (*grpc.StatusCode, *ErrorCodes, *AclPermission)} | set(STORAGE_CLASSES)
 SECTIONS = ("start", "use", "extensions", "deploy", "operate", "security", "design", "develop")
@@ -161,6 +161,13 @@ def test_the_image_copies_what_exists_and_leaves_nothing_out() -> None:
         line.removeprefix("!") for line in repository.text(Path(".dockerignore")).splitlines() if line[:1] == "!"
     }
     assert {Path(name).parts[0] for name in copied} <= allowed
+
+
+def test_the_default_image_keeps_its_account_directory_and_address() -> None:
+    base, *lines = repository.text(Path("Dockerfile")).rpartition("\nFROM ")[2].splitlines()
+    assert base == "runtime"
+    assert {"USER anvil", "WORKDIR /opt/anvil"} <= set(lines)
+    assert {"API_LISTEN_ADDR=0.0.0.0:50051", "ANVIL_IMAGE_LISTEN_ADDR=0.0.0.0:50051"} <= set(" ".join(lines).split())
 
 
 def test_scripts_can_be_run() -> None:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_site.cluster.membership import ClusterFiles
+from anvil_site.container_image import volume_advice
 from anvil_site.drive_calls import call_on_drives
 from anvil_site.durable_files import make_private_directory
 from anvil_site.storage_layout import StorageError, StorageLayout
@@ -66,7 +67,9 @@ class StorageLock:
                 make_private_directory(primary / _LOCK_FILE)
                 pid_file = self._take(*_open(_lock_file(primary), _LOCK_FLAGS), primary)
         except OSError as error:
-            raise StorageError(f"The storage path {primary} cannot be used: {error.strerror}.") from error
+            raise StorageError(
+                f"The storage path {primary} cannot be used: {error.strerror}.{volume_advice(error)}"
+            ) from error
         with contextlib.suppress(OSError):  # On a full drive, the lock still works without the PID.
             os.pwrite(pid_file, f"{os.getpid():<10}\n".encode(), 0)
 

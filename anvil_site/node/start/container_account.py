@@ -1,4 +1,4 @@
-"""Drops root privileges in the container image, which starts as root so that it can use root-owned bind mounts."""
+"""Drops root privileges in the `minio` image, which starts as root so that it can use root-owned bind mounts."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_site.child_process import UnixAccount, switch_account, unprivileged_account
+from anvil_site.container_image import IMAGE_DROPS_ROOT, IMAGE_STORAGE_PATH
 from anvil_site.drive_calls import call_on_drives
-from anvil_site.server_registry import IMAGE_STORAGE_PATH
 from anvil_site.storage_layout import StorageError
 from dataplane.shards.identity import IDENTITY_FILE
 
 
 def drop_container_root(paths: Sequence[Path], *, prepare: bool) -> None:
-    """Continue as the owner of the stores. Outside the image, or without root, do nothing. Raise `StorageError`.
+    """Continue as the owner of the stores. Outside that image, or without root, do nothing. Raise `StorageError`.
 
     With `prepare`, that account first gets the root-owned storage directories, but not the files in them.
     """
-    if IMAGE_STORAGE_PATH not in os.environ or (default := unprivileged_account()) is None:
+    if IMAGE_DROPS_ROOT not in os.environ or (default := unprivileged_account()) is None:
         return
     of_stores = _owners(paths, IDENTITY_FILE)
     account = next(iter(of_stores or [owner for owner in _owners(paths, ".") if owner.uid]), default)

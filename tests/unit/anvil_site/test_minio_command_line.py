@@ -12,11 +12,13 @@ from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.minio_command_line import translate_command_line
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options
+from anvil_site.container_image import IMAGE_LISTEN_ADDR, IMAGE_STORAGE_PATH
 from anvil_site.management.commands.server import Command
 from anvil_site.node.start.minio_directories import find_bucket_directories
-from anvil_site.server_registry import IMAGE_STORAGE_PATH, register_server, server_variables
+from anvil_site.server_registry import register_server, server_variables
 
 ROOT = {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "hunter22"}
+IMAGE = dict.fromkeys(("API_LISTEN_ADDR", IMAGE_LISTEN_ADDR), "0.0.0.0:50051")
 OLD_ROOT = {"MINIO_ACCESS_KEY": "old", "MINIO_SECRET_KEY": "old-secret"}
 
 
@@ -29,6 +31,9 @@ def translate(line: str, environ: dict[str, str]) -> dict[str, str]:
     ("line", "environ", "option", "value"),
     [
         ("/data", {}, "api_listen", "0.0.0.0:9000"),
+        ("/data", IMAGE, "api_listen", "0.0.0.0:9000"),
+        ("/data", IMAGE | {"MINIO_ADDRESS": ":1"}, "api_listen", "0.0.0.0:1"),
+        ("/data", IMAGE | {"API_LISTEN_ADDR": ":2"}, "api_listen", "0.0.0.0:2"),
         ("/data", {}, "root_user", "None"),
         ("/d{1...2} -address :1 /e", {"MINIO_VOLUMES": "/x"}, "storage_paths", "/d1,/d2,/e"),
         ("", {"MINIO_VOLUMES": "/a /b{1...2}", "STORAGE_PATH": "/data"}, "storage_paths", "/a,/b1,/b2"),
