@@ -23,6 +23,7 @@ from django.db.models import ForeignKey, ManyToManyField, Model
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
+from anvil_site.container_image import volume_advice
 from anvil_site.databases.database_urls import ENGINE
 from anvil_site.databases.db_router import ALIAS_BY_APP_LABEL, alias_of
 from anvil_site.drive_calls import TIMEOUT_SECONDS, call_on_drives
@@ -100,7 +101,7 @@ def check_storage_paths(**_: Any) -> list[checks.CheckMessage]:
     return [
         checks.Error(
             f"The storage path {path} {reason}.",
-            hint="Make it readable and writable for the account that runs Anvil.",
+            hint=f"Make it readable and writable for the account that runs Anvil.{volume_advice()}",
             id="anvil.E002",
         )
         for path, reason in reasons.items()

@@ -20,9 +20,9 @@ def without_image_address(environ: Mapping[str, str]) -> dict[str, str]:
     return dict(item for item in environ.items() if item != default)
 
 
-def volume_advice(error: OSError) -> str:
-    """Return the remedy to append to an error about a storage path, or "" unless a container lacks permission."""
-    if not isinstance(error, PermissionError) or IMAGE_STORAGE_PATH not in os.environ:
+def volume_advice() -> str:
+    """Return the remedy to append to a permission error for a storage path, or "" outside the image."""
+    if IMAGE_STORAGE_PATH not in os.environ:
         return ""
     advice = f" Mount a directory there, and run `chown {os.geteuid()}:{os.getegid()}` on it on the host."
     if IMAGE_DROPS_ROOT not in os.environ:

@@ -18,7 +18,6 @@ from anvil_site.cluster.option_defaults import (
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.container_image import volume_advice
 from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
 from anvil_site.node.state import startup_checks
 from anvil_site.node.state.primary_store import survey_for_command
@@ -126,9 +125,7 @@ def layout_for_joining(survey: StorageSurvey) -> StorageLayout:
         )
     for path, error in survey.faults.items():
         if not isinstance(error, FileNotFoundError):
-            raise ClusterError(
-                f"The storage path {path} cannot be used: {describe_os_error(error)}.{volume_advice(error)}"
-            )
+            raise ClusterError(f"The storage path {path} cannot be used: {describe_os_error(error)}.")
     return StorageLayout(survey.paths[0])
 
 

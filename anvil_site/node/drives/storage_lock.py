@@ -67,9 +67,8 @@ class StorageLock:
                 make_private_directory(primary / _LOCK_FILE)
                 pid_file = self._take(*_open(_lock_file(primary), _LOCK_FLAGS), primary)
         except OSError as error:
-            raise StorageError(
-                f"The storage path {primary} cannot be used: {error.strerror}.{volume_advice(error)}"
-            ) from error
+            advice = volume_advice() if isinstance(error, PermissionError) else ""
+            raise StorageError(f"The storage path {primary} cannot be used: {error.strerror}.{advice}") from error
         with contextlib.suppress(OSError):  # On a full drive, the lock still works without the PID.
             os.pwrite(pid_file, f"{os.getpid():<10}\n".encode(), 0)
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.container_image import volume_advice
 from anvil_site.drive_calls import describe_os_error
 from anvil_site.node.state.survey import StorageSurvey
 from anvil_site.storage_layout import StorageError, StorageLayout
@@ -88,9 +87,7 @@ def refuse_empty_start(survey: StorageSurvey, layout: StorageLayout) -> None:
         )
     for path, error in survey.faults.items():
         if not isinstance(error, FileNotFoundError) and (not used or path == layout.root):
-            raise StorageError(
-                f"The storage path {path} cannot be used: {describe_os_error(error)}.{volume_advice(error)}"
-            )
+            raise StorageError(f"The storage path {path} cannot be used: {describe_os_error(error)}.")
 
 
 def refuse_lost_membership(survey: StorageSurvey) -> None:
