@@ -100,8 +100,10 @@ def member_for_access_key(
         if not credentials.has_secret(credential, secret_key, key_ring=key_ring):
             return None
         local = AdminUser.objects.filter(username=access_key, issuer="").first()
-        if local is not None and local.check_password(secret_key):
-            return local  # The root user's name and password are also an access key and its secret.
+        if local is not None:
+            # The root user's name and password are also an access key and its secret. A mismatch must fail, or the
+            # owner of a key with a chosen name and secret could guess passwords without the limit on failed sign-ins.
+            return local if local.check_password(secret_key) else None
         user = AdminUser.objects.select_related("credential").filter(credential=credential).first()
         if user is None:
             _serialize_sign_ins()

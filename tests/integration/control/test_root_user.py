@@ -14,6 +14,7 @@ from anvil_site.node.start import provisioning
 from anvil_site.storage_layout import StorageLayout
 from control.models import AdminUser, App, AuditEntry, Credential, Role
 from control.services.accounts import admin_users, credentials
+from control.services.accounts.external_users import member_for_access_key
 from control.services.origin import AuditOrigin
 from control.services.root_user import set_root_user
 from dataplane.crypto.keys import KeyRing
@@ -88,6 +89,16 @@ def test_a_reused_name_is_not_retired(app: App) -> None:
     start("second")
     assert Credential.objects.get(access_key="first").app == app
     assert AdminUser.objects.get(username="first").role == Role.READ_ONLY_VIEWER
+
+
+def test_a_key_named_like_an_account_does_not_turn_a_wrong_password_into_a_sign_in(app: App) -> None:
+    """Only failed sign-ins count toward the limit on attempts."""
+    start("first")
+    admin_users.create("ann", password="the password of ann", role=Role.SUPER_ADMIN, origin=ORIGIN)
+    credentials.issue(app, key_ring=KEYS, origin=ORIGIN, access_key="ann", secret_key=PASSWORD, service_account={})
+    assert member_for_access_key("ann", PASSWORD, key_ring=KEYS, origin=ORIGIN) is None
+    root = member_for_access_key("first", PASSWORD, key_ring=KEYS, origin=ORIGIN)
+    assert root == AdminUser.objects.get(username="first")
 
 
 def test_the_generated_admin_is_adopted_and_the_generated_key_is_kept(tmp_path: Path) -> None:
