@@ -130,6 +130,12 @@ def versioned_action(action: str) -> str:
     return _VERSION_ACTIONS.get(action, action)
 
 
+def lock_actions(request: S3Request) -> tuple[str, ...]:
+    """Return the additional actions that MinIO requires if a CreateBucket request enables object lock."""
+    is_locked = (request.header(b"x-amz-bucket-object-lock-enabled") or "").lower() == "true"
+    return ("s3:PutBucketObjectLockConfiguration", "s3:PutBucketVersioning") if is_locked else ()
+
+
 def required_actions(operation: Operation, request: S3Request) -> tuple[str, ...]:
     """Return all policy actions that a request needs. Each must be allowed, and none may be denied."""
     actions = operation_actions(operation)

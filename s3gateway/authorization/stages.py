@@ -27,8 +27,8 @@ from dataplane.access.decide import (
     decide_object,
 )
 from dataplane.access.key_scope import key_scope
+from dataplane.access.minio_rules import has_minio_policy
 from dataplane.access.policy.conditions import Effect
-from dataplane.access.policy.minio import LIST_BY_OBJECT_ACCESS
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
 from dataplane.access.rules import NO_BLOCK, NO_RULES, PublicAccessBlock
 from dataplane.contracts.buckets import BucketRecord
@@ -39,7 +39,7 @@ from dataplane.errors import MarkerNotAllowed, NotFound
 from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRange, KeyRanges, difference
 from s3gateway.authorization.condition_values import NO_EXTRA_VALUES, ExtraValues
 from s3gateway.authorization.policies import PolicyEvaluator, has_rules, ownership_of
-from s3gateway.authorization.policy_actions import operation_actions, required_actions, versioned_action
+from s3gateway.authorization.policy_actions import lock_actions, operation_actions, required_actions, versioned_action
 from s3gateway.authorization.relationships import PERMISSIONS, RelationshipRights, Right, relationships_apply
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import requested_version
@@ -264,8 +264,7 @@ class Authorization:
         buckets.
         """
         principal, bucket = self._context.principal, replace(bucket, public_read=False)
-        by_objects = self._evaluate((LIST_BY_OBJECT_ACCESS,), actions.WILDCARD, None).standing
-        as_minio = by_objects is IdentityPolicyResult.DENIED
+        as_minio = has_minio_policy(principal)
         known = ExtraValues(prefix="", delimiter="/") if as_minio else NO_EXTRA_VALUES
         return any(
             decide(
@@ -393,6 +392,8 @@ class Authorization:
         ruling = NO_POLICY_RESULT
         if self._evaluator is not None:
             required = required_actions(operation, context.request)
+            if operation.name == "CreateBucket" and has_minio_policy(principal):
+                required += lock_actions(context.request)
             if operation.tags_in_body and bucket is not None and self._needs_request_tags(bucket, required):
                 return None
             ruling = self._evaluate(required, resource, bucket)

@@ -153,6 +153,22 @@ def test_only_keys_in_the_style_of_minio_create_their_own_service_accounts(s3_no
         assert attempt(caller, "add-service-account", {})[0] == 403
 
 
+def test_the_rules_of_minio_apply_only_under_translated_policies(s3_node: S3Node) -> None:
+    bucket, lock = name("locked"), {"x-amz-bucket-object-lock-enabled": "True"}
+    rights = allow("s3:CreateBucket", "s3:GetObject", resource=f"arn:aws:s3:::{bucket}*")
+    statements = rights, allow("s3:ListBucket*", Effect="Deny")
+    translated, native = add_user(s3_node.main, *statements), new_user(s3_node, document(*statements))[1]
+    assert translated.raw("PUT", f"/{bucket}", headers=lock).status == 403
+    for caller, headers in (
+        (translated, {}),
+        (native, lock),
+        (s3_node.add_app("default", ("bucket:create", "*")), lock),
+    ):
+        assert caller.raw("PUT", f"/{bucket}", headers=headers).status == 200
+        assert [bucket.encode() in each.raw("GET", "/").body for each in (translated, native)] == [False, True]
+        assert s3_node.main.raw("DELETE", f"/{bucket}").status == 204
+
+
 def test_invalid_requests_are_rejected_and_change_nothing(s3_node: S3Node, entities: Entities) -> None:
     root, before = s3_node.main, entities.state()
     for fields in (

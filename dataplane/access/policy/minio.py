@@ -26,7 +26,11 @@ RawStatement = dict[str, Any]
 
 POLICY_VERSION: Final = "2012-10-17"
 LIST_BY_OBJECT_ACCESS: Final = "s3:ListBucketsByObjectAccess"
-"""Denying this action hides from ListBuckets the buckets of which the caller may use only objects or folders."""
+"""A Deny that names this action marks a translated policy.
+
+ListBuckets then hides the buckets of which the caller may use only objects or folders, and creating a bucket with
+object lock needs additional actions.
+"""
 
 
 def _s3(names: str) -> frozenset[str]:

@@ -113,6 +113,7 @@ def bucket_probes(bucket: str) -> dict[str, Probe]:
         "list groups": Probe("GET", "/minio/admin/v3/groups"),
         "head bucket": Probe("HEAD", f"/{bucket}"),
         "create bucket": Probe("PUT", f"/{bucket}"),
+        "create locked bucket": Probe("PUT", f"/{bucket}", headers={"x-amz-bucket-object-lock-enabled": "true"}),
         "delete bucket": Probe("DELETE", f"/{bucket}"),
         "list": Probe("GET", f"/{bucket}?list-type=2&max-keys=1"),
         "list folder": Probe("GET", f"/{bucket}?prefix=open/&max-keys=1"),
