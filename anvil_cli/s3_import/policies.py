@@ -94,7 +94,7 @@ def translate_minio_policy(text: str | None) -> PolicyTranslation:
     policy = PolicyTranslation({"Version": POLICY_VERSION})
     if statements and all(map(_is_mc_grant, statements)):
         policy.statements = statements
-        policy.changed.append("it now allows the same to signed requests, and gives no access to older versions")
+        policy.changed.append(_describe_mc_grants(statements))
         return policy
     for statement in statements:
         try:
@@ -125,6 +125,18 @@ def canonical_statement(statement: RawStatement) -> RawStatement:
         for name, value in sorted(statement.items())
         if value
     }
+
+
+def _describe_mc_grants(statements: list[RawStatement]) -> str:
+    """Describe how the effect of an untranslated policy differs from that in MinIO."""
+    actions = {action for statement in statements for action in _actions(statement)}
+    details = {
+        "s3:listbucket": "everyone may now listen for events on the listable keys and use any search index",
+        "s3:getobject": "a missing key that cannot be listed returns 403",
+        "s3:putobject": "anonymous uploads and copies with tags or a legal hold are refused",
+    }
+    general = "it now also applies to signed requests, combined with their own rights, and does not cover versions"
+    return "; ".join([general, *(detail for action, detail in details.items() if action in actions)])
 
 
 def _is_mc_grant(statement: RawStatement) -> bool:

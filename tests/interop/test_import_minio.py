@@ -14,12 +14,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import requests
 
 from anvil.s3.errors import FatalError
 from anvil_cli.minio_import.migration import import_minio
 from anvil_cli.output import CommandOutput
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
+from anvil_cli.s3_import.policies import translate_minio_policy
 from anvil_cli.session import CommandSession
 from tests.interop.test_anvil_command import ANVIL
 from tests.support.manual.blocks import shell_block
@@ -243,6 +245,62 @@ def test_each_kind_of_policy_has_the_same_effect(migration: Migration) -> None:
         **{f"mx-{name}": ["+open: head missing"] for name in ("folder", "subfolder")},
         "mx-not-resource": ["+mx-home: head missing"],
     }
+
+
+@pytest.mark.long
+def test_creating_a_bucket_with_object_lock_needs_the_same_actions(migration: Migration) -> None:
+    old, (bucket, probes) = migration.old, fill_bucket(migration.old.app.s3())
+    old.policy("create", rule("Allow", "CreateBucket", bucket))
+    old.policy("lock", rule("Allow", "PutBucketObjectLockConfiguration", bucket))
+    old.policy("version", rule("Allow", "PutBucketVersioning", bucket))
+    old.policy("guard", rule("Deny", "PutBucketVersioning"))
+    attached = ("create", "create,lock", "create,version", "create,lock,version", "lock,version", "readwrite,guard")
+    users = {f"lk-{policies.replace(',', '-')}": policies for policies in attached}
+    for user, policies in users.items():
+        old.user(user, policies)
+    old.account("lk-key", policy=document(rule("Allow", "CreateBucket")))
+    assert migration.run() == {}
+    creating = {name: probe for name, probe in probes.items() if name.startswith("create")}
+    assert access_differences(migration, [*users, "lk-key"], creating) == {}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("folder", ["", "open/"])
+def test_a_policy_of_mc_anonymous_differs_only_as_reported(migration: Migration, folder: str) -> None:
+    old, new = migration.old, migration.new
+    bucket, probes = fill_bucket(old.app.s3(), "open", "closed")
+    everyone: dict[str, Any] = {"Principal": {"AWS": ["*"]}}
+    listing = {"Condition": {"StringEquals": {"s3:prefix": [folder]}}} if folder else {}
+    writing = "PutObject DeleteObject AbortMultipartUpload ListMultipartUploadParts"
+    public = document(
+        rule("Allow", "GetBucketLocation ListBucketMultipartUploads", bucket, **everyone),
+        rule("Allow", "ListBucket", bucket, **everyone, **listing),
+        rule("Allow", f"GetObject {writing}", f"{bucket}/{folder}*", **everyone),
+    )
+    old.app.s3().put_bucket_policy(Bucket=bucket, Policy=json.dumps(public))
+    old.policy("extras", rule("Allow", "PutObjectRetention PutObjectTagging GetObjectAttributes DeleteObjectVersion"))
+    old.policy("guard", rule("Deny", "GetObject DeleteObject"))
+    users = {f"{bucket}-{policy}": policy for policy in ("readonly", "writeonly", "extras", "guard")}
+    for user, policy in users.items():
+        old.user(user, policy)
+    assert migration.run() == {"changed": {f"{bucket}?policy"}}
+
+    def allowed(app: App) -> set[str]:
+        return {name for name, probe in probes.items() if probe.is_allowed(app)}
+
+    anonymous = allowed(old.key(""))
+    for user in ("", *users):
+        before, after = allowed(old.key(user)), allowed(new.key(user))
+        combined = {"open: get attributes", "closed: get attributes"} if user.endswith("extras") else set()
+        assert after - before - anonymous <= combined, user
+        reported = () if user else ("version", "copy", "with tags", "with hold", "head missing")
+        assert not [name for name in before - after if not any(word in name for word in reported)], user
+    for side, status in ((old, 403), (new, 200)):
+        query = {"events": "s3:ObjectCreated:*", "prefix": folder, "ping": "1"}
+        with requests.get(f"{side.app.url}/{bucket}", query, stream=True, timeout=30) as response:
+            assert response.status_code == status
+    [detail] = translate_minio_policy(json.dumps(public)).changed
+    assert all(word in detail for word in ("signed", "combined", "listen", "versions", "tags", "legal hold", "403"))
 
 
 def test_later_runs_follow_the_source_and_keep_changes_at_the_target(migration: Migration, s3_node: S3Node) -> None:
