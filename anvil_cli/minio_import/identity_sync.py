@@ -163,14 +163,19 @@ class IdentitySync:
         present, record, source = self._present[entity], self._records.get(entity), self._source.get(entity)
         if not entity.has_key:
             return present.fields
+        fingerprint = "unknown"
         if record and record.secret_revision == present.secret_revision:
             fingerprint = record.imported.get(FINGERPRINT, "")
-        elif source and present.secret_revision and self._target.accepts(entity.name, source.secret_key):
+        # The fingerprint of an unchanged secret differs too if the key that runs the import has changed.
+        if (
+            source
+            and fingerprint != source.fields[FINGERPRINT]
+            and present.secret_revision
+            and self._target.accepts(entity.name, source.secret_key)
+        ):
             fingerprint = source.fields[FINGERPRINT]
             if record:
                 record.imported[FINGERPRINT], record.secret_revision = fingerprint, present.secret_revision
-        else:
-            fingerprint = "unknown"
         return present.fields | {FINGERPRINT: fingerprint}
 
     def _sync(self, entity: EntityName) -> None:

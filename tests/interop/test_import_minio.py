@@ -23,6 +23,7 @@ from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.session import CommandSession
 from tests.interop.test_anvil_command import ANVIL
 from tests.support.manual.blocks import shell_block
+from tests.support.minio_admin import add_service_account, admin
 from tests.support.programs.clients import Clients
 from tests.support.programs.import_command import Importer, content, history, make_bucket, public_policy
 from tests.support.programs.minio_access import (
@@ -417,3 +418,18 @@ def test_quotas_and_public_access_follow_the_source(migration: Migration) -> Non
     source.put_bucket_policy(Bucket=bucket, Policy=public_policy(bucket, denial))
     assert migration.run()["failed"] == {bucket}
     expect(Probe("GET", f"/{bucket}/a"), allowed=[], refused=[new.key("")])
+
+
+def test_a_new_importing_key_rewrites_only_changed_secrets(migration: Migration) -> None:
+    old, new = migration.old, migration.new
+    old.user("rekey-same", "readwrite")
+    old.user("rekey-rotated", "readwrite")
+    assert migration.run("buckets") == {}
+    revision = admin(new.app, "user-info", accessKey="rekey-same")["anvilSecretRevision"]
+    admin(old.app, "add-user", {"secretKey": "second s3cret", "status": "enabled"}, accessKey="rekey-rotated")
+    with admin_session(add_service_account(new.app)) as other:
+        assert replace(migration, new=other).run("buckets") == {}
+    assert admin(new.app, "user-info", accessKey="rekey-same")["anvilSecretRevision"] == revision
+    former = new.key("rekey-rotated")
+    rotated = replace(former, secret_key="second s3cret")
+    expect(Probe("GET", "/"), allowed=[new.key("rekey-same"), rotated], refused=[former])
