@@ -110,6 +110,14 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
     def change(self, row: Any, given: dict[str, Any], origin: AuditOrigin) -> models.Model:
         raise PermissionError(f"{self._meta.model.__name__} rows cannot be changed manually")
 
+    def full_clean(self) -> None:
+        """Ask for optional secrets again after an error. The page omits them, so a retry would silently lose them."""
+        super().full_clean()
+        if self.errors:
+            for name, field in self.fields.items():
+                if isinstance(field.widget, forms.PasswordInput) and not field.required and self.cleaned_data.get(name):
+                    self.add_error(name, "Enter this value again. Secrets are cleared after an error.")
+
     def _post_clean(self) -> None:
         # Skip super(), because the service checks names, uniqueness and limits with better messages.
         if self.errors:

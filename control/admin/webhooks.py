@@ -6,6 +6,8 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin
+from django.http import HttpRequest, HttpResponse
+from django.shortcuts import redirect
 from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanSwitchWidget
 
 from control.admin.apps import CredentialIssueAdmin, CredentialIssueForm
@@ -14,6 +16,7 @@ from control.deployment import get_deployment
 from control.models import Webhook
 from control.services.accounts import webhooks
 from control.services.origin import AuditOrigin
+from dataplane.notifications.brokers.address import HTTP_KIND, destination_kind
 
 
 def _credential_field(help_text: str) -> forms.CharField:
@@ -82,6 +85,21 @@ class WebhookAdmin(CredentialIssueAdmin):
     deletion_warning = "No more events will be sent to this endpoint."
     tenant_paths = ("tenant",)
     editable_by_tenants = False  # Only operators may choose where nodes send requests.
+
+    @admin.display(boolean=True)
+    def has_credential(self, webhook: Webhook) -> bool:
+        return webhook.has_credential
+
+    @admin.display(description="MinIO ARN")
+    def minio_arn(self, webhook: Webhook) -> str:
+        return webhook.minio_arn
+
+    def response_add(self, request: HttpRequest, obj: Any, post_url_continue: str | None = None) -> HttpResponse:
+        """Show the signing secret of an HTTP endpoint, or the ARN of a broker, whose messages are not signed."""
+        if destination_kind(obj.url) == HTTP_KIND:
+            return super().response_add(request, obj, post_url_continue)
+        self.message_user(request, f"The broker is registered. Notification rules refer to it as {obj.minio_arn}.")
+        return redirect("admin:control_webhook_change", obj.pk)
 
     def remove(self, row: Webhook, origin: AuditOrigin) -> None:
         webhooks.delete(row, origin=origin)

@@ -143,6 +143,16 @@ def test_new_webhook_shows_its_secret_once(client: Client, issued: IssuedCredent
     assert not tenant.webhooks.get().has_credential
 
 
+def test_new_broker_asks_for_a_cleared_password_and_shows_its_arn(client: Client, issued: IssuedCredential) -> None:
+    given = {"tenant": issued.credential.app.tenant_id, "name": "mq", "url": "tcp://127.0.0.1", "credential": "hunter2"}
+    refused = client.post(page("webhook_add"), given).content
+    assert b"Enter this value again" in refused
+    assert b"hunter2" not in refused
+    shown = client.post(page("webhook_add"), given | {"url": "mqtt://ann@127.0.0.1/events"}, follow=True).content
+    assert b"arn:minio:sqs::mq:mqtt" in shown
+    assert b"MinIO ARN" in shown
+
+
 def test_secret_is_reset_by_a_confirmed_post_only(
     client: Client, viewer_client: Client, issued: IssuedCredential
 ) -> None:
