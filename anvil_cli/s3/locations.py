@@ -59,6 +59,9 @@ def parse_location(text: str, aliases: Container[str]) -> Location:
 def parse_remote(text: str, aliases: Container[str]) -> RemoteLocation:
     found = parse_location(text, aliases)
     if isinstance(found, LocalLocation):
+        alias, _, path = text.partition("/")
+        if alias in aliases:  # This is how mc writes a location.
+            raise UsageError(f"{text!r} is a local path; an alias needs a colon, as in {f'{alias}:{path}'!r}")
         raise UsageError(f"{text!r} is no bucket or object: write s3://BUCKET/KEY or ALIAS:BUCKET/KEY")
     return found
 

@@ -82,6 +82,6 @@ def _require_destinations(call: Call, missing: Sequence[NotificationDestination]
         raise S3Error(
             "InvalidArgument",
             f"Unable to validate the following destination configurations: {named}. {reason} "
-            "A message broker is named as arn:minio:sqs::NAME:KIND.",
+            "Names are case-sensitive, and `mc admin info --json` lists the ARNs in the form arn:minio:sqs::NAME:KIND.",
             fields=fields,
         )

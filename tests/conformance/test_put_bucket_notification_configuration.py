@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.support.minio_admin import admin
 from tests.support.programs.webhook_receiver import Receiver, is_signed, webhook_receiver
 from tests.support.s3_node import S3Node, refusal
 from tests.support.waiting import wait_until
@@ -172,6 +173,11 @@ def test_what_cannot_be_configured(s3_node: S3Node, s3: Any, bucket: str, hook: 
     assert refusal(
         s3_node.other.s3().put_bucket_notification_configuration, Bucket=bucket, NotificationConfiguration={}
     ) == (403, "AccessDenied")
+
+
+def test_admin_info_lists_only_the_tenants_arns(s3_node: S3Node, hook: Hook) -> None:
+    assert "arn:minio:sqs::hook:webhook" in admin(s3_node.main, "info")["sqsARN"]
+    assert "arn:minio:sqs::hook:webhook" not in admin(s3_node.other, "info")["sqsARN"]
 
 
 def test_a_webhook_as_minio_names_it(s3: Any, bucket: str, hook: Hook) -> None:

@@ -57,6 +57,7 @@ def server_info(call: AdminCall) -> dict[str, Any]:
     return {
         "mode": "online",
         "region": get_deployment().regional.region,
+        "sqsARN": sorted(webhook.minio_arn for webhook in call.tenant.webhooks.filter(enabled=True)),
         "buckets": {"count": usage["bucketsCount"]},
         "objects": {"count": usage["objectsCount"]},
         "versions": {"count": usage["versionsCount"]},

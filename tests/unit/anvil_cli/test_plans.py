@@ -9,7 +9,7 @@ import pytest
 from anvil.s3.errors import UsageError
 from anvil_cli.patterns import FilterRule, NameFilter
 from anvil_cli.s3.client import ObjectPath
-from anvil_cli.s3.locations import LocalLocation, RemoteLocation, parse_location
+from anvil_cli.s3.locations import LocalLocation, RemoteLocation, parse_location, parse_remote
 from anvil_cli.s3.part_plan import MAX_OBJECT_BYTES, MAX_PARTS, SMALL_BYTES, plan_parts
 from anvil_cli.tree_diff import TreeEntry, is_newer, pair_entries
 
@@ -89,3 +89,6 @@ def test_places() -> None:
     ]
     with pytest.raises(UsageError, match=r"no alias 'wrok'.*\./wrok:b"):
         parse_location("wrok:b", aliases)
+    for text, corrected in (("work", "'work:'"), ("work/b/k", "'work:b/k'")):
+        with pytest.raises(UsageError, match=corrected):
+            parse_remote(text, aliases)
