@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import pytest
 from django.db import connections
@@ -27,11 +26,6 @@ SERVER_KEY = {"ANVIL_SECRET_ENCRYPTION_KEY": "0123456789abcdef" * 4}
 KEYS = KeyRing(*load_options(SERVER_KEY).secret_keys)
 ORIGIN = AuditOrigin("node:n")
 PASSWORD = "a long enough phrase"
-
-
-@pytest.fixture(autouse=True)
-def _fast_hashes(settings: Any) -> None:
-    settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 
 
 def start(name: str, password: str = PASSWORD) -> None:
