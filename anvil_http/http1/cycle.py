@@ -78,12 +78,16 @@ class Http1Cycle(RequestResponseCycle):
         self.waiting_for_100_continue = False
 
     def _next_message(self) -> ASGIReceiveEvent:
-        pieces, self._pieces, self.buffered_bytes = self._pieces, [], 0
+        pieces = self._pieces
+        if len(pieces) > 1 and self.buffered_bytes > JOIN_BYTES * len(pieces):
+            body = pieces.pop(0)  # For large pieces, one more message is cheaper than a copy.
+            self.buffered_bytes -= len(body) + PIECE_OVERHEAD_BYTES
+            return {"type": "http.request", "body": body, "more_body": True}
+        self._pieces, self.buffered_bytes = [], 0
         self._end_delivered = not self.more_body
         if self.more_body:
             self.flow.resume_reading()
-        body = pieces[0] if len(pieces) == 1 else b"".join(pieces)
-        return {"type": "http.request", "body": body, "more_body": self.more_body}
+        return {"type": "http.request", "body": b"".join(pieces), "more_body": self.more_body}
 
     def discard(self) -> None:
         """Discard the buffered request body."""
