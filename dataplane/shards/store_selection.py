@@ -24,6 +24,8 @@ class WriteSettings:
     """The minimum profile. Writes that would tolerate fewer lost shards are rejected."""
     max_bytes_in_flight: int = 48 << 20
     """The process-wide memory limit for segments being written, including their encrypted and encoded copies."""
+    max_batched_bytes: int = 36 << 20
+    """The additional limit for segments that are held back to be sent with a later one. Nobody waits for it."""
     straggler_grace_seconds: float = 1.0
     """The time to wait for the remaining shards once the quorum is reached."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
@@ -67,6 +67,7 @@ class WriteAttempt:
         self._tried = list(self._stores.values())
         self._failed_nodes: set[str] = set()
         self._groups: list[WriteGroup] = self._grouped(self._stores)
+        self._started = False
         self._failures: dict[int, ShardFailure] = {}
 
     def record(self, size: int, content_hash: bytes) -> BlobRecord:
@@ -80,19 +81,28 @@ class WriteAttempt:
             content_hash=content_hash,
         )
 
-    async def send(self, index: int, segment: bytes, *, final_size: int | None) -> None:
-        """Send segment `index` to all shards. An empty segment sends no frame, and `final_size` marks the last one.
+    @property
+    def data_shards(self) -> int:
+        return self._profile.k
+
+    async def send(self, segments: Iterable[tuple[int, bytes]], *, final_size: int | None) -> None:
+        """Send consecutive segments, given with their indexes, to all shards. `final_size` marks the end of the blob.
 
         If a store fails on the first segment, its shard is retried on the next store in the ranking. Return when every
-        shard has accepted the segment, failed or exceeded the grace period. Raises `StorageFull` or `QuorumNotReached`
+        shard has accepted them, failed or exceeded the grace period. Raises `StorageFull` or `QuorumNotReached`
         if the quorum is lost.
         """
-        frames = self._frames(index, segment, last=final_size is not None) if segment else {}
+        frames: dict[int, list[Buffer]] = {}
+        for index, segment in segments:
+            last = index * self._settings.segment_bytes + len(segment) == final_size
+            for shard, frame in self._frames(index, segment, last=last).items():
+                frames.setdefault(shard, []).extend(frame)
+        is_first, self._started = not self._started, True
         headers = self._headers(final_size) if final_size is not None else None
         sending = [group for group in self._groups if not self.plan.failed.issuperset(group.indexes)]
         while sending:
             failures, late = await self._send_to(sending, frames, headers)
-            replaced = self._replace(failures) if index == 0 else {}
+            replaced = self._replace(failures) if is_first else {}
             for shard in (failures.keys() - replaced.keys()) | late:
                 self.plan.fail(shard)
             sending = self._grouped(replaced) if replaced else []

@@ -299,3 +299,25 @@ async def test_a_failed_shard_never_goes_to_a_node_that_has_another() -> None:
     transport.stores[12].fails_from = 0
     blob = (await write(writer_over(transport), b"data")).blob
     assert sorted(transport.stores[number].record.node_id for number in blob.stores) == ["node-1", "node-2"]
+
+
+async def test_stalled_uploads_that_hold_all_batch_memory_do_not_block_others() -> None:
+    transport, data = MemoryTransport(6), data_of(11 * SEGMENT + 1)
+    writer = writer_over(transport, max_batched_bytes=4 * SEGMENT, max_bytes_in_flight=3 * SEGMENT)
+    stalled = writer.begin()
+    for _ in range(3):
+        await stalled.write(bytes(SEGMENT), last=False)
+        await stalled.wait_for_send()
+    assert writer.batch_memory.used_bytes == writer.batch_memory.total_bytes
+    assert await read(transport, await write(writer, data)) == data
+    await stalled.discard()
+    assert writer.batch_memory.used_bytes == 0
+
+
+@pytest.mark.parametrize("segments", range(2, 12))
+@pytest.mark.parametrize("extra_bytes", [0, 1])
+async def test_a_blob_may_end_anywhere_in_a_batch(segments: int, extra_bytes: int) -> None:
+    transport, data = MemoryTransport(6), data_of(segments * SEGMENT + extra_bytes)
+    writer = writer_over(transport)
+    assert await read(transport, await write(writer, data, size_known=False)) == data
+    assert writer.batch_memory.used_bytes == 0
