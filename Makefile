@@ -33,8 +33,8 @@ SERVE_FILES := requirements/build.txt requirements/base.txt requirements/embedde
 PIP_INSTALL_SELF = $(BIN)/python -m pip uninstall --yes -qqq anvil; \
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
 MADE := $(VENV)/.made
-SERVE_STAMP := $(VENV)/.serve-$(call checksum,$(SERVE_FILES) pyproject.toml setup.py $(wildcard dataplane/shards/*.c))
-DEV_STAMP := $(VENV)/.dev-$(call checksum,requirements/build.txt requirements/dev.txt pyproject.toml setup.py $(wildcard dataplane/shards/*.c))
+SERVE_STAMP := $(VENV)/.serve-$(call checksum,$(SERVE_FILES) pyproject.toml setup.py $(wildcard dataplane/*/*.c))
+DEV_STAMP := $(VENV)/.dev-$(call checksum,requirements/build.txt requirements/dev.txt pyproject.toml setup.py $(wildcard dataplane/*/*.c))
 INTEROP_STAMP := $(INTEROP_VENV)/.interop-$(call checksum,requirements/interop.txt)
 LDAP_STAMP := $(VENV)/.ldap-$(call checksum,requirements/ldap.txt)
 NPM_STAMP := tests/interop/node_modules/.made-$(call checksum,$(addprefix tests/interop/,package.json package-lock.json))

@@ -14,15 +14,15 @@ found += find_namespace_packages("client", include=[f"{name}*" for name in SHARE
 # Without a C compiler they are left out, and larger objects take more processor time.
 native = [
     Extension(
-        f"anvil_store.dataplane.shards._{name}",
-        [f"dataplane/shards/{name}.c"],
+        f"anvil_store.dataplane.{package}._{name}",
+        [f"dataplane/{package}/{name}.c"],
         define_macros=[("_GNU_SOURCE", None)],
         extra_compile_args=["-std=c11", "-O2"],
         libraries=["dl"],
         py_limited_api=True,
         optional=True,
     )
-    for name in ("spans", "publish")
+    for package, name in (("shards", "spans"), ("shards", "publish"), ("hashing", "lanes"))
 ]
 setup(
     ext_modules=native,

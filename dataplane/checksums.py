@@ -17,6 +17,17 @@ from awscrt.checksums import crc64nvme as _awscrt_crc64nvme
 from dataplane.contracts.checksums import ChecksumAlgorithm
 
 
+class Hash(Protocol):
+    """The part of hashlib's interface that `HashDigest` uses."""
+
+    @property
+    def name(self) -> str: ...
+
+    def update(self, data: bytes, /) -> None: ...
+
+    def digest(self) -> bytes: ...
+
+
 class HashDigest:
     """An MD5 or SHA digest. It benefits from a thread on large bodies, because hashlib releases the GIL."""
 
@@ -24,14 +35,25 @@ class HashDigest:
     __slots__ = ("_hash", "update")
 
     def __init__(self, name: str) -> None:
-        self._hash = hashlib.new(name, usedforsecurity=False)
+        self._hash: Hash = hashlib.new(name, usedforsecurity=False)
         self.update: Callable[[bytes], None] = self._hash.update
 
     def digest(self) -> bytes:
         return self._hash.digest()
 
     def hexdigest(self) -> str:
-        return self._hash.hexdigest()
+        return self._hash.digest().hex()
+
+    @property
+    def name(self) -> str:
+        return self._hash.name
+
+    def continue_with(self, replacement: Hash) -> None:
+        """Switch to another implementation, which must have hashed the same data so far."""
+        if replacement.digest() != self.digest():
+            raise ValueError(f"the replacement of a {self.name} hash has a different state")
+        self._hash = replacement
+        self.update = replacement.update
 
 
 class Md5Digest(HashDigest):

@@ -1,4 +1,4 @@
-"""What has to hold with native code, without it, and with native calls that fail now and then.
+"""Runs the durability and compatibility proofs with native code, without it, and with failing native calls.
 
 python -m tests.native_proofs
 python -m tests.native_proofs --ways failing --proofs crashes,stores
@@ -20,6 +20,8 @@ PROOFS = {
     "crashes": ((*CRASHES, "--rounds", "5", "--stores", "6"), (*CRASHES, "--rounds", "2", "--stores", "1")),
     "stores": ((*PYTEST, "tests/faults/test_damage.py", "tests/faults/test_store_life.py"),),
     "upgrade": ((*PYTEST, "tests/upgrade/test_released_data.py"),),
+    "rolling-upgrade": ((*PYTEST, "tests/upgrade/proof_of_rolling_upgrade.py"),),
+    "linearizability": ((*PYTEST, "tests/cluster/proof_of_order.py"),),
     "conformance": ((*PYTEST, "tests/conformance"),),
     "limits": (
         (

@@ -264,9 +264,8 @@ class Options(SignInOptions):
         "NATIVE_READS",
         kinds.BOOLEAN,
         "true",
-        "Read and decrypt large objects, and write small shards, by native code where the shards lie on this node, in "
-        "less than half of the processor time. Installing Anvil builds it where a C compiler is at hand; without it "
-        "all works too.",
+        "Use native code to read and decrypt large objects, write small shards and hash uploads, which saves processor "
+        "time. It is built during installation if a C compiler is available. Everything also works without it.",
     )
     encrypt_at_rest: bool = _option(
         "ENCRYPT_AT_REST", kinds.BOOLEAN, "true", "Encryption at rest: encrypt new objects with AES-256-GCM."

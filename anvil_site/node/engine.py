@@ -103,6 +103,7 @@ async def open_engine(
         ),
         envelope,
         ObjectSettings(
+            native_hashes=options.native_reads,
             inline_bytes=options.inline_object_bytes,
             encrypt_at_rest=options.encrypt_at_rest,
             class_profiles=dict(options.storage_class_profiles),

@@ -49,7 +49,7 @@ class BlobRecord:
     stores: tuple[int, ...]
     encryption: Encryption | None
     content_hash: bytes = b""
-    """The 32-byte BLAKE3 hash of the plaintext, or empty if it was not computed."""
+    """The 32-byte BLAKE3 hash of the plaintext, or empty. New blobs have one only if they are not encrypted."""
     coded_as: UUID | None = None
     """The ID of the blob's shards if it has been re-encoded, otherwise None."""
     wanted_profile: ErasureProfile | None = None

@@ -16,6 +16,8 @@ from dataplane.contracts.objects import InlineBody
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
+from dataplane.hashing.lanes import ALGORITHMS
+from dataplane.hashing.scheduler import LaneScheduler
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.objects.settings import ObjectSettings
 from dataplane.ports import Body, BodyDigests, Digest
@@ -57,6 +59,7 @@ class Ingest:
         self._digest_pool = digest_pool
         self._settings = settings
         self._segment_bytes = shards.settings.segment_bytes
+        self._schedulers = {name: LaneScheduler(digest_pool) for name in ALGORITHMS} if settings.native_hashes else None
 
     async def take(
         self, body: Body, *, inline: bool, key: ObjectCipher | None = None, profile: ErasureProfile | None = None
@@ -80,9 +83,13 @@ class Ingest:
                 break
         if buffered <= limit:
             return self._store_inline(body, b"".join(pieces), key)
-        intake = _SegmentWriter(
-            body, self._shards.begin(body.length, key, profile), self._digest_pool, self._settings, key
-        )
+        # AES-GCM already authenticates an encrypted blob. A hash of SSE-C or SSE-KMS plaintext would let an attacker
+        # confirm a guess of it.
+        content_hash = ContentHash() if self._shards.envelope is None and key is None else None
+        digests: Sequence[Digest] = [*body.digests, content_hash] if content_hash else body.digests
+        is_large = body.length is None or body.length >= self._segment_bytes
+        feed = DigestFeed(digests, self._digest_pool, self._schedulers if is_large else None)
+        intake = _SegmentWriter(body, self._shards.begin(body.length, key, profile), feed, content_hash, key)
         try:
             await intake.add(pieces)
             async for piece in source:
@@ -91,6 +98,8 @@ class Ingest:
         except BaseException:
             await intake.discard()
             raise
+        finally:
+            feed.close()
 
     def _store_inline(self, body: Body, data: bytes, key: ObjectCipher | None) -> StoredBody:
         for digest in body.digests:
@@ -122,18 +131,14 @@ class _SegmentWriter:
         self,
         body: Body,
         writer: BlobWriter,
-        digest_pool: Executor,
-        settings: ObjectSettings,
+        feed: DigestFeed,
+        content_hash: ContentHash | None,
         key: ObjectCipher | None,
     ) -> None:
         self._body = body
         self._key = key
-        # A hash of SSE-C or SSE-KMS plaintext would let an attacker confirm a guess of it.
-        self._content_hash = ContentHash() if settings.content_hash and key is None else None
-        digests: list[Digest] = [*body.digests]
-        if self._content_hash is not None:
-            digests.append(self._content_hash)
-        self._feed = DigestFeed(digests, digest_pool)
+        self._content_hash = content_hash
+        self._feed = feed
         self._writer = writer
         self._segment_bytes = writer.segment_bytes
         self._pieces: list[Piece] = []
@@ -156,6 +161,8 @@ class _SegmentWriter:
         if self._buffered:
             await self._write(b"".join(self._pieces), last=True)
             self._pieces, self._buffered = [], 0
+        # Waiting for the drives first gives other uploads time to share the remaining hash rounds.
+        await self._writer.wait_for_send()
         await self._feed.drain()
         verified = self._body.finish()
         written = await self._writer.finish(self._content_hash.digest() if self._content_hash else b"")

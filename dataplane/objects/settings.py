@@ -22,8 +22,8 @@ class ObjectSettings:
     encrypt_at_rest: bool = True
     digest_threads: int = 4
     """The number of threads that compute MD5 and SHA digests, shared by all writes in the process."""
-    content_hash: bool = True
-    """Whether to store the BLAKE3 hash of a blob's data in its row."""
+    native_hashes: bool = True
+    """Whether concurrent uploads are hashed together by native code, if it was built (NATIVE_READS)."""
     min_part_bytes: int = 5 << 20
     """The minimum size of each part of an upload except the last, as in S3."""
     max_parts: int = MAX_PARTS

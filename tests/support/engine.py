@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from dataplane.checksums import Md5Digest
 from dataplane.contracts.checksums import Checksum
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.storage import StoreRecord
@@ -112,19 +112,6 @@ def memory_engine(metadata: MetadataPort, **settings: Any) -> ObjectStore:
     return ObjectStore(metadata, writer, ShardReader(transport, envelope), envelope, ObjectSettings(**settings))
 
 
-class _Md5:
-    parallel = True
-
-    def __init__(self) -> None:
-        self._hash = hashlib.md5(usedforsecurity=False)
-
-    def update(self, data: bytes, /) -> None:
-        self._hash.update(data)
-
-    def hexdigest(self) -> str:
-        return self._hash.hexdigest()
-
-
 class MemoryBody:
     """A request body: `data` in pieces. `failure` is raised after the last piece, `verdict` by `finish`."""
 
@@ -144,7 +131,7 @@ class MemoryBody:
         self._checksum = checksum
         self._failure = failure
         self._verdict = verdict
-        self._md5 = _Md5()
+        self._md5 = Md5Digest()
 
     @property
     def length(self) -> int | None:

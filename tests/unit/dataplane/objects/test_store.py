@@ -106,11 +106,11 @@ async def test_no_plain_byte_reaches_a_disk(tmp_path: Path, metadata: MemoryMeta
         assert b"quick brown" not in small.inline.data
 
 
-async def test_the_content_hash_is_kept(tmp_path: Path, metadata: MemoryMetadata) -> None:
+async def test_an_unencrypted_blob_has_a_content_hash(tmp_path: Path, metadata: MemoryMetadata) -> None:
     from blake3 import blake3
 
     bucket, data = metadata.bucket(), data_of(2 * MIB + 1)
-    async with running_engine(tmp_path, metadata) as engine:
+    async with running_engine(tmp_path, metadata, settings=ObjectSettings(encrypt_at_rest=False)) as engine:
         await engine.objects.put(bucket, "key", MemoryBody(data), PLAIN)
         version = await engine.objects.open(bucket, "key")
         assert version.blob is not None
