@@ -215,7 +215,7 @@ rest-fuzz: $(DEV_STAMP) $(REST_FUZZ_VENV) ## Ask a fresh node all that its OpenA
 PEERS ?=
 
 .PHONY: bench
-bench: $(SERVE_STAMP) ## Measure a fresh node, beside others with PEERS=minio,juicefs,seaweedfs: ARGS="--help"
+bench: $(SERVE_STAMP) ## Measure a fresh node, beside others with PEERS=minio,minio-encrypted,garage,seaweedfs: ARGS="--help"
 	$(BIN)/python -m benchmarks.bench $(if $(PEERS),--peers $(PEERS)) $(ARGS)
 
 .PHONY: profile

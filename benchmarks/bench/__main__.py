@@ -7,25 +7,32 @@ Examples:
     make bench ARGS="--nodes 3,6 --sizes 1m,64m --operations put,get"
     make bench ARGS="--target other=http://127.0.0.1:9000,access_key=K,secret_key=S"
     make bench ARGS="--operations none --listing 1000000"
-    make bench PEERS=minio,juicefs,seaweedfs ARGS="--quick"
+    make bench PEERS=minio,minio-encrypted,garage,seaweedfs ARGS="--quick"
+    make bench PEERS=minio-encrypted ARGS="--quick --no-node --nodes 6 --before ../previous"
+
+A turn writes at least one object per client, so 256 MiB with 16 clients needs 6.5 GB of disk with 4+2 and 13 GB with
+three copies. Distributed MinIO needs root for its network namespace, and the check of fsync needs root and strace.
 """
 
 from __future__ import annotations
 
 import argparse
 import shlex
+import signal
 import sys
 import tempfile
+import time
+from collections.abc import Iterator
 from pathlib import Path
 
-from benchmarks.bench import comparison, listing, report
-from benchmarks.bench.cells import OPERATIONS, Bench, Body, Cell, Limits
+from benchmarks.bench import comparison, guarantees, listing, report
+from benchmarks.bench.cells import OPERATIONS, Bench, Body, Cell, Limits, Turn
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
 from benchmarks.bench.peers import parse_peers
 from benchmarks.bench.started import NodeSpec, Started, node_names, started
 from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
-from tests.support.node_process import ROOT, NodeFailed
+from tests.support.node_process import ROOT, NodeFailed, Software
 
 BESIDE_PEERS = {"stores": "1,6", "sizes": "1k,64k,1m,16m,256m", "operations": "put,get", "seconds": 3.0}
 """The default options for a run with `--peers`."""
@@ -58,13 +65,23 @@ def parse_operations(text: str) -> list[str]:
     return asked
 
 
+def parse_checkout(text: str) -> Software:
+    root = Path(text).resolve()
+    python = root / ".venv" / "bin" / "python"
+    for required in (root / "manage.py", python):
+        if not required.exists():
+            raise argparse.ArgumentTypeError(f"{required} does not exist; name a checkout of Anvil that has a .venv")
+    return Software(root, str(python))
+
+
 def arguments() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="make bench ARGS=...", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--target", action="append", default=[], type=parse_target, metavar="TARGET", help=HELP)
-    parser.add_argument("--no-node", action="store_true", help="start no node; the first --target is the yardstick")
+    parser.add_argument("--no-node", action="store_true", help="start no single node; with --nodes, only clusters")
     parser.add_argument("--peers", type=parse_peers, default={}, metavar="NAME,...", help=PEERS_HELP)
+    parser.add_argument("--before", type=parse_checkout, metavar="PATH", help="also run the Anvil of this checkout")
     parser.add_argument("--quick", action="store_true", help=f"shorter rounds: {QUICK}")
     parser.add_argument(
         "--stores",
@@ -73,7 +90,7 @@ def arguments() -> argparse.ArgumentParser:
         help="stores of the started node (default 1; 6 makes 4+2); 1,6 starts one of each",
     )
     parser.add_argument(
-        "--nodes", type=parse_counts, default=[], help="also clusters of so many nodes each, by `make cluster`: 3,6"
+        "--nodes", type=parse_counts, default=[], help="also clusters of Anvil and the peers, of these sizes: 3,6"
     )
     parser.add_argument("--workers", type=int, default=2, help="worker processes of the started node (default 2)")
     parser.add_argument("--directory", type=Path, help="where its data lives (default: a temporary directory)")
@@ -85,7 +102,7 @@ def arguments() -> argparse.ArgumentParser:
     parser.add_argument("--most-requests", type=int, default=40_000, help="of one cell, target and round")
     parser.add_argument("--most-bytes", type=parse_size, default="2g", help="of one cell, target and round")
     parser.add_argument("--listing", type=int, default=0, metavar="KEYS", help="also list a bucket of so many keys")
-    parser.add_argument("--output", type=Path, help="write the Markdown here as well")
+    parser.add_argument("--output", type=Path, help="write the Markdown here as well, after every cell")
     return parser
 
 
@@ -105,17 +122,25 @@ def show(cell: Cell, collected: list[Cell]) -> None:
         print(f"  ! {line}", file=sys.stderr, flush=True)
 
 
-def run(options: argparse.Namespace, targets: list[Target], scratch: Path) -> list[Cell]:
+def show_turn(turn: Turn, cells: list[Cell]) -> None:
+    results = [
+        f"{report.label(cell)} {report.show_number(sample.outcome.requests_per_second)}/s "
+        f"for {sample.outcome.seconds:.1f} s, {report.show_number(sample.cpu_ms_per_request)} ms CPU"
+        for cell in cells
+        for sample in cell.samples[turn.target.name][-1:]
+    ]
+    print(f"  {turn.target.name} ({time.time() - turn.started_at:.0f} s): {'; '.join(results)}", file=sys.stderr)
+
+
+def run(options: argparse.Namespace, targets: list[Target], scratch: Path) -> Iterator[Cell]:
     driver = Driver(binary(ROOT / ".cache" / "bench"), scratch)
     body = Body(scratch / "body", max(options.sizes))
     limits = Limits(options.seconds, options.most_requests, options.most_bytes)
-    cells: list[Cell] = []
-    for target in targets:
-        target.make_bucket()
     print("\n".join(report.table_head()), flush=True)
-    bench = Bench(targets, driver, body, limits, options.rounds)
-    for cell in bench.run(options.operations, options.sizes, options.clients):
-        show(cell, cells)
+    bench = Bench(targets, driver, body, limits, options.rounds, on_turn=show_turn)
+    if options.operations:
+        bench.warm_up(max(options.clients))
+    yield from bench.run(options.operations, options.sizes, options.clients)
     for target in targets:
         if not target.disposable:
             target.remove_bucket()
@@ -124,23 +149,46 @@ def run(options: argparse.Namespace, targets: list[Target], scratch: Path) -> li
             target.bucket += "-listing"
             target.make_bucket()
             listing.fill(target, driver, options.listing)
-        for cell in listing.measure(
+        yield from listing.measure(
             targets, driver, options.listing, clients=options.clients, seconds=options.seconds, rounds=options.rounds
-        ):
-            show(cell, cells)
-    return cells
-
-
-def about(options: argparse.Namespace, servers: Started) -> list[str]:
-    """Return the report's description of the measured servers."""
-    said = []
-    if not options.no_node:
-        said.append(
-            f"Nodes with {' and '.join(map(str, options.stores))} store(s), {options.workers} workers, defaults."
         )
-    measured = {target.name for target in servers.peers}
-    said += [f"{peer.name}: {peer.about}." for peer in options.peers if peer.name in measured]
-    return [*said, *servers.missing]
+
+
+def compare(cells: list[Cell], servers: Started, external: list[Target]) -> list[str]:
+    """Return one comparison table for each group of servers."""
+    lines = []
+    for group in servers.groups:
+        if group.others:
+            others = [target.name for target in (*group.others, *external)]
+            lines += ["", *comparison.table(cells, [target.name for target in group.own], others)]
+    return lines[1:]
+
+
+def measure(options: argparse.Namespace, servers: Started, scratch: Path) -> bool:
+    """Run the benchmark and report each cell as it finishes. Return whether all checks and requests succeeded."""
+    targets = [target for group in servers.groups for target in (*group.own, *group.others)] + options.target
+    for line in servers.missing:
+        print(f"bench: {line}", file=sys.stderr)
+    if not targets:
+        return False
+    for target in targets:
+        target.make_bucket()
+    observed, problems = guarantees.verify(targets)
+    print("\n".join([*observed, "", *problems]), flush=True)
+    about = [*servers.missing, *problems, "", *observed]
+    cells: list[Cell] = []
+
+    def save(*notes: str) -> None:
+        if options.output:
+            compared = compare(cells, servers, options.target)
+            options.output.write_text(report.document(shown_command(sys.argv[1:]), [*notes, *about], compared, cells))
+
+    for cell in run(options, targets, scratch):
+        show(cell, cells)
+        save("This run is incomplete.")
+    save()
+    print("\n".join(["", *compare(cells, servers, options.target)]), flush=True)
+    return not problems and not any(report.failures(cell) for cell in cells)
 
 
 def main() -> int:
@@ -151,25 +199,22 @@ def main() -> int:
     names = [*node_names(stores), *(peer.name for peer in options.peers), *(target.name for target in options.target)]
     if len(set(names)) != len(names):
         parser.error(f"every target needs a name of its own, and these are {', '.join(names)}")
-    wanted = NodeSpec(stores, options.workers, options.nodes, options.peers)
+    if options.before and not (stores or options.nodes):
+        parser.error("--before needs a node or a cluster: remove --no-node or add --nodes")
+    wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the servers and delete their data, as for Ctrl-C.
     with tempfile.TemporaryDirectory(prefix="anvil-bench-") as made, tempfile.TemporaryDirectory(dir=ram()) as scratch:
         try:
-            with started(wanted, options.directory or Path(made), disposable=not options.directory) as servers:
-                for line in servers.missing:
-                    print(f"bench: {line}", file=sys.stderr)
-                cells = run(options, [*servers.own, *servers.peers, *options.target], Path(scratch))
+            with started(
+                wanted, (options.directory or Path(made)).resolve(), disposable=not options.directory
+            ) as servers:
+                return 0 if measure(options, servers, Path(scratch)) else 1
         except (TargetRefused, NodeFailed) as problem:
             print(f"bench: {problem}", file=sys.stderr)
             return 1
-    compared: list[str] = []
-    if options.peers:
-        others = [target.name for target in (*servers.peers, *options.target)]
-        compared = comparison.table(cells, [target.name for target in servers.own], others)
-        print("\n".join(["", *compared]))
-    text = report.document(shown_command(sys.argv[1:]), about(options, servers), compared, cells)
-    if options.output:
-        options.output.write_text(text)
-    return 1 if any(report.failures(cell) for cell in cells) else 0
+        except KeyboardInterrupt:
+            print("bench: the run was interrupted", file=sys.stderr)
+            return 130
 
 
 def shown_command(given: list[str]) -> str:
@@ -178,7 +223,9 @@ def shown_command(given: list[str]) -> str:
     parser.add_argument("--peers")
     parser.add_argument("--output")
     parser.add_argument("--directory")
+    parser.add_argument("--before")
     known, others = parser.parse_known_args(given)
+    others += ["--before", "PATH"] if known.before else []
     shown = ["make bench"]
     if known.peers:
         shown.append(f"PEERS={','.join(one.partition('=')[0] for one in known.peers.split(','))}")

@@ -6,8 +6,10 @@
  *
  * usage: loadgen ADDRESS PORT[+PORT...] CLIENTS SECONDS REQUESTS WRAP SCRIPT BODY
  *   stops after SECONDS, or after REQUESTS requests, or (WRAP = 0) at the end of SCRIPT; WRAP = 1 starts it over
- *   SCRIPT  records of { u32 head_bytes, u32 no_reply_body, u64 body_bytes, i64 reply_bytes (-1: any) } + head
- *   BODY    a file of data; each request body is a prefix of it
+ *   After SECONDS it rounds the number of requests up to a multiple of CLIENTS and waits for all responses, so that
+ *   a run of long requests does not end with a few clients on an otherwise idle server.
+ *   SCRIPT  records of { u32 head_bytes, u32 no_reply_body, u64 body_bytes, u64 body_offset, i64 reply_bytes (-1: any) } + head
+ *   BODY    a file of data; each request body is a range of it
  * prints one JSON object. Latency is from the first byte sent to the last byte received.
  */
 #define _GNU_SOURCE
@@ -37,7 +39,7 @@ enum { HEAD_LIMIT = 16 * 1024, SCRAP = 1 << 20, GATHER_LIMIT = 64 * 1024, EXCERP
 
 struct record {
     uint32_t head_bytes, no_reply_body;
-    uint64_t body_bytes;
+    uint64_t body_bytes, body_offset;
     int64_t reply_bytes;
 };
 struct request {
@@ -69,7 +71,7 @@ static struct {
     struct request *requests;
     size_t count, next;
     bool wrap;
-    uint64_t most, begun, done, errors, reconnects, bytes;
+    uint64_t clients, most, begun, done, errors, reconnects, bytes;
     double deadline;
     int epoll, body_fd;
     const char *body;
@@ -138,11 +140,11 @@ static bool send_some(struct client *c) {
             if (c->sent < r->head_bytes)
                 parts[used++] = (struct iovec){(void *)(c->request->head + c->sent), r->head_bytes - c->sent};
             if (body_from < body_upto)
-                parts[used++] = (struct iovec){(void *)(run.body + body_from), body_upto - body_from};
+                parts[used++] = (struct iovec){(void *)(run.body + r->body_offset + body_from), body_upto - body_from};
             struct msghdr message = {.msg_iov = parts, .msg_iovlen = (size_t)used};
             n = sendmsg(c->fd, &message, MSG_NOSIGNAL);
         } else {
-            off_t from = (off_t)(c->sent - r->head_bytes);
+            off_t from = (off_t)(r->body_offset + c->sent - r->head_bytes);
             n = sendfile(c->fd, run.body_fd, &from, total - c->sent);
         }
         if (n < 0) {
@@ -161,7 +163,8 @@ static bool send_some(struct client *c) {
 }
 
 static bool begin(struct client *c) {
-    if (run.begun >= run.most || now() >= run.deadline || (run.next == run.count && !run.wrap)) {
+    bool expired = run.begun && run.begun % run.clients == 0 && now() >= run.deadline;
+    if (run.begun >= run.most || expired || (run.next == run.count && !run.wrap)) {
         c->phase = RESTING;
         return false;
     }
@@ -418,6 +421,7 @@ int main(int argc, char **argv) {
         fail(argv[1]);
     }
     int count = atoi(argv[3]), in_flight = 0;
+    run.clients = (uint64_t)count;
     run.most = strtoull(argv[5], NULL, 10);
     run.wrap = atoi(argv[6]) != 0;
     load_script(argv[7]);

@@ -14,8 +14,8 @@ from pathlib import Path
 from benchmarks.bench.target import Target
 
 SOURCE = Path(__file__).with_name("loadgen.c")
-RECORD = struct.Struct("=IIQq")
-"""A script record: head size, a flag for a response without a body, body size, and response size (-1 for any)."""
+RECORD = struct.Struct("=IIQQq")
+"""A script record: head size, a flag for a response without a body, body size and offset, and response size."""
 ANY_SIZE = -1
 
 
@@ -70,6 +70,7 @@ class Request:
     body_bytes: int = 0
     reply_bytes: int = ANY_SIZE
     no_reply_body: bool = False
+    body_offset: int = 0
 
 
 class Driver:
@@ -94,14 +95,14 @@ class Driver:
     ) -> Outcome:
         with self._script.open("wb") as script:
             for request in requests:
-                script.write(
-                    RECORD.pack(len(request.head), request.no_reply_body, request.body_bytes, request.reply_bytes)
-                )
+                sizes = request.body_bytes, request.body_offset, request.reply_bytes
+                script.write(RECORD.pack(len(request.head), request.no_reply_body, *sizes))
                 script.write(request.head)
         command = [self._program, target.address, target.ports, clients, seconds, most, int(wrap), self._script]
-        finished = subprocess.run(
-            [*map(str, command), str(body or self._empty)], capture_output=True, text=True, check=False
-        )
+        with target.network():
+            finished = subprocess.run(
+                [*map(str, command), str(body or self._empty)], capture_output=True, text=True, check=False
+            )
         if finished.returncode:
             return Outcome(0, 1, 0, 0.0, 0.0, 0.0, 0.0, 0, 0, finished.stderr.strip())
         return Outcome(**json.loads(finished.stdout))

@@ -1,4 +1,4 @@
-"""Starts other S3 servers for comparison, each as one process on loopback with its data in a temporary folder.
+"""Starts other S3 servers for comparison, as single nodes or clusters, with their data in a temporary folder.
 
 Telemetry and update checks are disabled, because they would contact other hosts.
 """
@@ -6,23 +6,32 @@ Telemetry and update checks are disabled, because they would contact other hosts
 from __future__ import annotations
 
 import argparse
+import base64
 import json
 import os
+import secrets
 import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from benchmarks.bench.signing import Signer
+from benchmarks.bench.storage import Guarantees, Storage
 from benchmarks.bench.target import Target, TargetRefused
-from tests.support.node_process import free_ports
+from tests.support.cluster.namespace import Namespace
+from tests.support.node_process import ROOT, free_ports
 
-ACCESS_KEY, SECRET_KEY = "benchmark", "benchmark-secret"
+ACCESS_KEY, SECRET_KEY = "GK" + "be" * 12, "be" * 32
+"""The credentials of every peer, in the format that Garage requires."""
+INSTALLED = ROOT / ".cache" / "other-stores" / "bin"
+LOOPBACK = "127.0.0.1"
+PRIVATE_ADDRESS = "10.77.0.1"
+"""The address of distributed MinIO, which rejects loopback. It exists only in a private network namespace."""
 START_SECONDS = 60
-STOP_SECONDS = 20
 POLL_SECONDS = 0.1
 MINIO_USER = {
     "MINIO_ACCESS_KEY": ACCESS_KEY,
@@ -40,42 +49,114 @@ class PeerMissing(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Start:
-    """A server's command line, its additional environment variables, and setup commands to run first."""
+    """The command lines of a server's processes, their S3 ports, and their additional environment variables."""
 
-    command: list[str]
+    commands: list[list[str]]
+    ports: list[int]
     environment: dict[str, str]
+    storage: Storage
     first: tuple[list[str], ...] = ()
+    """Commands to run before the processes start."""
+    configure: Callable[[], None] | None = None
+    """A function to call after the processes have started."""
+    address: str = LOOPBACK
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
     name: str
     program: str
-    about: str
-    """A description of the storage configuration, for the report."""
     start: Callable[[str, Path, int], Start]
-    """Builds the command from the program's path, an empty folder and the S3 port."""
+    """Builds the commands from the program's path, an empty folder and the number of nodes."""
 
 
-def _minio(program: str, folder: Path, port: int) -> Start:
-    drives = [str(folder / f"drive{number}") for number in range(1, 7)]
-    command = [program, "--config-dir", str(folder / "config"), "server", "--quiet", "--address", f"127.0.0.1:{port}"]
+def _minio(program: str, folder: Path, nodes: int, *, encrypted: bool = False) -> Start:
+    ports, address = free_ports(nodes), LOOPBACK if nodes == 1 else PRIVATE_ADDRESS
+    if nodes == 1:
+        drives = [f"{folder}/drive{number}" for number in range(6)]
+    else:
+        drives = [f"http://{address}:{port}{folder}/drive{number}" for number, port in enumerate(ports)]
+    parity = min(2, len(drives) // 2)
+    data = len(drives) - parity
     # Newer releases reject folders on the root drive. With this threshold, no real drive counts as the root drive.
-    options = {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_ROOTDRIVE_THRESHOLD_SIZE": "1MiB"}
-    return Start([*command, *drives], MINIO_USER | options)
+    options = {"MINIO_STORAGE_CLASS_STANDARD": f"EC:{parity}", "MINIO_ROOTDRIVE_THRESHOLD_SIZE": "1MiB"}
+    if encrypted:
+        key = base64.b64encode(os.urandom(32)).decode()
+        options |= {"MINIO_KMS_SECRET_KEY": f"bench:{key}", "MINIO_KMS_AUTO_ENCRYPTION": "on"}
+    server = [program, "--config-dir", str(folder / "config"), "server", "--quiet", "--address"]
+    claimed = Guarantees(encrypted=encrypted, expansion=len(drives) / data, synced=True)
+    storage = Storage(folder, "drive*/**/part.*", claimed, f"{data}+{parity}")
+    commands = [[*server, f"{address}:{port}", *drives] for port in ports]
+    return Start(commands, ports, MINIO_USER | options, storage, address=address)
 
 
-def _juicefs(program: str, folder: Path, port: int) -> Start:
-    (metrics,) = free_ports(1)
+def _garage(program: str, folder: Path, nodes: int) -> Start:
+    ports, copies, secret = free_ports(2 * nodes), min(nodes, 3), secrets.token_hex(32)
+    members = []
+    for number in range(nodes):
+        configuration, rpc = folder / f"garage{number}.toml", f"{LOOPBACK}:{ports[nodes + number]}"
+        configuration.write_text(
+            f'metadata_dir = "{folder}/metadata{number}"\ndata_dir = "{folder}/data{number}"\n'
+            f'db_engine = "lmdb"\nmetadata_fsync = true\ndata_fsync = true\nreplication_factor = {copies}\n'
+            f'rpc_secret = "{secret}"\nrpc_bind_addr = "{rpc}"\nrpc_public_addr = "{rpc}"\n'
+            f'[s3_api]\ns3_region = "us-east-1"\napi_bind_addr = "{LOOPBACK}:{ports[number]}"\n'
+        )
+        members.append([program, "-c", str(configuration)])
+    claimed = Guarantees(encrypted=False, expansion=copies, synced=True)
+    storage = Storage(folder, "data*/??/??/*", claimed, f"replication factor {copies}, LMDB")
+    commands = [[*member, "server"] for member in members]
+    return Start(commands, ports[:nodes], {"RUST_LOG": "warn"}, storage, configure=partial(_join_garage, members))
+
+
+def _join_garage(members: list[list[str]]) -> None:
+    """Connect the nodes, give them equal shares of the data, and create the access key."""
+    first = members[0]
+    addresses = [_retry([*member, "node", "id", "--quiet"]) for member in members]
+    for number, member in enumerate(members):
+        for address in addresses[:number]:
+            _retry([*member, "node", "connect", address])
+    for number, address in enumerate(addresses):
+        _retry([*first, "layout", "assign", "--zone", f"zone{number}", "--capacity", "100G", address.partition("@")[0]])
+    _retry([*first, "layout", "apply", "--version", "1"])
+    _retry([*first, "key", "import", "--yes", ACCESS_KEY, SECRET_KEY])
+    _retry([*first, "key", "allow", "--create-bucket", ACCESS_KEY])
+
+
+def _retry(command: list[str]) -> str:
+    """Run an administration command until the starting server accepts it, and return its output."""
+    deadline = time.monotonic() + START_SECONDS
+    while (
+        result := subprocess.run(command, env=_environment(), capture_output=True, text=True, check=False)
+    ).returncode:
+        if time.monotonic() > deadline:
+            raise PeerMissing(f"its setup failed with status {result.returncode}: {result.stderr[-400:]}")
+        time.sleep(POLL_SECONDS)
+    return result.stdout.strip()
+
+
+def _environment() -> dict[str, str]:
+    """Return this process's environment without the settings of other stores."""
+    prefixes = ("AWS_", "MINIO_", "GARAGE_", "WEED_")
+    return {name: value for name, value in os.environ.items() if not name.startswith(prefixes)}
+
+
+def _juicefs(program: str, folder: Path, nodes: int) -> Start:
+    if nodes > 1:
+        raise PeerMissing("the benchmark runs JuiceFS only as a single node")
+    port, metrics = free_ports(2)
     database = f"sqlite3://{folder}/metadata.db"
     make = [program, "--no-agent", "format", "--storage", "file", "--bucket", f"{folder}/blocks/", "--trash-days", "0"]
     serve = [program, "--no-agent", "gateway", "--multi-buckets", "--keep-etag", "--no-usage-report", "--no-banner"]
     serve += ["--cache-size", "0", "--cache-dir", f"{folder}/cache", "--log", f"{folder}/gateway.log"]
     serve += ["--metrics", f"127.0.0.1:{metrics}", database, f"127.0.0.1:{port}"]
-    return Start(serve, MINIO_USER, first=([*make, database, "bench"],))
+    claimed = Guarantees(encrypted=False, expansion=1, synced=None)
+    storage = Storage(folder, "blocks/bench/chunks/**/*", claimed, "one copy in files, metadata in SQLite")
+    return Start([serve], [port], MINIO_USER, storage, first=([*make, database, "bench"],))
 
 
-def _seaweedfs(program: str, folder: Path, port: int) -> Start:
+def _seaweedfs(program: str, folder: Path, nodes: int) -> Start:
+    port, *ports = free_ports(8 + 2 * nodes)
+    copies = min(nodes, 3)
     users = folder / "users.json"
     key = {"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}
     admin = {"name": "benchmark", "credentials": [key], "actions": ["Admin", "Read", "Write", "List"]}
@@ -90,18 +171,32 @@ def _seaweedfs(program: str, folder: Path, port: int) -> Start:
     command += [f"-{part}.localSocket={folder}/{part}.sock" for part in ("filer", "s3")]
     names = ["master.port", "volume.port", "filer.port"]
     names += [f"{name}.grpc" for name in (*names, "s3.port")]
-    return Start(command + [f"-{name}={free}" for name, free in zip(names, free_ports(len(names)), strict=True)], {})
+    assigned = {name: ports.pop() for name in names}
+    command += [f"-{name}={number}" for name, number in assigned.items()]
+    commands = [[*command, f"-master.defaultReplication=00{copies - 1}"]]
+    master = f"{LOOPBACK}:{assigned['master.port']}.{assigned['master.port.grpc']}"
+    for number in range(1, nodes):
+        (folder / f"data{number}").mkdir()
+        volume = [program, "volume", f"-dir={folder}/data{number}", f"-ip={LOOPBACK}", f"-ip.bind={LOOPBACK}"]
+        commands.append(
+            [*volume, "-max=100", f"-mserver={master}", f"-port={ports.pop()}", f"-port.grpc={ports.pop()}"]
+        )
+    claimed = Guarantees(encrypted=False, expansion=copies, synced=False)
+    description = f"replication factor {copies}, one master, filer and S3 gateway"
+    return Start(commands, [port], {}, Storage(folder, "data*/*.dat", claimed, description, shared_files=True))
 
 
 PEERS = {
     peer.name: peer
     for peer in (
-        Peer("minio", "minio", "4+2 over six directories", _minio),
-        Peer("juicefs", "juicefs", "one copy in files, metadata in SQLite", _juicefs),
-        Peer("seaweedfs", "weed", "one copy, no fsync", _seaweedfs),
+        Peer("minio", "minio", _minio),
+        Peer("juicefs", "juicefs", _juicefs),
+        Peer("seaweedfs", "weed", _seaweedfs),
+        Peer("minio-encrypted", "minio", partial(_minio, encrypted=True)),
+        Peer("garage", "garage", _garage),
     )
 }
-HELP = f"also start these: {','.join(PEERS)}, each from PATH, or from where NAME=/path/to/program says"
+HELP = f"also start these: {','.join(PEERS)}, each from PATH, from `make other-stores`, or as NAME=/path/to/program"
 
 
 def parse_peers(text: str) -> dict[Peer, str]:
@@ -116,47 +211,62 @@ def parse_peers(text: str) -> dict[Peer, str]:
 
 
 @contextmanager
-def running_peer(peer: Peer, program: str, folder: Path) -> Iterator[Target]:
+def running_peer(peer: Peer, program: str, folder: Path, nodes: int = 1) -> Iterator[Target]:
     """Start a peer with its data in `folder`, which must not exist, and yield it once it is ready."""
-    found = shutil.which(program)
+    found = shutil.which(program) or shutil.which(program, path=INSTALLED)
     if not found:
-        raise PeerMissing(f"no command {program!r}: put it on PATH or give its place, {peer.name}=/path/to/program")
-    folder.mkdir(parents=True)
-    (port,) = free_ports(1)
-    start = peer.start(str(Path(found).resolve()), folder, port)
-    log = folder / "log"
-    environment = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "MINIO_"))}
-    environment |= {"HOME": str(folder), "TMPDIR": str(folder)} | start.environment
-    with log.open("wb") as output:
-        for command in start.first:
-            made = subprocess.run(command, cwd=folder, env=environment, stdout=output, stderr=output, check=False)
-            if made.returncode:
-                raise PeerMissing(f"{Path(command[0]).name} ended with {made.returncode}: {_end_of(log)}")
-        process = subprocess.Popen(
-            start.command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+        raise PeerMissing(
+            f"no command {program!r}: run `make other-stores`, put it on PATH, or pass {peer.name}=/path/to/program"
         )
-    try:
+    folder.mkdir(parents=True)
+    with ExitStack() as stack:
+        stack.callback(shutil.rmtree, folder, ignore_errors=True)
+        start = peer.start(str(Path(found).resolve()), folder, nodes)
         signer = Signer(ACCESS_KEY, SECRET_KEY, "us-east-1")
-        target = Target(peer.name, "127.0.0.1", port, signer, "bench", {process.pid}, disposable=True)
-        _wait_until_it_serves(target, process, log)
+        target = Target(peer.name, start.address, start.ports[0], signer, "bench", disposable=True)
+        target.more_ports, target.storage = tuple(start.ports[1:]), start.storage
+        if start.address != LOOPBACK:
+            target.network = _private_network(start.address, stack).entered
+        log = folder / "log"
+        environment = _environment() | {"HOME": str(folder), "TMPDIR": str(folder)} | start.environment
+        processes = []
+        with log.open("wb") as output, target.network():
+            for command in start.first:
+                made = subprocess.run(command, cwd=folder, env=environment, stdout=output, stderr=output, check=False)
+                if made.returncode:
+                    raise PeerMissing(f"{Path(command[0]).name} ended with {made.returncode}: {_end_of(log)}")
+            for command in start.commands:
+                process = subprocess.Popen(
+                    command, cwd=folder, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output
+                )
+                processes.append(stack.enter_context(process))
+                stack.callback(process.kill)  # The data is discarded, and a graceful shutdown takes many seconds.
+        target.pids = {process.pid for process in processes}
+        if start.configure:
+            start.configure()
+        for port in start.ports:
+            _wait_until_it_serves(replace(target, port=port), processes, log)
         yield target
-    finally:
-        process.terminate()
-        try:
-            process.wait(STOP_SECONDS)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
-        shutil.rmtree(folder, ignore_errors=True)
 
 
-def _wait_until_it_serves(target: Target, process: subprocess.Popen[bytes], log: Path) -> None:
+def _private_network(address: str, stack: ExitStack) -> Namespace:
+    try:
+        namespace = Namespace()
+        stack.callback(namespace.close)
+        namespace.run("ip", "address", "add", f"{address}/32", "dev", "lo")
+    except (OSError, subprocess.CalledProcessError) as error:
+        raise PeerMissing(f"it needs a network namespace ({error}): install iproute2 and run as root") from error
+    return namespace
+
+
+def _wait_until_it_serves(target: Target, processes: list[subprocess.Popen[bytes]], log: Path) -> None:
     """Wait until an upload succeeds. Some servers accept requests before all their components are ready."""
     said = ""
     deadline = time.monotonic() + START_SECONDS
     while time.monotonic() < deadline:
-        if process.poll() is not None:
-            raise PeerMissing(f"ended with {process.returncode}: {_end_of(log)}")
+        for process in processes:
+            if process.poll() is not None:
+                raise PeerMissing(f"ended with {process.returncode}: {_end_of(log)}")
         try:
             target.make_bucket()
             status, answer = target.call("PUT", "first", body=b"first")

@@ -93,14 +93,25 @@ def children(pid: int) -> set[int]:
     return {child for child, fields in _statistics().items() if int(fields[1]) == pid}
 
 
-def settle(roots: set[int]) -> None:
-    """Wait up to `SETTLE_SECONDS` for the processes to become idle, for example after a node's startup work."""
-    stop_at = time.monotonic() + SETTLE_SECONDS
+def disk_read_bytes(roots: set[int]) -> int:
+    """Return how many bytes the process trees have read from disk, as opposed to the page cache."""
+    total = 0
+    for pid in _family(roots, _statistics()):
+        with contextlib.suppress(OSError):  # The process has exited or belongs to another user.
+            total += sum(map(int, re.findall(r"\nread_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text())))
+    return total
+
+
+def settle(
+    roots: set[int], *, timeout: float = SETTLE_SECONDS, interval: float = 1.0, idle_share: float = IDLE_SHARE
+) -> None:
+    """Wait up to `timeout` seconds for the processes to become idle, for example after a node's startup work."""
+    stop_at = time.monotonic() + timeout
     before = measure(roots).cpu_seconds
     while time.monotonic() < stop_at:
-        time.sleep(1)
+        time.sleep(interval)
         now = measure(roots).cpu_seconds
-        if now - before < IDLE_SHARE:
+        if now - before < idle_share * interval:
             return
         before = now
 

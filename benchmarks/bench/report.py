@@ -15,7 +15,7 @@ from benchmarks.bench.cells import Cell, Sample
 UNITS = ((1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
 COLUMNS = (
     "operation", "clients", "target", "requests/s", "MB/s", "p50 ms", "p99 ms", "CPU ms/request", "RSS MiB", "PSS MiB",
-    "errors", "times the first",
+    "errors", "requests", "MB read from disk", "cores of other targets", "times the first",
 )  # fmt: skip
 
 
@@ -72,6 +72,9 @@ def rows(cell: Cell) -> list[tuple[str, ...]]:
                 show_number(max(sample.rss_mib for sample in samples)),
                 show_number(max(sample.pss_mib for sample in samples)),
                 str(sum(sample.outcome.errors for sample in samples)),
+                str(sum(sample.outcome.requests for sample in samples)),
+                f"{sum(sample.disk_read_bytes for sample in samples) / 1e6:.0f}",
+                f"{max(sample.other_cores for sample in samples):.2f}",
                 ratio(samples, first) if name != names[0] else "1",
             )
         )

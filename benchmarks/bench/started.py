@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -10,9 +11,13 @@ from pathlib import Path
 from benchmarks.bench.peers import Peer, PeerMissing, running_peer
 from benchmarks.bench.process_cost import settle
 from benchmarks.bench.signing import Signer
+from benchmarks.bench.storage import Guarantees, Storage
 from benchmarks.bench.target import Target
-from tests.support.node_process import RunningNode, running_node
+from tests.support.node_process import PRESENT, RunningNode, Software, running_node
 from tests.support.programs.local_cluster import LocalCluster, local_cluster
+
+EXPANSION = {1: 1.0, 3: 1.5, 6: 1.5}
+"""The stored bytes per object byte that Anvil's default profile should give, by number of stores."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,12 +30,21 @@ class NodeSpec:
     clusters: list[int]
     """The node count of each cluster."""
     peers: Mapping[Peer, str]
+    before: Software | None = None
+    """Another version of Anvil, which is started in the same configurations."""
+
+
+@dataclass(frozen=True, slots=True)
+class Group:
+    """Servers with the same number of nodes, which are compared with each other."""
+
+    own: list[Target] = field(default_factory=list)
+    others: list[Target] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    own: list[Target] = field(default_factory=list)
-    peers: list[Target] = field(default_factory=list)
+    groups: list[Group] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
     """A message for each peer that could not be started."""
 
@@ -45,31 +59,59 @@ def target_of(node: RunningNode, name: str, *, disposable: bool) -> Target:
     return Target(name, "127.0.0.1", node.port, signer, "bench-anvil", {node.pid}, disposable=disposable)
 
 
-def _target_of_cluster(cluster: LocalCluster, *, disposable: bool) -> Target:
+def _target_of_cluster(cluster: LocalCluster) -> Target:
     """Return a target that spans all nodes. Its resource usage includes every node and the database."""
     given = cluster.credentials
     signer = Signer(given["AWS_ACCESS_KEY_ID"], given["AWS_SECRET_ACCESS_KEY"], given["AWS_REGION"])
     first, *others = cluster.ports
     name, pids = f"{len(cluster.ports)} nodes", {cluster.process.pid}
-    return Target(name, "127.0.0.1", first, signer, "bench-anvil", pids, tuple(others), disposable)
+    return Target(name, "127.0.0.1", first, signer, "bench-anvil", pids, tuple(others))
+
+
+@contextlib.contextmanager
+def _anvil(folder: Path, software: Software, nodes: int, stores: int, workers: int) -> Iterator[Target]:
+    """Run a cluster, or a standalone node if `nodes` is 0."""
+    claimed = Guarantees(encrypted=True, expansion=EXPANSION.get(stores), synced=True)
+    with contextlib.ExitStack() as running:
+        if nodes:
+            target = _target_of_cluster(running.enter_context(local_cluster(folder, nodes, software=software)))
+            description = "one store and one worker per node, one shared PostgreSQL server"
+        else:
+            node = running.enter_context(running_node(folder, stores=stores, workers=workers, software=software))
+            target = target_of(node, "anvil", disposable=False)
+            description = f"{stores} store(s), {workers} workers"
+        target.storage = Storage(folder, "*/shards/**/*", claimed, description)
+        yield target
 
 
 @contextlib.contextmanager
 def started(wanted: NodeSpec, directory: Path, *, disposable: bool) -> Iterator[Started]:
     """Start the servers and yield them. Set `disposable` if `directory` will be deleted afterwards."""
     found = Started()
+    layouts = {nodes: {f"{nodes} nodes": nodes} for nodes in wanted.clusters}
+    if wanted.stores or not layouts:
+        layouts = {0: dict(zip(node_names(wanted.stores), wanted.stores, strict=True))} | layouts
+    versions = {"": PRESENT} | ({" before": wanted.before} if wanted.before else {})
+    directory.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as running:
-        for name, stores in zip(node_names(wanted.stores), wanted.stores, strict=True):
-            node = running_node(directory / name.replace(" ", "-"), stores=stores, workers=wanted.workers)
-            found.own.append(target_of(running.enter_context(node), name, disposable=disposable))
-        for nodes in wanted.clusters:
-            cluster = running.enter_context(local_cluster(directory / f"cluster-{nodes}", nodes))
-            found.own.append(_target_of_cluster(cluster, disposable=disposable))
-        for peer, program in wanted.peers.items():
-            try:
-                found.peers.append(running.enter_context(running_peer(peer, program, directory / peer.name)))
-            except PeerMissing as problem:
-                found.missing.append(f"{peer.name} was not measured: {problem}")
-        for target in (*found.own, *found.peers):
-            settle(target.pids)
+        for nodes, store_counts in layouts.items():
+            found.groups.append(group := Group())
+            for (name, stores), (suffix, software) in itertools.product(store_counts.items(), versions.items()):
+                folder = directory / ((f"cluster-{nodes}" if nodes else name) + suffix).replace(" ", "-")
+                target = running.enter_context(_anvil(folder, software, nodes, stores, wanted.workers))
+                target.name, target.disposable = name + suffix, disposable
+                (group.others if suffix else group.own).append(target)
+            for peer, program in wanted.peers.items():
+                name = f"{peer.name} x{nodes}" if nodes else peer.name
+                try:
+                    folder = directory / name.replace(" ", "-")
+                    target = running.enter_context(running_peer(peer, program, folder, nodes or 1))
+                except PeerMissing as problem:
+                    found.missing.append(f"{name} was not measured: {problem}")
+                else:
+                    target.name = name
+                    group.others.append(target)
+        for group in found.groups:
+            for target in (*group.own, *group.others):
+                settle(target.pids, timeout=15, interval=0.3, idle_share=0.2)
         yield found

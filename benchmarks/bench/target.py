@@ -10,11 +10,14 @@ import hashlib
 import http.client
 import os
 import re
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
 from benchmarks.bench.process_cost import Cost, listeners, measure
 from benchmarks.bench.signing import EMPTY_SHA256, Signer, quote_path, quote_query
+from benchmarks.bench.storage import Storage
 
 CALL_TIMEOUT_SECONDS = 120
 OPTIONS = {"access_key", "secret_key", "region", "bucket", "pid"}
@@ -37,6 +40,10 @@ class Target:
     """The ports of the cluster's other nodes at the same address. Clients are assigned to ports round-robin."""
     disposable: bool = False
     """Whether the data is discarded after the run, so that objects need to be deleted only to free space."""
+    network: Callable[[], AbstractContextManager[None]] = nullcontext
+    """Enters the network namespace in which the server is reachable."""
+    storage: Storage | None = None
+    """The server's files, if the benchmark started it."""
 
     @property
     def ports(self) -> str:
@@ -69,18 +76,27 @@ class Target:
     def call(
         self, method: str, key: str = "", *, query: dict[str, str] | None = None, body: bytes = b""
     ) -> tuple[int, bytes]:
+        status, _, content = self.exchange(method, key, query=query, body=body)
+        return status, content
+
+    def exchange(
+        self, method: str, key: str = "", *, query: dict[str, str] | None = None, body: bytes = b""
+    ) -> tuple[int, http.client.HTTPMessage, bytes]:
+        """Send a request and return the response's status, headers and body."""
         head = self.head(
             method, key, query=query, body_bytes=len(body), body_sha256=hashlib.sha256(body).hexdigest()
         ).decode()
         first, *headers = head.rstrip("\r\n").split("\r\n")
         connection = http.client.HTTPConnection(self.address, self.port, timeout=CALL_TIMEOUT_SECONDS)
         try:
+            with self.network():
+                connection.connect()
             connection.putrequest(method, first.split(" ")[1], skip_host=True, skip_accept_encoding=True)
             for line in headers:
                 connection.putheader(*line.split(": ", 1))
             connection.endheaders(body or None)
             reply = connection.getresponse()
-            return reply.status, reply.read()
+            return reply.status, reply.headers, reply.read()
         except (OSError, http.client.HTTPException) as problem:
             raise TargetRefused(f"{self.name}: {method} {key} was not answered: {problem!r}") from problem
         finally:

@@ -6,70 +6,20 @@ removes a namespace when its last user exits. Without root, hosts are loopback a
 
 from __future__ import annotations
 
-import ctypes
 import functools
 import itertools
 import os
 import shutil
-import subprocess
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 
 import pytest
 
-_CLONE_NEWNET = 0x40000000
-_OWN = "/proc/thread-self/ns/net"
+from tests.support.cluster.namespace import Namespace
+
 _SUBNET = "10.77.0"
 _TABLES = ("iptables", "--wait")
-
-_libc = ctypes.CDLL(None, use_errno=True)
-
-
-class Namespace:
-    """A network of its own, with nothing but a loopback interface."""
-
-    def __init__(self) -> None:
-        home = os.open(_OWN, os.O_RDONLY)
-        try:
-            _check(_libc.unshare(_CLONE_NEWNET))
-            self._descriptor = os.open(_OWN, os.O_RDONLY)
-        finally:
-            _check(_libc.setns(home, _CLONE_NEWNET))
-            os.close(home)
-        self.run("ip", "link", "set", "lo", "up")
-
-    @property
-    def path(self) -> str:
-        return f"/proc/{os.getpid()}/fd/{self._descriptor}"
-
-    @contextmanager
-    def entered(self) -> Iterator[None]:
-        """The calling thread is there inside the block, with all processes and threads that it starts."""
-        home = os.open(_OWN, os.O_RDONLY)
-        _check(_libc.setns(self._descriptor, _CLONE_NEWNET))
-        try:
-            yield
-        finally:
-            _check(_libc.setns(home, _CLONE_NEWNET))
-            os.close(home)
-
-    def run(self, *command: str) -> None:
-        with self.entered():
-            subprocess.run(command, check=True, capture_output=True, text=True)
-
-    def processes(self) -> list[int]:
-        """Return the processes that were started in this namespace, including daemons that have left their parent."""
-        identity, found = os.fstat(self._descriptor), []
-        for process in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if int(process.name) != os.getpid() and os.path.samestat((process / "ns/net").stat(), identity):
-                    found.append(int(process.name))
-        return found
-
-    def close(self) -> None:
-        os.close(self._descriptor)
 
 
 @dataclass(frozen=True)
@@ -217,9 +167,3 @@ def _place(host: Host) -> Namespace:
     if host.namespace is None:
         pytest.skip(f"the hosts share one network: {why_not_isolated()}")
     return host.namespace
-
-
-def _check(result: int) -> None:
-    if result != 0:
-        code = ctypes.get_errno()
-        raise OSError(code, os.strerror(code))

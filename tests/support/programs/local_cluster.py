@@ -9,13 +9,12 @@ import random
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.node_process import ROOT, node_environment, read_credentials
+from tests.support.node_process import PRESENT, Software, node_environment, read_credentials
 from tests.support.waiting import wait_until
 
 START_SECONDS = 400
@@ -45,15 +44,15 @@ class LocalCluster:
 
 @contextmanager
 def local_cluster(
-    directory: Path, nodes: int, *, shared_database: bool = True, first_port: int = 0
+    directory: Path, nodes: int, *, shared_database: bool = True, first_port: int = 0, software: Software = PRESENT
 ) -> Iterator[LocalCluster]:
     """Its data lies under `directory`, which need not exist."""
     first, output = first_port or free_port_block(nodes), directory.with_suffix(".said")
-    command = [sys.executable, "-m", "anvil_site.local_cluster", "--nodes", str(nodes)]
+    command = [software.python, "-m", "anvil_site.local_cluster", "--nodes", str(nodes)]
     command += ["--directory", str(directory), "--first-port", str(first)]
     command += ["--shared-database"] if shared_database else []
     with output.open("wb") as said:
-        process = subprocess.Popen(command, cwd=ROOT, env=node_environment(), stdout=said, stderr=said)
+        process = subprocess.Popen(command, cwd=software.root, env=node_environment(software), stdout=said, stderr=said)
     try:
         wait_until(
             lambda: process.poll() is not None or "are ready" in output.read_text(),
