@@ -80,7 +80,7 @@ def _anvil(folder: Path, software: Software, nodes: int, stores: int, workers: i
             node = running.enter_context(running_node(folder, stores=stores, workers=workers, software=software))
             target = target_of(node, "anvil", disposable=False)
             description = f"{stores} store(s), {workers} workers"
-        target.storage = Storage(folder, "*/shards/**/*", claimed, description)
+        target.storage = Storage(folder, "*/shards/*/*/*", claimed, description)
         yield target
 
 

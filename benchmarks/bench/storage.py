@@ -6,6 +6,8 @@ import contextlib
 from dataclasses import dataclass
 from pathlib import Path
 
+from dataplane.shards.snapshot_ids import MARKER as SNAPSHOT_PREFIX
+
 
 @dataclass(frozen=True, slots=True)
 class Guarantees:
@@ -27,11 +29,11 @@ class Storage:
     """Whether the objects of a bucket share their files, which the server removes when the bucket is deleted."""
 
     def files(self) -> dict[Path, int]:
-        """Return the size of each data file."""
+        """Return the size of each data file. The shards of Anvil's metadata snapshots are not included."""
         sizes = {}
         for path in self.folder.glob(self.pattern):
             with contextlib.suppress(FileNotFoundError):  # The server has removed or renamed the file.
-                if path.is_file():
+                if path.is_file() and not path.name.startswith(SNAPSHOT_PREFIX):
                     sizes[path] = path.stat().st_size
         return sizes
 

@@ -101,7 +101,7 @@ def replay(
             target,
             ready,
             clients=options.get("clients", 1),
-            seconds=30,
+            seconds=options.get("seconds", 30),
             most=options.get("most", len(ready)),
             wrap=bool(options.get("wrap", 0)),
             body=body,
@@ -202,6 +202,7 @@ def test_a_comparison_has_a_line_a_cell_and_the_ratios_of_each_node() -> None:
     assert fields["minio, /s"] == "200"
     assert fields["ours : minio"] == "0.50, 0.25"
     assert fields["6 stores, CPU ms"] == "5"
+    assert fields["6 stores, PSS MiB"] == "50.0"
 
 
 def test_a_target_that_fails_leaves_the_others_their_turns(program: Path, tmp_path: Path) -> None:
@@ -218,6 +219,27 @@ def test_a_target_that_fails_leaves_the_others_their_turns(program: Path, tmp_pa
     assert len(received) >= 3
     assert any("gone" in line for line in report.failures(cell))
     assert any("gone" in line for line in report.failures(unread))
+
+
+def test_every_client_finishes_a_request_however_short_the_round(program: Path, tmp_path: Path) -> None:
+    outcome, _ = replay(program, tmp_path, [("GET", "sized", None)], clients=4, most=50, wrap=1, seconds=0)
+    assert outcome.requests == 4
+
+
+@pytest.mark.parametrize("size", [100, 100_000])
+def test_no_two_stored_objects_have_the_same_body(program: Path, tmp_path: Path, size: int) -> None:
+    received: list[bytes] = []
+    with canned_server(received) as port:
+        target = Target("canned", "127.0.0.1", port, Signer("key", "secret", "us-east-1"), "b", disposable=True)
+        bench = Bench([target], Driver(program, tmp_path), Body(tmp_path / "body", size), Limits(30, 5, 1 << 20), 2)
+        list(bench.run(["put"], [size], [2]))
+    assert len(set(received)) == len(received) == 8
+
+
+def test_before_must_name_a_checkout(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        command.parsed(["--before", str(tmp_path)])
+    assert f"{tmp_path}/manage.py does not exist" in capsys.readouterr().err
 
 
 SERVER = """#!{python}
@@ -288,9 +310,10 @@ def test_the_command_shown_has_no_secret_and_no_path() -> None:
         "--target",
         "o=http://h:1,access_key=a,secret_key=s",
         "--directory=/z",
+        "--before=/old",
     ]
     assert command.shown_command(given) == (
-        "make bench PEERS=minio,juicefs ARGS='--stores 6 --target o=http://h:1,...'"
+        "make bench PEERS=minio,juicefs ARGS='--stores 6 --target o=http://h:1,... --before PATH'"
     )
 
 

@@ -25,6 +25,8 @@ SHORT = (
     "3",
     "--operations",
     "put,get,list,delete",
+    "--before",
+    str(ROOT),
     "--peers",
     "minio=/nowhere/minio",
 )
@@ -53,6 +55,9 @@ def test_every_cell_is_measured_without_errors(tmp_path: Path) -> None:
     rows = [line.strip("| ").split(" | ") for line in everything.splitlines() if line.startswith("| ")][1:]
     assert {row[0] for row in rows} == SCENARIOS
     assert {row[1] for row in rows} == {"1", "4"}
+    assert {row[2] for row in rows} == {"anvil", "anvil before"}
+    assert "| anvil | 3 store(s), 2 workers | on | 1.50 |" in text
+    assert "incomplete" not in text
     for row in rows:
         assert float(row[3].replace(",", "")) > 0, row
         assert row[10] == "0", row
