@@ -62,12 +62,13 @@ def local_cluster(
         assert process.poll() is None, output.read_text()
         ports = tuple(first + PORTS_APART * number for number in range(nodes))
         yield LocalCluster(process, directory, ports, output.read_text())
-        if process.poll() is None:
+    finally:
+        try:
             process.send_signal(signal.SIGINT)
             process.wait(STOP_SECONDS)
-    finally:
-        process.kill()
-        process.wait()
+        finally:
+            process.kill()
+            process.wait()
 
 
 def free_port_block(nodes: int) -> int:
