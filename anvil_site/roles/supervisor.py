@@ -273,7 +273,7 @@ class Supervisor:
             admin_url=admin_url,
             socket_dir=str(self._make_socket_dir(layout)),
             redundancy="" if self._cluster else str(choose_profile(len(records)) or "none"),
-            embedded_database=storage.database is not None or storage.is_member,
+            embedded_database=storage.has_embedded_database,
             is_member=storage.is_member,
             stores=records,
             cluster_addresses=cluster_addresses,
@@ -321,13 +321,13 @@ class Supervisor:
 
     def _open_databases(self, storage: NodeStorage) -> None:
         """Connect Django to the databases and apply migrations."""
-        if is_embedded := storage.database is not None or storage.is_member:
+        if storage.has_embedded_database:
             url = storage.database_url
             self._options = use_embedded(storage.layout, url(GLOBAL_DATABASE), url(REGIONAL_DATABASE))
             wait_for_server_keys(self._options)  # The key file may hold a ciphertext.
         warn_of_unprotected_keys(self._options)
         urls = urls_by_alias(self._options)
-        if not is_embedded:
+        if not storage.has_embedded_database:
             check_external_databases(urls)
         refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
         configure_django_databases(urls)

@@ -33,6 +33,7 @@ def main() -> None:
     prepare_process()
     gc.disable()  # Imports create no garbage.
     is_preloader = sys.argv[1:] == [PREFORK_FLAG]
+    options = _set_up_django()
     _import_roles(ROLES if is_preloader else sys.argv[1:2])
     gc.freeze()  # A collection would write to the pages that the children share.
     gc.enable()
@@ -40,10 +41,10 @@ def main() -> None:
     name_process(f"anvil-{arguments.name}")
     if arguments.role == "steward":
         lower_priority()
-    _serve(arguments)
+    _serve(_load_options() if is_preloader else options, arguments)
 
 
-def _import_roles(roles: Sequence[str]) -> None:
+def _set_up_django() -> Options:
     import django  # noqa: PLC0415 - only now, as the docstring says
 
     from anvil_site.configuration.wrapped_keys import import_unwrapped_keys  # noqa: PLC0415
@@ -51,8 +52,12 @@ def _import_roles(roles: Sequence[str]) -> None:
     import_unwrapped_keys(sys.stdin.buffer.read())
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     os.environ[POOL_VARIABLE] = str(DJANGO_POOL_SIZE)
-    _load_options()
+    options = _load_options()
     django.setup()
+    return options
+
+
+def _import_roles(roles: Sequence[str]) -> None:
     for role in roles:
         importlib.import_module(f"anvil_site.roles.{role}")
 
@@ -67,7 +72,7 @@ def _load_options() -> Options:
     return options
 
 
-def _serve(arguments: argparse.Namespace) -> None:
+def _serve(options: Options, arguments: argparse.Namespace) -> None:
     import uvloop  # noqa: PLC0415
 
     from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
@@ -75,7 +80,6 @@ def _serve(arguments: argparse.Namespace) -> None:
     from anvil_site.observability.tracing import export_traces  # noqa: PLC0415
     from dataplane.runtime import failpoints  # noqa: PLC0415
 
-    options = _load_options()
     layout = find_layout(options.storage_paths)
     logs.configure(
         options.log_level,

@@ -83,6 +83,11 @@ class NodeStorage:
         """Whether to try replacing a damaged database from a mirror. It is False once that has failed."""
         self._is_first_start = False
 
+    @property
+    def has_embedded_database(self) -> bool:
+        """Whether Anvil runs the database, either on this node or in its cluster. Call `open()` first."""
+        return self.database is not None or self.is_member
+
     def open(
         self, *, accept_loss: bool = False, failure: StorageFailure | None = None, remembered: NodeRecord | None = None
     ) -> None:
