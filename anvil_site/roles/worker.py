@@ -70,7 +70,7 @@ from dataplane.metadata.tasks.user_lease_rows import UserLeases
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.interceptors import native_interceptors
 from dataplane.native.interceptors.request_id import request_id as native_request_id
-from dataplane.native.services import native_services
+from dataplane.native.services import import_optional_services, native_services
 from dataplane.objects.long_reads import CHECKS_PER_GRACE_PERIOD
 from dataplane.objects.store import ObjectStore, writable
 from dataplane.personaldb.groups import PersonalDbStore
@@ -84,14 +84,22 @@ from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry.metric_values import flush_periodically
 from dataplane.watch.watches import WatchManager
 from s3gateway.app import S3Gateway
+from s3gateway.pipeline import load_handlers
 from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
+from s3gateway.routing.table import OPERATIONS
 from s3gateway.select.queries import QueryRunner
 from s3gateway.select.queries import installed as select_is_installed
 from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger(__name__)
+
+
+def preload() -> None:
+    """Import the modules that `serve` would otherwise import after the fork, so that the workers share them."""
+    load_handlers(OPERATIONS)
+    import_optional_services()
 
 
 async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from importlib import import_module
 from importlib.util import find_spec
 
 import grpc.aio
@@ -100,7 +101,7 @@ def native_services(
                     lambda server: leases_pb2_grpc.add_LeaseServiceServicer_to_server(lease_servicer, server),  # type: ignore[no-untyped-call]
                 )
             )
-    if relations is not None and find_spec("authzed") is not None:  # This needs the `relations` extra.
+    if relations is not None and _has_relations_extra():
         services += _relation_services(relations, callers)
     return services
 
@@ -138,6 +139,17 @@ def _object_services(callers: CallAuthenticator, authorizer: Authorizer, objects
             lambda server: uploads_pb2_grpc.add_UploadServiceServicer_to_server(uploads, server),  # type: ignore[no-untyped-call]
         ),
     ]
+
+
+def import_optional_services() -> None:
+    """Import the services of the installed extras ahead of `native_services`."""
+    if _has_relations_extra():
+        for name in ("permissions", "relation_watch", "schema"):
+            import_module(f"dataplane.native.servicers.{name}")
+
+
+def _has_relations_extra() -> bool:
+    return find_spec("authzed") is not None
 
 
 def _relation_services(relations: RelationshipStore, callers: CallAuthenticator) -> list[NativeService]:

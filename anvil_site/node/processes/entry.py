@@ -58,8 +58,11 @@ def _set_up_django() -> Options:
 
 
 def _import_roles(roles: Sequence[str]) -> None:
-    for role in roles:
-        importlib.import_module(f"anvil_site.roles.{role}")
+    """Import what the roles need in order to start. Each child would have its own copy of a later import."""
+    importlib.import_module("uvloop")
+    modules = {role: importlib.import_module(f"anvil_site.roles.{role}") for role in roles}
+    if "worker" in modules:
+        modules["worker"].preload()
 
 
 def _load_options() -> Options:
