@@ -101,6 +101,7 @@ def _with_pool_options(options: dict[str, Any], pool_size: int) -> dict[str, Any
     """Add pool and timeout options, so that request threads do not block on an unavailable server."""
     # Import lazily, because child processes load this module before large imports are allowed.
     from dataplane.metadata.database.timeout_connection import (  # noqa: PLC0415
+        MAX_IDLE_SECONDS,
         RECONNECT_SECONDS,
         SERVER_OPTIONS,
         PoolWaitPolicy,
@@ -111,6 +112,7 @@ def _with_pool_options(options: dict[str, Any], pool_size: int) -> dict[str, Any
     pool = {
         "min_size": 1,
         "max_size": pool_size,
+        "max_idle": MAX_IDLE_SECONDS,
         "timeout": 10.0,
         "reconnect_timeout": RECONNECT_SECONDS,
         "reconnect_failed": wait_policy.on_reconnect_failed,

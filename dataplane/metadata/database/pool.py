@@ -29,6 +29,7 @@ from dataplane.metadata.database.arrays import register_types
 from dataplane.metadata.database.direct_statements import DirectStatements
 from dataplane.metadata.database.slow_queries import SlowQueryThreshold, format_query, log_slow_query
 from dataplane.metadata.database.timeout_connection import (
+    MAX_IDLE_SECONDS,
     RECONNECT_SECONDS,
     SERVER_OPTIONS,
     AsyncTimeoutConnection,
@@ -115,7 +116,7 @@ class MetadataPool:
             max_size=size,
             max_waiting=MAX_WAITING,
             timeout=wait_seconds,
-            max_idle=300.0,
+            max_idle=MAX_IDLE_SECONDS,
             reconnect_timeout=RECONNECT_SECONDS,
             reconnect_failed=self._wait_policy.on_reconnect_failed,
             connection_class=AsyncTimeoutConnection,

@@ -21,6 +21,11 @@ if TYPE_CHECKING:
 
 RESPONSE_TIMEOUT_SECONDS = 35.0
 """The client-side response timeout. It exceeds the server's statement timeout, so that the latter fires first."""
+MAX_IDLE_SECONDS: Final = 65.0
+"""The `max_idle` of a pool, which closes one connection after each such period in which it had one to spare.
+
+It exceeds a minute, so that jobs that run every minute keep their connections.
+"""
 RECONNECT_SECONDS: Final = 5.0
 """The `reconnect_timeout` of a pool, which limits its reconnection backoff.
 
