@@ -48,6 +48,7 @@ from anvil_site.node.features.search_backend import open_search_backend
 from anvil_site.node.features.statistics import StatisticsJob
 from anvil_site.node.features.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.usage_report import UsageReport
+from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.process_setup import notify_ready, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.primary_store import find_layout
@@ -134,6 +135,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
             *snapshot_jobs(options, engine.transport, rows, keeper),
             *_admin_jobs(options, node, pool, keeper),
+            HeapTrimmer().periodic_job(),
         ]
         tune_gc()
         notify_ready(arguments.ready_fd)

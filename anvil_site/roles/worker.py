@@ -47,6 +47,7 @@ from anvil_site.node.features.search_backend import open_search_backend
 from anvil_site.node.features.statistics import TrafficWriter
 from anvil_site.node.features.watches import open_watches
 from anvil_site.node.processes.http_servers import HttpServers
+from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.load_table import LoadTable
 from anvil_site.node.processes.process_setup import notify_ready, open_files_limit, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
@@ -312,6 +313,7 @@ async def _run(
         group.create_task(servers.serve())
         await servers.started()
         tune_gc()
+        group.create_task(run_periodically(HeapTrimmer().periodic_job(), stop))
         notify_ready(ready_fd)
         await stop.wait()
         readiness.drain()

@@ -80,9 +80,9 @@ def _raise_file_limit() -> None:
 def _tune_allocator(libc: ctypes.CDLL) -> None:
     """Tune glibc's allocator to reuse large buffers instead of fetching them from the kernel page by page.
 
-    In measurements, this made coding 1 MiB twenty times cheaper. In exchange, memory use stays near its peak. A single
-    arena avoids a separate peak per thread (317 instead of 450 MiB with 32 transfers in one worker), and causes no
-    contention because threads hold the GIL while they allocate.
+    In measurements, this made coding 1 MiB twenty times cheaper. In exchange, memory use stays near its peak until the
+    process is idle. A single arena avoids a separate peak per thread (317 instead of 450 MiB with 32 transfers in one
+    worker), and causes no contention because threads hold the GIL while they allocate.
     """
     mallopt = getattr(libc, "mallopt", None)
     if mallopt is None:
