@@ -1,6 +1,6 @@
-"""Measures an idle node's CPU time, wake-ups and SQL statements.
+"""Measures an idle node's memory, CPU time, wake-ups and SQL statements.
 
-    python -m benchmarks.idle_cost [--seconds 60] [--settle 60] [--statements 10]
+    python -m benchmarks.idle_cost [--seconds 60] [--settle 60] [--statements 10] [--stores 6] [--burst]
 
 Statements are counted in a second period of the same length, because logging them uses CPU time.
 """
@@ -8,22 +8,29 @@ Statements are counted in a second period of the same length, because logging th
 from __future__ import annotations
 
 import argparse
+import contextlib
+import os
 import re
 import tempfile
 import time
 from collections import Counter
-from dataclasses import dataclass
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import astuple, dataclass
 from pathlib import Path
 
+import boto3
 import psycopg
+from botocore.config import Config
 
 from anvil_site.databases.postgres import running_socket_dir, socket_url
 from benchmarks.bench.process_cost import TICKS_PER_SECOND, children
-from tests.support.node_process import running_node
+from benchmarks.node_memory import memory_by_process
+from tests.support.node_process import RunningNode, running_node
 
 ENTRY = re.compile(r"^[-\d]+ [:.\d]+ UTC \[\d+\] ", re.MULTILINE)
 STATEMENT = re.compile(r"LOG:  (?:statement|execute [^:]*): (.*)", re.DOTALL)
 ROLES = {"worker": "workers", "steward": "steward", "postgres": "PostgreSQL"}
+BURST_CLIENTS = 16
 
 
 def let_pass(seconds: float) -> None:
@@ -45,7 +52,7 @@ class Use:
 def role_of(pid: int) -> str:
     """Determine a process's role from its name."""
     words = Path(f"/proc/{pid}/comm").read_text().strip().split("-")
-    if any("postgres" in word for word in words[:1]):
+    if words[0].startswith(("postgres", "pg_")):
         return "PostgreSQL"
     return next((ROLES[word] for word in words if word in ROLES), "supervisor")
 
@@ -78,6 +85,42 @@ def _wakeups(pid: int) -> int:
     )
 
 
+def print_memory(root: int, title: str) -> None:
+    """Print the PSS of each role as it would be without other processes on the machine."""
+    roles = {}
+    for pid in _family(root):
+        with contextlib.suppress(OSError):  # The process has exited.
+            roles[pid] = role_of(pid)
+    memory = memory_by_process(roles)
+    print(f"{title}, PSS in MiB\n{'':12}{'processes':>12}{'anonymous':>12}{'shared':>12}{'files':>12}{'total':>12}")
+    for role in (*sorted(set(roles.values())), "all"):
+        rows = [astuple(used) for pid, used in memory.items() if role in (roles[pid], "all")]
+        sums = [sum(column) for column in zip(*rows, strict=True)]
+        print(f"{role:12}{len(rows):>12}" + "".join(f"{mib:>12.0f}" for mib in (*sums, sum(sums))), flush=True)
+
+
+def send_burst(node: RunningNode) -> None:
+    """Write and read one large object and twenty small ones with each of several concurrent clients."""
+    s3 = boto3.client(
+        "s3",
+        endpoint_url=node.url,
+        aws_access_key_id=node.access_key,
+        aws_secret_access_key=node.secret_key,
+        region_name=node.region,
+        config=Config(max_pool_connections=BURST_CLIENTS),
+    )
+    bodies = [os.urandom(16 << 20), *[os.urandom(64 << 10)] * 20]
+
+    def transfer(client: int) -> None:
+        for body in bodies:
+            s3.put_object(Bucket="burst", Key=f"{client}/{len(body)}", Body=body)
+            assert s3.get_object(Bucket="burst", Key=f"{client}/{len(body)}")["Body"].read() == body
+
+    with contextlib.closing(s3), ThreadPoolExecutor(BURST_CLIENTS) as pool:
+        s3.create_bucket(Bucket="burst")
+        list(pool.map(transfer, range(BURST_CLIENTS)))
+
+
 def logged_statements(storage: Path, seconds: float) -> Counter[str]:
     """Count the statements that the embedded PostgreSQL receives during `seconds`, excluding the benchmark's own."""
     sockets = running_socket_dir(storage / "postgres")
@@ -108,14 +151,20 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=60.0, help="how long each measurement takes")
     parser.add_argument("--settle", type=float, default=60.0, help="how long the node is left alone before")
     parser.add_argument("--statements", type=int, default=0, help="show so many of the most frequent statements")
+    parser.add_argument("--stores", type=int, default=1, help="the number of stores; several have database mirrors")
+    parser.add_argument("--burst", action="store_true", help="send a burst of requests before the node is left alone")
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="anvil-idle-") as directory:
         Path(directory).chmod(0o755)
-        with running_node(Path(directory)) as node:
+        with running_node(Path(directory), stores=arguments.stores) as node:
+            if arguments.burst:
+                send_burst(node)
+                print_memory(node.pid, "Directly after the burst")
             let_pass(arguments.settle)
             before, began = use_by_role(node.pid), time.monotonic()
             let_pass(arguments.seconds)
             after, took = use_by_role(node.pid), time.monotonic() - began
+            print_memory(node.pid, "Idle")
             statements = logged_statements(node.storage[0], arguments.seconds)
     shares = {
         role: ((use.cpu_seconds - before[role].cpu_seconds) / took, (use.wakeups - before[role].wakeups) / took)
