@@ -23,7 +23,7 @@ import psycopg
 from botocore.config import Config
 
 from anvil_site.databases.postgres import running_socket_dir, socket_url
-from benchmarks.bench.process_cost import TICKS_PER_SECOND, children
+from benchmarks.bench.process_cost import TICKS_PER_SECOND
 from benchmarks.node_memory import memory_by_process
 from tests.support.node_process import RunningNode, running_node
 
@@ -72,7 +72,12 @@ def use_by_role(root: int) -> dict[str, Use]:
 
 
 def _family(pid: int) -> list[int]:
-    return [pid, *(each for child in children(pid) for each in _family(child))]
+    children: list[int] = []
+    with contextlib.suppress(OSError):  # The process has exited.
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(OSError):  # The thread has exited.
+                children += map(int, (thread / "children").read_text().split())
+    return [pid, *(each for child in children for each in _family(child))]
 
 
 def _wakeups(pid: int) -> int:
