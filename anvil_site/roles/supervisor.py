@@ -34,7 +34,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
 from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_site.databases.mirrors.primary import reports_damage
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError
+from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError, wal_buffers_for
 from anvil_site.drive_calls import call_on_drive
 from anvil_site.durable_files import make_private_directory
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
@@ -273,7 +273,7 @@ class Supervisor:
             admin_url=admin_url,
             socket_dir=str(self._make_socket_dir(layout)),
             redundancy="" if self._cluster else str(choose_profile(len(records)) or "none"),
-            embedded_database=storage.database is not None or storage.is_member,
+            embedded_database=storage.has_embedded_database,
             is_member=storage.is_member,
             stores=records,
             cluster_addresses=cluster_addresses,
@@ -296,6 +296,9 @@ class Supervisor:
                 self._wakeup_writer.send(b"\0")
 
         settings = {**tuned, "max_connections": str(max(100, sessions))}
+        if not self._storage_type.is_member:  # A member's database also serves the workers of other nodes.
+            commit_bytes = options.workers * options.database_pool_size * options.inline_object_bytes
+            settings.setdefault("wal_buffers", wal_buffers_for(commit_bytes))
         storage = self._storage = self._storage_type(options, self._lock, settings, on_failure)
         storage.open(accept_loss=self._accept_loss and failure is None, failure=failure, remembered=record)
         layout = self._layout = storage.layout
@@ -321,13 +324,13 @@ class Supervisor:
 
     def _open_databases(self, storage: NodeStorage) -> None:
         """Connect Django to the databases and apply migrations."""
-        if is_embedded := storage.database is not None or storage.is_member:
+        if storage.has_embedded_database:
             url = storage.database_url
             self._options = use_embedded(storage.layout, url(GLOBAL_DATABASE), url(REGIONAL_DATABASE))
             wait_for_server_keys(self._options)  # The key file may hold a ciphertext.
         warn_of_unprotected_keys(self._options)
         urls = urls_by_alias(self._options)
-        if not is_embedded:
+        if not storage.has_embedded_database:
             check_external_databases(urls)
         refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
         configure_django_databases(urls)
