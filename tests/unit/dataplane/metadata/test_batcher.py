@@ -178,3 +178,51 @@ async def test_drain_waits_for_everything(runs: Runs) -> None:
     runs.gate.set()
     await draining
     assert all(future.done() for future in futures)
+
+
+@pytest.fixture
+def collecting(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> Batcher[int, int]:
+    """Return a collecting batcher whose time limit a slow machine cannot reach."""
+    monkeypatch.setattr("dataplane.metadata.database.batcher.COLLECT_SECONDS", 60.0)
+    return Batcher("tests", runs, collect=True)
+
+
+async def submit_staggered(batcher: Batcher[int, int], count: int) -> list[int]:
+    """Submit two items at once and the others in one event loop iteration each."""
+    futures = [batcher.submit(0)]
+    for item in range(1, count):
+        futures.append(batcher.submit(item))
+        await asyncio.sleep(0)
+    return await asyncio.gather(*futures)
+
+
+async def test_staggered_items_are_collected_up_to_a_limit(runs: Runs, collecting: Batcher[int, int]) -> None:
+    runs.gate.set()
+    assert await submit_staggered(collecting, 20) == list(range(0, 40, 2))
+    assert [len(batch) for batch in runs.batches] == [16, 4]
+
+
+async def test_collecting_ends_at_the_time_limit(
+    runs: Runs, collecting: Batcher[int, int], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("dataplane.metadata.database.batcher.COLLECT_SECONDS", 0.0)
+    runs.gate.set()
+    await submit_staggered(collecting, 4)
+    assert runs.batches == [[0, 1], [2], [3]]
+
+
+async def test_collecting_does_not_delay_a_single_caller(runs: Runs, collecting: Batcher[int, int]) -> None:
+    runs.gate.set()
+    for item in range(3):
+        future = collecting.submit(item)
+        await asyncio.sleep(0)
+        assert future.result() == item * 2
+
+
+async def test_items_beyond_a_collected_batch_do_not_wait_for_it(runs: Runs, collecting: Batcher[int, int]) -> None:
+    futures = [collecting.submit(item) for item in range(150)]
+    await started()
+    assert [len(batch) for batch in runs.batches] == [64, 64]
+    runs.gate.set()
+    await collecting.drain()
+    assert [future.result() for future in futures] == list(range(0, 300, 2))
