@@ -7,7 +7,7 @@ connection.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from typing import Any
 
 from starlette.types import Send
@@ -21,6 +21,7 @@ from s3gateway.http.unread_body import UnreadBodyState, drain, unread_body_state
 from s3gateway.settings import GatewaySettings
 
 _WITHOUT_LENGTH = frozenset({204, 304})
+_NOTHING_UNREAD: UnreadBodyState = UnreadBodyState.NOTHING
 _CLOSE = (b"connection", b"close")
 
 
@@ -52,45 +53,40 @@ class ResponseSender:
 
         Raises `TruncatedResponseError` or `ClientDisconnected`.
         """
-        if isinstance(response.body, bytes):
-            await self._deliver(response, headers)
-            return
+        body = response.body
         try:
-            await self._deliver(response, headers)
+            unread = _NOTHING_UNREAD
+            if not self._stream.finished:
+                unread = await unread_body_state(self._request, self._stream, self._settings)
+            await self._send_message(self._start_message(response, headers, unread))
+            content = b"" if self._request.method == "HEAD" else body
+            if not isinstance(content, bytes):
+                await self._pieces(content, response.content_length)
+                return
+            self._outcome.first_byte()
+            self._outcome.sent_bytes = len(content)
+            if unread is UnreadBodyState.SENT_ON and content:
+                # The client is still sending, so let it see the response before the connection closes.
+                await self._send_message({"type": "http.response.body", "body": content, "more_body": True})
+                await drain(self._stream, self._settings.drain_after_reply_bytes, self._settings.drain_seconds)
+                content = b""
+            await self._send_last(content)
         finally:  # Close the body even if the headers were not sent, because it may hold open files and buffers.
-            close = getattr(response.body, "aclose", None)
+            close = getattr(body, "aclose", None)
             if close is not None:
                 await close()
 
-    async def _deliver(self, response: Response, headers: Headers) -> None:
+    def _start_message(self, response: Response, headers: Headers, unread: UnreadBodyState) -> dict[str, Any]:
         request, status, body = self._request, response.status, response.body
-        unread = UnreadBodyState.NOTHING
-        if not self._stream.finished:
-            unread = await unread_body_state(request, self._stream, self._settings)
-        without_body = request.method == "HEAD"
         length = response.content_length
-        if length is None and isinstance(body, bytes) and not without_body:
+        if length is None and isinstance(body, bytes) and request.method != "HEAD":
             length = len(body)
         if length is not None and status not in _WITHOUT_LENGTH:
             headers.append((b"content-length", b"%d" % length))
-        if unread is not UnreadBodyState.NOTHING and request.http_version.startswith("1"):
+        if unread is not _NOTHING_UNREAD and request.http_version.startswith("1"):
             headers.append(_CLOSE)
         self._outcome.code = str(status)
-        await self._send_message({"type": "http.response.start", "status": status, "headers": headers})
-        if isinstance(body, bytes):
-            await self._send_buffered(b"" if without_body else body, unread)
-        else:
-            await (self._send_last(b"") if without_body else self._pieces(body, length))
-
-    async def _send_buffered(self, body: bytes, unread: UnreadBodyState) -> None:
-        self._outcome.first_byte()
-        self._outcome.sent_bytes = len(body)
-        if unread is UnreadBodyState.SENT_ON and body:
-            # The client is still sending, so let it see the response before the connection closes.
-            await self._send_message({"type": "http.response.body", "body": body, "more_body": True})
-            await drain(self._stream, self._settings.drain_after_reply_bytes, self._settings.drain_seconds)
-            body = b""
-        await self._send_last(body)
+        return {"type": "http.response.start", "status": status, "headers": headers}
 
     async def _pieces(self, body: AsyncIterator[Piece], length: int | None) -> None:
         """Stream the body, waiting for the client to consume earlier pieces. The last piece ends the response."""
@@ -121,9 +117,9 @@ class ResponseSender:
             raise TruncatedResponseError(f"{length} bytes were announced, the body has {sent}")
         await self._send_last(last, largest)
 
-    async def _send_last(self, piece: Piece, pending_bytes: int = 0) -> None:
+    def _send_last(self, piece: Piece, pending_bytes: int = 0) -> Awaitable[None]:
         self._flight.sending_last = True
-        await self._send_message({"type": "http.response.body", "body": piece, "more_body": False}, pending_bytes)
+        return self._send_message({"type": "http.response.body", "body": piece, "more_body": False}, pending_bytes)
 
     async def _send_message(self, message: dict[str, Any], size: int = 0) -> None:
         flight = self._flight

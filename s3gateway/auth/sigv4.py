@@ -20,6 +20,7 @@ from s3gateway.http.memo import MEMO_LIMIT
 from s3gateway.http.percent import canonical_component, canonical_path
 from s3gateway.http.request import S3Request
 
+_SPACE, _TAB = b" \t"
 _BLOCK_BYTES = 64
 _INNER, _OUTER = (bytes(byte ^ mask for byte in range(256)) for mask in (0x36, 0x5C))
 
@@ -83,26 +84,19 @@ def canonical_query(raw: bytes, *, reencode: bool = False, by_name: bool = False
 
 
 def canonical_headers(headers: Mapping[bytes, bytes], names: tuple[bytes, ...]) -> bytes:
-    lines = []
+    lines: list[bytes] = []
     for name in names:
         value = headers.get(name)
         if value is None:
             # Proxies handle `Expect` and remove it. Clients that sign it always send this value.
             value = b"100-continue" if name == b"expect" else b""
-        lines.append(b"%s:%s\n" % (name, b" ".join(value.split()) if b" " in value or b"\t" in value else value))
+        lines += (name, b":", b" ".join(value.split()) if _SPACE in value or _TAB in value else value, b"\n")
     return b"".join(lines)
 
 
 def canonical_request(claim: SignatureClaim, method: str, path: bytes, query: bytes, headers: bytes) -> bytes:
     """Assemble the canonical request. `path`, `query` and `headers` must already be in canonical form."""
-    return b"%s\n%s\n%s\n%s\n%s\n%s" % (
-        method.encode(),
-        path,
-        query,
-        headers,
-        claim.signed_headers.raw,
-        claim.payload_hash,
-    )
+    return b"\n".join((method.encode(), path, query, headers, claim.signed_headers.raw, claim.payload_hash))
 
 
 def verify(request: S3Request, claim: SignatureClaim, key: bytes) -> None:

@@ -84,3 +84,28 @@ async def test_an_idle_connection_is_closed_soon_after_our_shutdown() -> None:
     connection.shutdown()
     await until(lambda: transport.ended, "the connection is closed")
     connection.connection_lost(None)
+
+
+async def response_with(name: bytes, value: bytes) -> bytes:
+    async def app(_scope: Any, _receive: Any, send: Any) -> None:
+        await reply(send, 200, b"served", [(name, value)])
+
+    connection, transport = connected(app)
+    connection.data_received(REQUEST[3:])
+    await asyncio.gather(*connection.tasks)
+    connection.connection_lost(None)
+    return bytes(transport.written)
+
+
+async def test_percent_signs_in_response_headers_are_sent_unchanged() -> None:
+    for value in (b"%b", b"100%"):
+        response = await response_with(b"X-Amz-Meta-%b%", value)
+        assert response == b"HTTP/1.1 200 OK\r\ncontent-length: 6\r\nx-amz-meta-%b%: " + value + b"\r\n\r\nserved"
+
+
+@pytest.mark.parametrize("text", [b"a\rsplit", b"a\nsplit", b"a\0split"])
+async def test_a_response_header_with_a_line_break_or_nul_is_not_sent(text: bytes) -> None:
+    for header in ((b"name", text), (text, b"value")):
+        response = await response_with(*header)
+        assert response.startswith(b"HTTP/1.1 500 ")
+        assert b"split" not in response
