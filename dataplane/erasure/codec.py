@@ -79,11 +79,30 @@ class ErasureCodec:
             raise RuntimeError(f"pyeclib decoded {segment_bytes} bytes by {self.profile} into an unknown shape")
         return decoded
 
-    def reconstruct(self, fragments: Mapping[int, Fragment], segment_bytes: int, wanted: Sequence[int]) -> list[bytes]:
-        """Rebuild the fragments at the `wanted` indexes from any k verified fragments."""
-        segment = self.decode(fragments, segment_bytes)
-        coded = self.encode(segment)
-        return [bytes(coded[i]) for i in wanted]
+    def decode_pieces(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> list[memoryview]:
+        """Decode a segment like `decode`, but return it as consecutive pieces, which avoids copying them."""
+        k, size = self.profile.k, self.fragment_bytes(segment_bytes)
+        data = self.reconstruct(fragments, segment_bytes, range(k))
+        return [piece[: segment_bytes - i * size] for i, piece in enumerate(data) if i * size < segment_bytes]
+
+    def reconstruct(
+        self, fragments: Mapping[int, Fragment], segment_bytes: int, wanted: Sequence[int]
+    ) -> list[memoryview]:
+        """Return the fragments at the `wanted` indexes, computing the missing ones from any k verified fragments."""
+        self._check(fragments, segment_bytes)
+        found = {index: memoryview(fragment) for index, fragment in fragments.items()}
+        missing = sorted(set(wanted) - found.keys())
+        if missing:
+            k = self.profile.k
+            if missing[0] < 0 or missing[-1] >= self.profile.shards:
+                raise ValueError(f"{self.profile} does not have all of the fragments {missing}")
+            if self._driver is None or len(fragments) < k:
+                raise ValueError(f"{self.profile} needs {k} fragments; got {sorted(fragments)}")
+            sources = self._with_headers(fragments, sorted(fragments)[:k], segment_bytes)
+            for index, rebuilt in zip(missing, self._driver.reconstruct(sources, list(missing)), strict=True):
+                found[index] = memoryview(rebuilt)[PYECLIB_HEADER_BYTES:]
+            self._check(found, segment_bytes)
+        return [found[index] for index in wanted]
 
     def _check(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> None:
         size = self.fragment_bytes(segment_bytes)
