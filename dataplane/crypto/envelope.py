@@ -12,27 +12,37 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 
 from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers import Cipher
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.ciphers.algorithms import AES
+from cryptography.hazmat.primitives.ciphers.modes import GCM
 
 from dataplane.contracts.objects import InlineBody
 from dataplane.contracts.storage import Encryption
 from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, TAG_BYTES, DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
+from dataplane.runtime.buffers import uninitialized_buffer
 
 __all__ = ["INLINE_BINDING", "TAG_BYTES", "Envelope", "SegmentCipher"]
 
 INLINE_BINDING = b"anvil/v1/inline"
 """The associated data shared by all inline bodies, which lets a copy reuse the ciphertext."""
 
+_TAG_BYTES = 16
+_JOIN_BYTES = 128 << 10
+"""The segment size up to which joining the pieces is cheaper than setting up an incremental decryption."""
+
 
 class SegmentCipher:
     """A thread-safe cipher that encrypts and decrypts the segments of one body."""
 
-    __slots__ = ("_inner", "_key", "_last")
+    __slots__ = ("_data_key", "_inner", "_key", "_last")
 
     def __init__(self, data_key: bytes, binding: bytes) -> None:
+        self._data_key = data_key
         self._key = AESGCM(data_key)
         self._inner = binding + b"\x00"
         self._last = binding + b"\x01"
@@ -45,9 +55,28 @@ class SegmentCipher:
         try:
             return self._key.decrypt(index.to_bytes(NONCE_BYTES, "big"), sealed, self._last if last else self._inner)
         except InvalidTag:
-            raise DecryptionError(
-                f"segment {index}: decryption failed: altered, moved or truncated, or another key"
-            ) from None
+            raise _not_authentic(index) from None
+
+    def open_pieces(self, index: int, pieces: Sequence[memoryview], *, last: bool) -> bytes | memoryview:
+        """Decrypt a segment like `open`, but from consecutive pieces, without joining them."""
+        size = sum(map(len, pieces)) - _TAG_BYTES
+        if size <= _JOIN_BYTES:
+            return self.open(index, b"".join(pieces), last=last)
+        context = Cipher(AES(self._data_key), GCM(index.to_bytes(NONCE_BYTES, "big"))).decryptor()
+        context.authenticate_additional_data(self._last if last else self._inner)
+        plain, done, tag = memoryview(uninitialized_buffer(size)), 0, b""
+        for piece in pieces:
+            tag += piece[size - done :]
+            done += context.update_into(piece[: size - done], plain[done:])
+        try:
+            context.finalize_with_tag(tag)
+        except InvalidTag:
+            raise _not_authentic(index) from None
+        return plain.toreadonly()
+
+
+def _not_authentic(index: int) -> DecryptionError:
+    return DecryptionError(f"segment {index}: decryption failed: altered, moved or truncated, or another key")
 
 
 class Envelope:
