@@ -449,6 +449,15 @@ class ShardFile:
                 )
         return found
 
+    def size(self) -> int:
+        try:
+            return os.fstat(self._descriptor).st_size
+        except OSError as error:
+            raise self._store.failure("read", self._name, error) from error
+
+    def fileno(self) -> int:
+        return self._descriptor
+
     def forget(self, offset: int = 0, length: int = 0) -> None:
         """Evict a range from the page cache. A `length` of 0 means up to the end of the file.
 

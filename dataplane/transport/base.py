@@ -97,6 +97,10 @@ class OpenShard(Protocol):
 
     def read(self, extents: Sequence[Extent]) -> list[bytes]: ...
 
+    def size(self) -> int: ...
+
+    def fileno(self) -> int: ...
+
     def close(self) -> None: ...
 
 
@@ -206,7 +210,14 @@ class ReadGroup(Protocol):
         """The recent response time of the drive or peer, or 0 if it is unknown."""
         ...
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, ShardReadResult]: ...
+    async def read(
+        self, indexes: Sequence[int], extents: Sequence[Extent], *, signed: bool = True
+    ) -> Mapping[int, ShardReadResult]:
+        """Read the same extents of several shards.
+
+        Unless `signed` is set, a peer may send the data without a MAC, and the caller must authenticate it.
+        """
+        ...
 
     def close(self) -> None: ...
 

@@ -12,6 +12,7 @@ import threading
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import wait
+from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeVar
@@ -211,6 +212,19 @@ class LocalTransport:
                 return None
             found[index] = data
         return found
+
+    async def with_shard(self, name: ShardName, use: Callable[[OpenShard], Result]) -> Result:
+        """Open a shard and call `use` with it in a read thread of its drive. Raises `ShardFailure`."""
+        blob_id, index, number = name
+        if number not in self._files:
+            raise StoreFailed(f"store {number} is not known to this node")
+
+        def job() -> Result:
+            with closing(self._files[number].open(blob_id, index)) as shard:
+                return use(shard)
+
+        with tracing.tracer.step("read shards", drive=self._executors[number].name):
+            return await self._executors[number].read(job)
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
         found: dict[ShardName, int | ShardFailure] = {}
@@ -432,7 +446,9 @@ class _LocalReadGroup:
     def latency_seconds(self) -> float:
         return self._executor.reads.latency_seconds
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, list[bytes] | ShardFailure]:
+    async def read(
+        self, indexes: Sequence[int], extents: Sequence[Extent], *, signed: bool = True
+    ) -> Mapping[int, list[bytes] | ShardFailure]:
         try:
             with tracing.tracer.step("read shards", drive=self._executor.name):
                 return await self._executor.read(lambda: self._read(indexes, extents))
@@ -445,7 +461,9 @@ class _LocalReadGroup:
             self._closed = True
         self._close_if_idle()
 
-    def _read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> dict[int, list[bytes] | ShardFailure]:
+    def _read(
+        self, indexes: Sequence[int], extents: Sequence[Extent], *, signed: bool = True
+    ) -> dict[int, list[bytes] | ShardFailure]:
         with self._lock:
             if self._closed:
                 return {index: StoreFailed("the read was given up") for index in indexes}

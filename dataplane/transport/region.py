@@ -251,7 +251,9 @@ class _EarlyReadGroup:
         self._blob_id = blob_id
         self._stores = stores
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, ShardReadResult]:
+    async def read(
+        self, indexes: Sequence[int], extents: Sequence[Extent], *, signed: bool = True
+    ) -> Mapping[int, ShardReadResult]:
         found: dict[int, ShardReadResult] = {
             index: StoreFailed(f"store {self._stores[index]} is unreachable") for index in indexes
         }

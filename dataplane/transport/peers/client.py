@@ -15,10 +15,12 @@ from dataplane.telemetry import tracing
 from dataplane.transport.base import Buffer, Extent, ShardFailure, ShardFailures, ShardName, ShardReadResult
 from dataplane.transport.peers.link import Conversation, Description, PeerFailed, PeerLink, PeerRequest
 from dataplane.transport.peers.messages import (
+    ACCEPT_UNSIGNED,
     DELETE,
     HEAD,
     LENGTHS,
     READ,
+    SENDFILE_BYTES,
     WRITE,
     PeerMessage,
     body_bytes,
@@ -28,6 +30,8 @@ from dataplane.transport.peers.messages import (
 
 MAX_NAMES = 5000
 """The maximum number of shard names in one message."""
+MAX_STEP_BYTES = 48 << 20
+"""The maximum size of the frames in one message. With the headers, it is within every release's payload limit."""
 
 
 class PeerWriteGroup:
@@ -61,9 +65,9 @@ class PeerWriteGroup:
         if self._discarded or not self._remaining:
             return {}
         if headers is None:
-            return await self._step(frames, {}, last=False)
+            return await self._send(frames, {}, last=False)
         # This continues if the caller is canceled, because a discard must wait for the response.
-        self._publishing = self._link.session.run_in_background(self._step(frames, headers, last=True))
+        self._publishing = self._link.session.run_in_background(self._send(frames, headers, last=True))
         return await asyncio.shield(self._publishing)
 
     async def discard(self) -> None:
@@ -78,6 +82,24 @@ class PeerWriteGroup:
             self._stream.close()
         if self._publishing is not None and not self._replacing:
             await delete_on_peer(self._link, self._blob_id, self._stores)
+
+    async def _send(
+        self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes], *, last: bool
+    ) -> ShardFailures:
+        """Send the frames in one step, or in several if the peer's shards together exceed the size of a message."""
+        limit = MAX_STEP_BYTES // len(self._stores)
+        longest = max(sum(map(len, frames.get(index, ()))) for index in self._stores)
+        if longest <= limit:
+            return await self._step(frames, headers, last=last)
+        joined = {index: memoryview(b"".join(frames.get(index, ()))) for index in self._remaining}
+        failures: dict[int, ShardFailure] = {}
+        for start in range(0, longest, limit):
+            publish = last and start + limit >= longest
+            pieces = {index: [data[start : start + limit]] for index, data in joined.items()}
+            failures |= await self._step(pieces, headers if publish else {}, last=publish)
+            if not self._remaining:
+                break
+        return failures
 
     async def _step(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes], *, last: bool
@@ -190,9 +212,15 @@ class PeerReadGroup:
     def latency_seconds(self) -> float:
         return self._link.reads.latency_seconds
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, ShardReadResult]:
+    async def read(
+        self, indexes: Sequence[int], extents: Sequence[Extent], *, signed: bool = True
+    ) -> Mapping[int, ShardReadResult]:
+        if not signed and len(indexes) > 1 and sum(length for _, length in extents) >= SENDFILE_BYTES:
+            # Each shard gets its own connection, so that the peer's drives can send their files in parallel.
+            results = await asyncio.gather(*(self.read([index], extents, signed=False) for index in indexes))
+            return {index: result[index] for index, result in zip(indexes, results, strict=True)}
         shards = {index: self._stores[index] for index in indexes}
-        request = {"blob": str(self._blob_id), "shards": shards, "extents": extents}
+        request = {"blob": str(self._blob_id), "shards": shards, "extents": extents, ACCEPT_UNSIGNED: not signed}
         try:
             with tracing.tracer.step("ask to read shards", peer=self._link.peer.node_id), self._link.reads.waiting():
                 reply = await self._link.request(READ, {**request, **tracing.tracer.parent()})

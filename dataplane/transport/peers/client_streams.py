@@ -15,7 +15,15 @@ import aiohttp
 
 from dataplane.transport.base import Buffer
 from dataplane.transport.peers.auth import derive_connection_key
-from dataplane.transport.peers.messages import BadMessage, ConnectionAuthenticator, MessageAuthenticator, PeerMessage
+from dataplane.transport.peers.messages import (
+    ACCEPT_UNSIGNED,
+    MAX_PAYLOAD_BYTES,
+    UNSIGNED_BYTES,
+    BadMessage,
+    ConnectionAuthenticator,
+    MessageAuthenticator,
+    PeerMessage,
+)
 from dataplane.transport.peers.wire import NONCE_HEADER, MessageWire
 
 
@@ -37,6 +45,7 @@ class PeerStream(MessageWire):
         self._http = http
         self._http_protocol = None if http.connection is None else http.connection.protocol
         self._on_closed = left
+        self._accepts_unsigned = False
         self._limit: asyncio.TimerHandle | None = None
 
     async def request(
@@ -51,6 +60,7 @@ class PeerStream(MessageWire):
         If the caller is cancelled before the response starts, `cancelled` is called with the connection so that it can
         be drained.
         """
+        self._accepts_unsigned = bool(description.get(ACCEPT_UNSIGNED))
         try:
             self.write_buffers(self.seal.seal({"ask": path, **description}, payload))
             return await self.read_response()
@@ -68,7 +78,15 @@ class PeerStream(MessageWire):
         message = await self.receive()
         if "refused" in message.description:
             raise RejectedByPeerError(str(message.description["refused"]))
-        return message
+        count = message.description.get(UNSIGNED_BYTES)
+        if count is None:
+            return message
+        if not self._accepts_unsigned or not isinstance(count, int) or not 0 <= count <= MAX_PAYLOAD_BYTES:
+            raise BadMessage(f"unexpected unsigned data of {count!r} bytes")
+        self.mid_message = True
+        data = await self._read_exactly(count)
+        self.mid_message = False
+        return PeerMessage(message.description, memoryview(data))
 
     def when(self) -> float | None:
         return None if self._limit is None else self._limit.when()

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from starlette.types import Receive, Send
 
 from dataplane.runtime.budget import ByteBudget
-from dataplane.transport.base import Buffer
+from dataplane.transport.base import Buffer, Extent, OpenShard
 from dataplane.transport.peers.messages import HEAD, BadMessage, MessageAuthenticator, PeerMessage, body_bytes
+
+ShardAccess = Callable[[Callable[[OpenShard], list[Buffer]]], Awaitable[list[Buffer]]]
+"""A function that calls its argument with an open shard, in a thread of the shard's drive."""
 
 
 class PeerDisconnected(ConnectionError):
@@ -31,6 +34,19 @@ class Exchange(Protocol):
         self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
     ) -> None: ...
 
+    async def respond_unsigned(self, description: Mapping[str, Any], payload: Sequence[Buffer]) -> None:
+        """Send the last response. The payload is left unsigned if the connection supports that."""
+        ...
+
+    async def respond_from_file(
+        self, description: Mapping[str, Any], with_shard: ShardAccess, extents: Sequence[Extent]
+    ) -> bool:
+        """Send extents of a shard as the unsigned payload, or return False if the connection does not support that.
+
+        Raises `ShardFailure` if the shard is unavailable, in which case nothing has been sent.
+        """
+        ...
+
 
 class StartedExchange:
     """A `Exchange` that replays a first message that has already been received."""
@@ -40,6 +56,8 @@ class StartedExchange:
         self._next_message = exchange.receive_message
         self.hold = exchange.hold
         self.respond = exchange.respond
+        self.respond_unsigned = exchange.respond_unsigned
+        self.respond_from_file = exchange.respond_from_file
 
     async def receive_message(self) -> PeerMessage:
         first, self._first = self._first, None
@@ -106,6 +124,14 @@ class HttpExchange:
         for buffer in buffers[:-1]:
             await self._send({"type": "http.response.body", "body": buffer, "more_body": True})
         await self._send({"type": "http.response.body", "body": buffers[-1], "more_body": not last})
+
+    async def respond_unsigned(self, description: Mapping[str, Any], payload: Sequence[Buffer]) -> None:
+        await self.respond(description, payload)
+
+    async def respond_from_file(
+        self, description: Mapping[str, Any], with_shard: ShardAccess, extents: Sequence[Extent]
+    ) -> bool:
+        return False
 
     async def _read_exactly(self, count: int) -> memoryview | bytes:
         pieces: list[memoryview] = []

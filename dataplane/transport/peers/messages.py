@@ -5,6 +5,9 @@
 The tag covers the rest of the message, its direction and its sequence number in the request or connection. A message
 therefore cannot be altered, dropped, duplicated or reflected. In HTTP requests the tag is keyed BLAKE3, which takes a
 tenth of the time of HMAC-SHA256 for 1 MiB. On upgraded connections it is AES-256-GMAC, which halves that again.
+
+A reader that authenticates the data itself, by decrypting it, can ask for it unsigned. The response is then a signed
+message without a payload, followed by the number of raw bytes that its description announces.
 """
 
 from __future__ import annotations
@@ -32,6 +35,13 @@ from dataplane.transport.base import (
 
 WRITE, READ, LENGTHS, DELETE = "/shards/write", "/shards/read", "/shards/lengths", "/shards/delete"
 """The paths of the peer operations, which `server` describes."""
+
+ACCEPT_UNSIGNED: Final = "accept_unsigned"
+"""The field of a read request that permits unsigned data. Earlier releases ignore it and sign the data."""
+UNSIGNED_BYTES: Final = "unsigned_bytes"
+"""The field of a response that gives the length of the unsigned data after the message."""
+SENDFILE_BYTES = 512 << 10
+"""The minimum size of a read that uses `sendfile`. Below it, a copy is cheaper than the handoff to a thread."""
 
 HEAD = struct.Struct(">16sII")
 MAX_DESCRIPTION_BYTES = 1 << 20

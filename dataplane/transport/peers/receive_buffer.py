@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataplane.runtime.buffers import uninitialized_buffer
 from dataplane.transport.base import Buffer
 
 READ_AHEAD_BYTES = 8 << 10
@@ -39,8 +40,8 @@ class PeerReceiveBuffer:
         if count <= buffered:
             return True
         if count > READ_AHEAD_BYTES:
-            large = self._large = bytearray(count)
-            large[:buffered] = self._view[self._start : self._end]
+            large = self._large = uninitialized_buffer(count)
+            memoryview(large)[:buffered] = self._view[self._start : self._end]
             self._filled = buffered
             self._start = self._end = 0
         elif self._start:

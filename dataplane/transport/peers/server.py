@@ -28,6 +28,7 @@ from dataplane.transport.base import (
     Buffer,
     Extent,
     ShardFailure,
+    ShardName,
     ShardReadResult,
     StoreFailed,
     StoreFull,
@@ -38,10 +39,13 @@ from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import AuthenticatedRequest, PeerAuthError, PeerKeys, PeerRequestRejected
 from dataplane.transport.peers.exchange import Exchange, HttpExchange, PeerDisconnected, StartedExchange
 from dataplane.transport.peers.messages import (
+    ACCEPT_UNSIGNED,
+    COALESCE_BYTES,
     DELETE,
     LENGTHS,
     MAX_PAYLOAD_BYTES,
     READ,
+    SENDFILE_BYTES,
     WRITE,
     BadMessage,
     MessageAuthenticator,
@@ -152,6 +156,9 @@ class PeerServer:
                 writing = writing or _IncomingWrite(self._stores, message, await self._stores.spaces())
                 last = bool(message.description["last"])
                 failures = await writing.step(message, last=last)
+                # The next step depends on the uploading client, so the memory is released before waiting for it.
+                del message
+                await exchange.hold(0)
                 await exchange.respond({"failures": _encode_failures(failures)}, last=last)
                 if last:
                     return
@@ -164,10 +171,17 @@ class PeerServer:
         request = (await exchange.receive_message()).description
         shards = _parse_placement(request["shards"])
         extents = _extents(request["extents"], len(shards))
-        await exchange.hold(len(shards) * sum(length for _, length in extents))
+        count = len(shards) * sum(length for _, length in extents)
+        await exchange.hold(count)
         blob_id = UUID(request["blob"])
+        unsigned = bool(request.get(ACCEPT_UNSIGNED)) and count > COALESCE_BYTES
+        if unsigned and len(shards) == 1 and count >= SENDFILE_BYTES:
+            [(index, number)] = shards.items()
+            if await self._send_file(exchange, (blob_id, index, number), extents):
+                return
+        respond = exchange.respond_unsigned if unsigned else exchange.respond
         if (cached := self._stores.cached(blob_id, shards, extents)) is not None:
-            await exchange.respond({"shards": list(cached), "failures": {}}, list(cached.values()))
+            await respond({"shards": list(cached), "failures": {}}, list(cached.values()))
             return
         groups = self._stores.read_groups(blob_id, shards)
         found: dict[int, ShardReadResult] = {index: _unknown_store(number) for index, number in shards.items()}
@@ -179,10 +193,21 @@ class PeerServer:
                 group.close()
         good = {index: pieces for index, pieces in found.items() if not isinstance(pieces, ShardFailure)}
         failures = {index: failure for index, failure in found.items() if isinstance(failure, ShardFailure)}
-        await exchange.respond(
+        await respond(
             {"shards": list(good), "failures": _encode_failures(failures)},
             [piece for pieces in good.values() for piece in pieces],
         )
+
+    async def _send_file(self, exchange: Exchange, name: ShardName, extents: Sequence[Extent]) -> bool:
+        """Respond with extents of a shard or with its failure. Return False if the connection cannot send files."""
+        _, index, _ = name
+        try:
+            return await exchange.respond_from_file(
+                {"shards": [index], "failures": {}}, lambda send: self._stores.with_shard(name, send), extents
+            )
+        except ShardFailure as failure:
+            await exchange.respond({"shards": [], "failures": _encode_failures({index: failure})})
+            return True
 
     async def _lengths(self, exchange: Exchange) -> None:
         request = (await exchange.receive_message()).description
@@ -228,8 +253,8 @@ class _IncomingWrite:
             frames[int(index)] = [frame] if frame else []
         self._publishing = last
         failures, self._refused = self._refused, {}
-        steps = (group.append(frames, headers if last else None) for group in self._groups)
-        for failed in await asyncio.gather(*steps):
+        steps = [group.append(frames, headers if last else None) for group in self._groups]
+        for failed in [await steps[0]] if len(steps) == 1 else await asyncio.gather(*steps):
             failures.update(failed)
         return failures
 

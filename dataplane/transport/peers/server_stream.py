@@ -7,13 +7,21 @@ import contextlib
 import logging
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 from dataplane.runtime.budget import ByteBudget
-from dataplane.transport.base import Buffer
+from dataplane.transport.base import Buffer, Extent, ShardFailure
 from dataplane.transport.peers.auth import NONCE_BYTES, AuthenticatedRequest, derive_connection_key
-from dataplane.transport.peers.exchange import MemoryReservation
-from dataplane.transport.peers.messages import BadMessage, ConnectionAuthenticator, MessageAuthenticator, PeerMessage
+from dataplane.transport.peers.exchange import MemoryReservation, ShardAccess
+from dataplane.transport.peers.file_response import FileResponse
+from dataplane.transport.peers.messages import (
+    UNSIGNED_BYTES,
+    BadMessage,
+    ConnectionAuthenticator,
+    MessageAuthenticator,
+    PeerMessage,
+)
 from dataplane.transport.peers.wire import NONCE_HEADER, PROTOCOL, MessageWire
 
 logger = logging.getLogger(__name__)
@@ -100,6 +108,42 @@ class ServerStream(MessageWire):
         self.write_buffers(self.seal.seal(description, payload))
         await self.drained()
 
+    async def respond_unsigned(self, description: Mapping[str, Any], payload: Sequence[Buffer]) -> None:
+        self.write_buffers([self._announce(description, sum(map(len, payload))), *payload])
+        await self.drained()
+
+    async def respond_from_file(
+        self, description: Mapping[str, Any], with_shard: ShardAccess, extents: Sequence[Extent]
+    ) -> bool:
+        descriptor = self._direct_descriptor()
+        if descriptor is None:
+            return False
+        announce = partial(self._announce, description, sum(length for _, length in extents))
+        response = FileResponse(descriptor, announce, extents)
+        try:
+            with contextlib.closing(response):
+                rest = await with_shard(response.send)
+        except ShardFailure as failure:
+            if response.started:
+                raise ConnectionAbortedError(str(failure)) from failure
+            raise
+        if rest:
+            self.write_buffers(rest)
+            await self.drained()
+        return True
+
+    def _announce(self, description: Mapping[str, Any], count: int) -> bytes:
+        """Return the signed message that precedes `count` unsigned bytes."""
+        return b"".join(self.seal.seal({**description, UNSIGNED_BYTES: count}))
+
+    def _direct_descriptor(self) -> int | None:
+        """Return the socket's descriptor, or None if writing to it would bypass TLS or buffered data."""
+        transport = self.transport
+        if transport is None or transport.is_closing() or transport.get_write_buffer_size():
+            return None
+        connection = transport.get_extra_info("socket")
+        return None if connection is None or transport.get_extra_info("sslcontext") else int(connection.fileno())
+
     async def _run(self) -> None:
         """Serve requests until the peer closes the connection or violates the protocol."""
         try:
@@ -110,9 +154,9 @@ class ServerStream(MessageWire):
                 self._reservation.release()
                 self._serving = False
                 self._since = self.loop.time()
-                message = self._next = await self.receive(self.hold)
+                self._next = await self.receive(self.hold)
                 self._serving = True
-                await self._serve(str(message.description.get("ask")), self)
+                await self._serve(str(self._next.description.get("ask")), self)
         except ConnectionError:
             if self._serving:
                 logger.info("Peer cancelled a request", extra={"peer": self.sender})

@@ -154,7 +154,9 @@ class _MemoryReadGroup:
     def latency_seconds(self) -> float:
         return self._store.latency_seconds
 
-    async def read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> Mapping[int, list[bytes] | ShardFailure]:
+    async def read(
+        self, indexes: Sequence[int], extents: Sequence[Extent], *, signed: bool = True
+    ) -> Mapping[int, list[bytes] | ShardFailure]:
         assert not self._closed
         self._store.reads += 1
         if self._store.stalled is not None:
