@@ -30,7 +30,7 @@ async def read_content(transport: ShardTransport, blob: BlobRecord) -> AsyncGene
     fragments = FragmentReader(transport, blob, timeouts=BACKGROUND_TIMEOUTS)
     try:
         for segment in range(stripes.segments):
-            yield codec.decode(await fragments.take(segment), stripes.coded_bytes(segment))
+            yield codec.decode(await fragments.take_next(segment), stripes.coded_bytes(segment))
     finally:
         await fragments.close()
 

@@ -1,4 +1,4 @@
-"""Reads the verified fragments of a blob segment by segment, from whichever shards can supply them.
+"""Reads the verified fragments of a blob in batches of segments, from whichever shards can supply them.
 
 Every frame is verified before use. A corrupt one counts as missing, and another shard is read instead. A shard with a
 bad frame still serves its other frames as a last resort. Slow stores are tried last. If a store responds later than
@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
@@ -18,6 +18,7 @@ from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_see
 from dataplane.shards.plan import ReadPlan
 from dataplane.telemetry import metrics
 from dataplane.transport.base import (
+    Extent,
     ReadGroup,
     ShardFailure,
     ShardMissing,
@@ -34,6 +35,18 @@ OnDamage = Callable[[BlobRecord, int, RepairReason], None]
 
 _LATE_FACTOR = 4
 """The multiple of the usual latency after which a response counts as late."""
+
+BATCH_SEGMENTS = 4
+BATCH_BYTES = 4 << 20
+"""The limits of a batch, which is a run of segments whose frames take one request per shard."""
+
+Fragments = dict[int, memoryview]
+"""At least k verified fragments of one segment, by shard index."""
+
+
+def batch_segments(blob: BlobRecord) -> int:
+    """Return the number of segments in a full batch. No shard contributes more than the size of one segment."""
+    return max(1, min(BATCH_SEGMENTS, blob.profile.k, BATCH_BYTES // blob.segment_bytes))
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +79,19 @@ class TooFewFragmentsError(Exception):
     def __init__(self, left: int) -> None:
         super().__init__(f"{left} shards are left")
         self.left = left
+
+
+@dataclass(slots=True)
+class _Batch:
+    """The progress of reading consecutive segments."""
+
+    segments: range
+    signed: bool
+    good: dict[int, list[memoryview]] = field(default_factory=dict)
+    """The fragments of each shard whose frames are all intact."""
+    requested: set[int] = field(default_factory=set)
+    partly_damaged: bool = False
+    """Whether a shard was rejected that may still have intact frames."""
 
 
 class FragmentReader:
@@ -101,6 +127,7 @@ class FragmentReader:
         self._seeds = {index: shard_seed(blob.shards_id, index) for index in self._group_of}
         self._header_seen: set[int] = set()
         self._served = False
+        self._buffered: dict[int, Fragments] = {}
         self._late: set[asyncio.Task[Mapping[int, ShardReadResult]]] = set()
 
     async def close(self) -> None:
@@ -108,25 +135,44 @@ class FragmentReader:
         for group in self._groups:
             group.close()
 
-    async def take(self, segment: int) -> dict[int, memoryview]:
-        """Return k verified fragments of a segment, by shard index. Raises `TooFewFragmentsError`."""
-        good: dict[int, memoryview] = {}
-        requested: set[int] = set()
-        wanted = self._plan.wanted()
+    async def take(self, segment: int) -> Fragments:
+        """Return the fragments of one segment. Raises `TooFewFragmentsError`."""
+        return (await self.take_batch(range(segment, segment + 1)))[segment]
+
+    async def take_next(self, segment: int) -> Fragments:
+        """Return the same as `take`, but read in batches, for a caller that needs all segments in order."""
+        count = batch_segments(self._blob)
+        if segment % count == 0:
+            self._buffered = await self.take_batch(range(segment, min(segment + count, self._stripes.segments)))
+        return self._buffered.pop(segment, None) or await self.take(segment)
+
+    async def take_batch(self, segments: range, *, signed: bool = True) -> dict[int, Fragments]:
+        """Return the fragments of consecutive segments, by segment. Raises `TooFewFragmentsError`.
+
+        The result is empty if fewer than k shards are intact throughout, but `take` may still succeed for each segment.
+        Unless `signed` is set, the caller must authenticate the data, because checksums detect only accidental damage.
+        """
+        batch = _Batch(segments, signed)
+        good, wanted = batch.good, self._plan.wanted()
         while len(self._groups) == 1 and len(wanted) >= self._k - len(good) > 0:
             # With a single drive or peer there is nothing to hedge with, so no task is needed.
-            requested.update(wanted)
-            self._check_results(segment, await self._groups[0].read(wanted, self._extents(segment, wanted)), good)
-            wanted = self._plan.wanted(good, requested)
+            batch.requested.update(wanted)
+            found = await self._groups[0].read(wanted, self._extents(segments, wanted), signed=signed)
+            self._check_results(batch, found)
+            wanted = self._plan.wanted(good, batch.requested)
         if len(good) < self._k and len(self._groups) > 1:
-            await self._read_hedged(segment, good, requested)
+            await self._read_hedged(batch)
         if len(good) < self._k:
+            if batch.partly_damaged and (len(segments) > 1 or not signed):
+                return {}
             raise TooFewFragmentsError(min(self._plan.left, self._k - 1))
         self._served = True
-        return good
+        return {segment: {shard: good[shard][i] for shard in good} for i, segment in enumerate(segments)}
 
-    async def _read_hedged(self, segment: int, good: dict[int, memoryview], requested: set[int]) -> None:
-        """Read shards concurrently, adding others for those that fail or are late, until k fragments are verified."""
+    async def _read_hedged(self, batch: _Batch) -> None:
+        """Read shards concurrently, adding others for those that fail or are late, until k of them are verified."""
+        good, requested = batch.good, batch.requested
+        late_seconds = min(self._timeouts.hedge_seconds, self._late_seconds * len(batch.segments))
         running: dict[asyncio.Task[Mapping[int, ShardReadResult]], list[int]] = {}
         late: set[int] = set()
         loop = asyncio.get_running_loop()
@@ -135,19 +181,19 @@ class FragmentReader:
             while len(good) < self._k:
                 expected = {index for indexes in running.values() for index in indexes} - late
                 wanted = self._plan.wanted(expected | good.keys(), requested)
-                running |= self._start_reads(segment, wanted)
+                running |= self._start_reads(batch, wanted)
                 requested.update(wanted)
                 others = self._plan.wanted(good, requested)
                 if len(good) + sum(map(len, running.values())) + len(others) < self._k:
                     return
-                wait_seconds = self._late_seconds if others else _seconds_left(deadline, loop.time())
+                wait_seconds = late_seconds if others else _seconds_left(deadline, loop.time())
                 done, _ = await asyncio.wait(running, timeout=wait_seconds, return_when=asyncio.FIRST_COMPLETED)
                 for task in done:
                     del running[task]
-                    self._check_results(segment, task.result(), good)
+                    self._check_results(batch, task.result())
                 if not done:
                     slow = {index for indexes in running.values() for index in indexes} - late
-                    self._report_late(segment, slow)
+                    self._report_late(batch.segments[0], slow)
                     late |= slow
                     if not others:
                         return
@@ -158,43 +204,53 @@ class FragmentReader:
                 task.cancel()
 
     def _start_reads(
-        self, segment: int, wanted: Sequence[int]
+        self, batch: _Batch, wanted: Sequence[int]
     ) -> dict[asyncio.Task[Mapping[int, ShardReadResult]], list[int]]:
         shards_of: dict[ReadGroup, list[int]] = {}
         for shard in wanted:
             shards_of.setdefault(self._group_of[shard], []).append(shard)
-        extents = self._extents(segment, wanted)
-        return {asyncio.ensure_future(group.read(shards, extents)): shards for group, shards in shards_of.items()}
+        extents = self._extents(batch.segments, wanted)
+        return {
+            asyncio.ensure_future(group.read(shards, extents, signed=batch.signed)): shards
+            for group, shards in shards_of.items()
+        }
 
-    def _extents(self, segment: int, wanted: Sequence[int]) -> list[tuple[int, int]]:
-        offset, length = self._stripes.frame_offset(segment), self._stripes.frame_bytes(segment)
+    def _frames_extent(self, segments: range) -> Extent:
+        stripes = self._stripes
+        length = (len(segments) - 1) * stripes.full_frame_bytes + stripes.frame_bytes(segments[-1])
+        return stripes.frame_offset(segments[0]), length
+
+    def _extents(self, segments: range, wanted: Sequence[int]) -> list[Extent]:
+        offset, length = self._frames_extent(segments)
         if self._header_seen.issuperset(wanted):
             return [(offset, length)]
-        if segment == 0:
+        if segments[0] == 0:
             return [(0, SHARD_HEADER_BYTES + length)]
         return [(0, SHARD_HEADER_BYTES), (offset, length)]
 
-    def _check_results(self, segment: int, found: Mapping[int, ShardReadResult], good: dict[int, memoryview]) -> None:
+    def _check_results(self, batch: _Batch, found: Mapping[int, ShardReadResult]) -> None:
         for shard, each in found.items():
-            self._check_result(segment, shard, each, good)
+            self._check_result(batch, shard, each)
 
-    def _check_result(self, segment: int, shard: int, found: ShardReadResult, good: dict[int, memoryview]) -> None:
-        """Verify a shard's response. Add its fragment to `good`, or mark the shard as suspect or failed."""
+    def _check_result(self, batch: _Batch, shard: int, found: ShardReadResult) -> None:
+        """Verify a shard's response. Add its fragments to the batch, or mark the shard as suspect or failed."""
         partly = isinstance(found, ShardUnreadable)
         if not isinstance(found, ShardFailure):
             try:
-                good[shard] = self._verified(segment, shard, found)
+                batch.good[shard] = self._verified(batch.segments, shard, found)
             except BadFrame as error:
                 found = ShardUnreadable(str(error))
-                partly = shard in self._header_seen
+                # An unsigned header may have been damaged in transit, so it does not rule out the file.
+                partly = shard in self._header_seen or not batch.signed
             else:
-                metrics.SHARD_FRAMES_GOOD.inc()
+                metrics.SHARD_FRAMES_GOOD.inc(len(batch.segments))
                 return
         if partly:
+            batch.partly_damaged = True
             self._plan.mark_suspect(shard)
         else:
             self._plan.fail(shard)
-        self._report_failure(segment, shard, found)
+        self._report_failure(batch.segments[0], shard, found)
 
     def _report_failure(self, segment: int, shard: int, failure: ShardFailure) -> None:
         reason: RepairReason | None = None
@@ -220,16 +276,20 @@ class FragmentReader:
             extra = {"blob": str(self._blob.id), "shard": shard, "segment": segment}
             logger.log(level, "Slow shard read; hedging with other shards", extra=extra)
 
-    def _verified(self, segment: int, shard: int, found: Sequence[bytes | memoryview]) -> memoryview:
-        frame = memoryview(found[-1])
-        if len(found) == 2 or len(frame) > self._stripes.frame_bytes(segment):
+    def _verified(self, segments: range, shard: int, found: Sequence[bytes | memoryview]) -> list[memoryview]:
+        frames = memoryview(found[-1])
+        if len(found) == 2 or len(frames) > self._frames_extent(segments)[1]:
             header = unpack_header(found[0][:SHARD_HEADER_BYTES])
             if header != ShardHeader(self._blob.shards_id, shard, self._stripes):
                 raise BadFrame(f"the file says it is shard {header.index} of blob {header.blob_id}, or of other sizes")
             self._header_seen.add(shard)
             if len(found) == 1:
-                frame = frame[SHARD_HEADER_BYTES:]
-        return open_frame(self._seeds[shard], segment, frame, self._stripes.fragment_bytes(segment))
+                frames = frames[SHARD_HEADER_BYTES:]
+        seed, step = self._seeds[shard], self._stripes.full_frame_bytes
+        return [
+            open_frame(seed, segment, frames[i * step : (i + 1) * step], self._stripes.fragment_bytes(segment))
+            for i, segment in enumerate(segments)
+        ]
 
 
 def _seconds_left(until: float | None, now: float) -> float | None:

@@ -1,8 +1,8 @@
 """Reads blobs from shards, decoding each segment from any k verified fragments (`dataplane.shards.fragments`).
 
-Only the segments that a range covers are read, with up to two read ahead while memory allows. Blobs whose data shards
-are on this node use a fast path (`dataplane.shards.spans`). If that fails to return a segment, the rest of the read
-uses the general path.
+Only the segments that a range covers are read. While memory allows, they are read in batches and ahead of the consumer.
+Blobs whose data shards are on this node use a fast path (`dataplane.shards.spans`). If that fails to return a segment,
+the rest of the read uses the general path.
 """
 
 from __future__ import annotations
@@ -11,12 +11,13 @@ import asyncio
 import logging
 import os
 from collections import deque
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import islice
 from typing import TypeVar
 
 from dataplane.contracts.storage import BlobRecord
@@ -25,7 +26,14 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged
-from dataplane.shards.fragments import FragmentReader, FragmentTimeouts, OnDamage, TooFewFragmentsError
+from dataplane.shards.fragments import (
+    FragmentReader,
+    Fragments,
+    FragmentTimeouts,
+    OnDamage,
+    TooFewFragmentsError,
+    batch_segments,
+)
 from dataplane.shards.spans import SPAN_SEGMENTS, LocalShardLocator, SpanReader, span_reader
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
@@ -35,8 +43,8 @@ logger = logging.getLogger(__name__)
 LONG_SEGMENTS = 3 * SPAN_SEGMENTS
 """The minimum number of segments for decrypting in a thread. Shorter reads finish before it pays off."""
 
-Span = TypeVar("Span", bound=Sequence[SegmentRange])
-Plain = TypeVar("Plain")
+Span = Sequence[SegmentRange]
+Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,8 +52,9 @@ class ReadSettings:
     """The settings for reading blobs."""
 
     read_ahead_segments: int = 2
+    """The number of segments to read ahead, which is rounded up to whole batches."""
     max_bytes_in_flight: int = 32 << 20
-    """The process-wide memory limit above which read-ahead stops.
+    """The process-wide memory limit above which batching and read-ahead stop.
 
     Admission control bounds the minimum that each read needs to make progress.
     """
@@ -103,12 +112,16 @@ class ShardReader:
         segment_reader = _SegmentReader(self, blob)
         try:
             if len(ranges) == 1:
-                yield _slice(await segment_reader.segment(ranges[0].index), ranges[0])
+                yield await segment_reader.open(ranges[0], await segment_reader.fetch(ranges))
                 return
-            singly = [(wanted,) for wanted in ranges]
-            async with aclosing(self._read_ahead(segment_reader.segments, singly, blob.segment_bytes)) as found:
-                async for (wanted,), segment in found:
-                    yield _slice(segment, wanted)
+            batches = self._read_ahead(segment_reader.fetch, ranges, blob.segment_bytes, batch_segments(blob))
+            async with aclosing(batches):
+                async for span, fetched in batches:
+                    for wanted in span:
+                        yield await segment_reader.open(wanted, fetched)
+        except TooFewFragmentsError as error:
+            metrics.BLOB_READS_DAMAGED.inc()
+            raise ObjectDamaged(str(blob.id), error.left, blob.profile.k) from error
         finally:
             await segment_reader.close()
 
@@ -160,8 +173,7 @@ class ShardReader:
         spans: SpanReader,
     ) -> AsyncGenerator[memoryview, None]:
         """Read the ranges in batches of `SPAN_SEGMENTS` and yield one piece per range, until `read` returns None."""
-        grouped = [ranges[i : i + SPAN_SEGMENTS] for i in range(0, len(ranges), SPAN_SEGMENTS)]
-        async with aclosing(self._read_ahead(read, grouped, spans.segment_bytes)) as found:
+        async with aclosing(self._read_ahead(read, ranges, spans.segment_bytes, SPAN_SEGMENTS)) as found:
             async for span, plain in found:
                 if plain is None:
                     return
@@ -172,48 +184,44 @@ class ShardReader:
                     begin = end
 
     async def _read_ahead(
-        self, read: Callable[[Span], Awaitable[Plain]], spans: Iterable[Span], segment_bytes: int
-    ) -> AsyncGenerator[tuple[Span, Plain], None]:
-        """Yield each span with the result of `read`, in order, while the following spans are read concurrently."""
-        waiting = iter(spans)
-        ahead: deque[tuple[Span, asyncio.Task[Plain]]] = deque()
+        self, read: Callable[[Span], Awaitable[Result]], ranges: Span, segment_bytes: int, span_segments: int
+    ) -> AsyncGenerator[tuple[Span, Result], None]:
+        """Split the ranges into spans and yield each with the result of `read`, while the following ones are read.
 
-        def begin() -> None:
-            """Start reading the next span, and further ones while memory allows."""
-            while sum(len(span) for span, _ in ahead) <= self.settings.read_ahead_segments:
-                if ahead and self._in_flight_bytes + segment_bytes > self.settings.max_bytes_in_flight:
-                    return
-                span = next(waiting, None)
-                if span is None:
-                    return
-                self._in_flight_bytes += len(span) * segment_bytes
-                metrics.BLOB_SEGMENTS_READING.inc(len(span))
-                ahead.append((span, asyncio.ensure_future(read(span))))
+        A span counts against the memory limit until it has been consumed. At the limit, spans have a single segment.
+        """
+        started = 0
+        pending: deque[tuple[Span, asyncio.Future[Result]]] = deque()
 
-        def end(span: Span, task: asyncio.Task[Plain]) -> None:
-            if not task.done():
-                task.cancel()
-            self._in_flight_bytes -= len(span) * segment_bytes
-            metrics.BLOB_SEGMENTS_READING.dec(len(span))
+        def account(segments: int) -> None:
+            self._in_flight_bytes += segments * segment_bytes
+            metrics.BLOB_SEGMENTS_READING.inc(segments)
 
+        def wants_more() -> bool:
+            return not pending or sum(len(span) for span, _ in islice(pending, 1, None)) < settings.read_ahead_segments
+
+        settings = self.settings
         try:
-            while True:
-                begin()
-                if not ahead:
-                    return
-                span, task = ahead.popleft()
-                try:
-                    plain = await task
-                finally:
-                    end(span, task)
-                yield span, plain
+            while pending or started < len(ranges):
+                while started < len(ranges) and wants_more():
+                    span = ranges[started : started + span_segments]
+                    if self._in_flight_bytes + len(span) * segment_bytes > settings.max_bytes_in_flight:
+                        if pending:
+                            break
+                        span = span[:1]
+                    pending.append((span, asyncio.ensure_future(read(span))))
+                    account(len(span))
+                    started += len(span)
+                yield pending[0][0], await pending[0][1]
+                account(-len(pending.popleft()[0]))
         finally:
-            for span, task in ahead:
-                end(span, task)
-            await asyncio.gather(*(task for _, task in ahead), return_exceptions=True)
+            for span, task in pending:
+                task.cancel()
+                account(-len(span))
+            await asyncio.gather(*(task for _, task in pending), return_exceptions=True)
 
 
-def _slice(segment: bytes, wanted: SegmentRange) -> bytes | memoryview:
+def _slice(segment: bytes | memoryview, wanted: SegmentRange) -> bytes | memoryview:
     if wanted.start == 0 and wanted.stop >= len(segment):
         return segment
     return memoryview(segment)[wanted.start : wanted.stop]
@@ -239,30 +247,32 @@ class _SegmentReader:
     async def close(self) -> None:
         await self._fragments.close()
 
-    async def segments(self, span: tuple[SegmentRange]) -> bytes:
-        """Return the plaintext of a span that has one segment. Raises `ObjectDamaged`."""
-        return await self.segment(span[0].index)
+    async def fetch(self, span: Span) -> dict[int, Fragments]:
+        """Fetch the fragments of a span. Peers need not sign encrypted data, because its GCM tag authenticates it."""
+        return await self._fragments.take_batch(range(span[0].index, span[-1].index + 1), signed=self._cipher is None)
 
-    async def segment(self, index: int) -> bytes:
-        """Return the plaintext of segment `index`. Raises `ObjectDamaged`."""
-        try:
-            good = await self._fragments.take(index)
-        except TooFewFragmentsError as error:
-            metrics.BLOB_READS_DAMAGED.inc()
-            raise ObjectDamaged(str(self._blob.id), error.left, self._blob.profile.k) from error
-        return self._open(index, good)
+    async def open(self, wanted: SegmentRange, fetched: dict[int, Fragments]) -> bytes | memoryview:
+        """Remove a segment from `fetched` and return its plaintext. Raises `ObjectDamaged` or `TooFewFragmentsError`.
 
-    def _open(self, index: int, good: Mapping[int, memoryview]) -> bytes:
-        if self._codec.missing_data(good):
-            metrics.BLOB_SEGMENTS_DEGRADED.inc()
-        coded = self._codec.decode(good, self._stripes.coded_bytes(index))
-        if self._cipher is None:
-            return coded
+        A segment that is absent or not authentic is read again with signed responses, which exposes the faulty source.
+        """
+        index = wanted.index
+        if index in fetched:
+            with suppress(DecryptionError):
+                return _slice(self._decode(index, fetched.pop(index)), wanted)
         try:
-            return self._cipher.open(index, coded, last=self._stripes.is_last(index))
+            return _slice(self._decode(index, await self._fragments.take(index)), wanted)
         except DecryptionError as error:
             # All frames were intact, so the row's key or sizes must be wrong.
             raise _decryption_error(self._blob, error) from error
+
+    def _decode(self, index: int, good: Fragments) -> bytes | memoryview:
+        if self._codec.missing_data(good):
+            metrics.BLOB_SEGMENTS_DEGRADED.inc()
+        pieces = self._codec.decode_pieces(good, self._stripes.coded_bytes(index))
+        if self._cipher is None:
+            return b"".join(pieces)
+        return self._cipher.open_pieces(index, pieces, last=self._stripes.is_last(index))
 
 
 def _decryption_error(blob: BlobRecord, error: DecryptionError) -> ObjectDamaged:

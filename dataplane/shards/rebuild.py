@@ -1,4 +1,4 @@
-"""Rebuilds shards from any k verified fragments, with only one segment in memory at a time.
+"""Rebuilds shards from any k verified fragments, with only one batch of segments in memory at a time.
 
 A shard's content is deterministic, so overwriting it is always safe. The existing file remains until the new one is
 complete and durable. The caller must verify the result.
@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import StripeLayout
-from dataplane.shards.fragments import FragmentReader, FragmentTimeouts, OnDamage, TooFewFragmentsError
+from dataplane.shards.fragments import FragmentReader, FragmentTimeouts, OnDamage, TooFewFragmentsError, batch_segments
 from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.shards.inspect import ThrottleCallback
 from dataplane.transport.base import Buffer, ShardFailure, ShardTransport, WriteGroup
@@ -55,7 +55,7 @@ async def rebuild_shards(
         for segment in range(stripes.segments):
             if pace is not None:
                 await pace(stripes.frame_bytes(segment) * (blob.profile.k + len(writer.groups)))
-            good = await fragments.take(segment)
+            good = await fragments.take_next(segment)
             writer.rebuilt.bytes_read += stripes.frame_bytes(segment) * len(good)
             wanted = writer.left()
             coded = codec.reconstruct(good, stripes.coded_bytes(segment), wanted)
@@ -88,16 +88,19 @@ class ShardSetWriter:
         )
         self._blob = blob
         self._seeds = {index: shard_seed(blob.shards_id, index) for index in targets}
+        self._frames: dict[int, list[Buffer]] = {}
 
     def left(self) -> list[int]:
         return [index for group in self.groups for index in group.indexes if index not in self.rebuilt.failures]
 
     async def append(self, segment: int, fragments: Mapping[int, bytes | memoryview]) -> None:
-        frames: dict[int, tuple[Buffer, ...]] = {
-            index: (frame_head(self._seeds[index], segment, fragment), fragment)
-            for index, fragment in fragments.items()
-        }
-        await self._send(frames, self._headers() if self.stripes.is_last(segment) else None)
+        """Add the fragments of the next segment. They are written when a batch is full or the blob ends."""
+        for index, fragment in fragments.items():
+            self._frames.setdefault(index, []).extend((frame_head(self._seeds[index], segment, fragment), fragment))
+        last = self.stripes.is_last(segment)
+        if last or (segment + 1) % batch_segments(self._blob) == 0:
+            frames, self._frames = self._frames, {}
+            await self._send(frames, self._headers() if last else None)
         self.rebuilt.bytes_written += sum(len(fragments[index]) for index in self.left())
 
     async def publish_empty(self) -> None:

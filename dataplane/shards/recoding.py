@@ -1,4 +1,4 @@
-"""Re-encodes a blob with a different erasure coding profile, one segment at a time.
+"""Re-encodes a blob with a different erasure coding profile, one batch of segments at a time.
 
 Segments stay encrypted, so neither the server's key nor the object owner's is needed. The new shards have their own id,
 and the old ones remain readable. The caller must verify the result.
@@ -41,7 +41,7 @@ async def recode_shards(
     try:
         for segment in range(before.segments):
             await pace(before.frame_bytes(segment) * old.profile.k + after.frame_bytes(segment) * new.profile.shards)
-            good = await fragments.take(segment)
+            good = await fragments.take_next(segment)
             writer.rebuilt.bytes_read += before.frame_bytes(segment) * len(good)
             coded = decoder.decode(good, before.coded_bytes(segment))
             verify(segment, coded)
