@@ -1,11 +1,11 @@
-/* Segments of a blob read from shard files and decrypted, in one call and without the interpreter's lock; and what
-   other nodes read of shard files, as it is.
+/* Reads and decrypts segments from local shard files in one call, without holding the GIL. It also reads raw extents
+   from the page cache for peers. The extension is optional; see dataplane/shards/spans.py.
 
-   Optional: see dataplane/shards/spans.py. Bytes go from the page cache through a buffer that stays in the processor's
-   cache into the result. The tag of AES-GCM authenticates every byte of a segment, so the checksums of the fragments are
-   not computed: they tell which shard is damaged, and that is the slow path's work. On any failure the result is None.
+   Data passes through a staging buffer that fits in the CPU cache. The AES-GCM tag authenticates every byte of a
+   segment, so frame checksums are not verified here. On any failure the result is None, and the Python path uses the
+   checksums to identify the damaged shard.
 
-   libcrypto is one that the process has loaded anyway, found at run time: no headers of it are needed to build this. */
+   libcrypto is resolved at run time, so building this file does not require the OpenSSL headers. */
 
 #define Py_LIMITED_API 0x030b0000
 #define PY_SSIZE_T_CLEAN
@@ -33,7 +33,7 @@ static int (*decrypt_init)(cipher_context *, const void *, void *, const unsigne
 static int (*decrypt_update)(cipher_context *, unsigned char *, int *, const unsigned char *, int);
 static int (*decrypt_final)(cipher_context *, unsigned char *, int *);
 
-/* use(library): takes the functions of that libcrypto. Raises OSError. */
+/* use(library): Resolve the cipher functions in the named libcrypto. Raises OSError. */
 static PyObject *use(PyObject *self, PyObject *arguments) {
     const char *name;
     (void)self;
@@ -51,20 +51,20 @@ static PyObject *use(PyObject *self, PyObject *arguments) {
     *(void **)&decrypt_final = dlsym(library, "EVP_DecryptFinal_ex");
     void *(*fetch)(void *, const char *, const char *);
     const void *(*built_in)(void);
-    *(void **)&fetch = dlsym(library, "EVP_CIPHER_fetch"); /* from OpenSSL 3 on; saves a look-up at each call */
+    *(void **)&fetch = dlsym(library, "EVP_CIPHER_fetch"); /* In OpenSSL 3, this avoids a lookup per call. */
     *(void **)&built_in = dlsym(library, "EVP_aes_256_gcm");
     const void *cipher = fetch != NULL ? fetch(NULL, "AES-256-GCM", NULL) : built_in != NULL ? built_in() : NULL;
     if (!context_new || !context_free || !context_control || !decrypt_init || !decrypt_update || !decrypt_final || !cipher) {
-        PyErr_Format(PyExc_OSError, "%s has no AES-256-GCM as OpenSSL offers it", name);
+        PyErr_Format(PyExc_OSError, "%s does not provide OpenSSL's AES-256-GCM functions", name);
         return NULL;
     }
     aes_256_gcm = cipher;
     Py_RETURN_NONE;
 }
 
-/* Opens a file; with `at_once` only where that needs nothing of the drive. */
-static int open_shard(const char *path, int at_once) {
-    if (!at_once) return open(path, O_RDONLY | O_CLOEXEC);
+/* Open a file. With `nowait`, fail if resolving the path would access the drive. */
+static int open_shard(const char *path, int nowait) {
+    if (!nowait) return open(path, O_RDONLY | O_CLOEXEC);
 #if defined(__linux__) && defined(SYS_openat2)
     struct { uint64_t flags, mode, resolve; } how = {O_RDONLY | O_CLOEXEC, 0, 0x20 /* RESOLVE_CACHED */};
     return (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
@@ -74,11 +74,11 @@ static int open_shard(const char *path, int at_once) {
 #endif
 }
 
-/* Reads exactly `size` bytes; with `at_once` only from the page cache. */
-static int read_all(int file, unsigned char *to, size_t size, off_t offset, int at_once) {
+/* Read exactly `size` bytes. With `nowait`, fail unless they are in the page cache. */
+static int read_all(int file, unsigned char *to, size_t size, off_t offset, int nowait) {
     while (size > 0) {
         ssize_t got;
-        if (at_once) {
+        if (nowait) {
 #if defined(__linux__) && defined(RWF_NOWAIT)
             struct iovec into = {to, size};
             got = preadv2(file, &into, 1, offset, RWF_NOWAIT);
@@ -96,16 +96,16 @@ static int read_all(int file, unsigned char *to, size_t size, off_t offset, int 
 }
 
 typedef struct {
-    int files[MAX_SHARDS], shards, at_once;
+    int files[MAX_SHARDS], shards, nowait;
     unsigned char *stage;
     cipher_context *context;
     unsigned char binding[MAX_BINDING + 1];
     int binding_size;
-} reading;
+} span_reader;
 
-/* One segment: its fragments one after the other are the ciphertext, then the tag, then padding. All of it is
-   authenticated, and the bytes [from, upto) go to `to`. */
-static int read_segment(reading *r, uint64_t segment, int last, off_t frame, size_t fragment, size_t plain, size_t from,
+/* Authenticate a whole segment and write its plaintext bytes [from, upto) to `to`. The concatenated fragments contain
+   the ciphertext, the tag and padding, in that order. */
+static int read_segment(span_reader *r, uint64_t segment, int last, off_t frame, size_t fragment, size_t plain, size_t from,
                         size_t upto, unsigned char *to) {
     unsigned char nonce[NONCE] = {0}, tag[TAG];
     int written;
@@ -118,7 +118,7 @@ static int read_segment(reading *r, uint64_t segment, int last, off_t frame, siz
         for (size_t at = 0; at < fragment && done < plain + TAG;) {
             size_t size = fragment - at < STAGE ? fragment - at : STAGE;
             if (size > plain + TAG - done) size = plain + TAG - done;
-            if (!read_all(r->files[shard], r->stage, size, frame + FRAME_HEAD + (off_t)at, r->at_once)) return 0;
+            if (!read_all(r->files[shard], r->stage, size, frame + FRAME_HEAD + (off_t)at, r->nowait)) return 0;
             size_t text = done < plain ? plain - done : 0;
             if (text > size) text = size;
             int all = from <= done && done + text <= upto;
@@ -134,36 +134,37 @@ static int read_segment(reading *r, uint64_t segment, int last, off_t frame, siz
     return done == plain + TAG && context_control(r->context, SET_TAG, TAG, tag) > 0 && decrypt_final(r->context, r->stage, &written) > 0;
 }
 
-/* Every file must be the shard that its header says it is. */
-static int open_all(reading *r, const char **paths, const unsigned char *headers) {
+/* Open all shards and check that each has the expected header. */
+static int open_all(span_reader *r, const char **paths, const unsigned char *headers) {
     unsigned char found[SHARD_HEADER];
     for (int i = 0; i < r->shards; i++) {
-        r->files[i] = open_shard(paths[i], r->at_once);
+        r->files[i] = open_shard(paths[i], r->nowait);
         if (r->files[i] < 0) return 0;
-        if (!read_all(r->files[i], found, SHARD_HEADER, 0, r->at_once)) return 0;
+        if (!read_all(r->files[i], found, SHARD_HEADER, 0, r->nowait)) return 0;
         if (memcmp(found, headers + i * SHARD_HEADER, SHARD_HEADER) != 0) return 0;
     }
     return 1;
 }
 
-/* span(paths, headers, key, binding, first, count, ends, plain, last_plain, start, stop, at_once): see native_read.py. */
+/* span(paths, headers, key, binding, first, count, ends, plain, last_plain, start, stop, nowait)
+   The arguments are described in native_read.py. */
 static PyObject *read_span(PyObject *self, PyObject *arguments) {
     PyObject *names;
     const unsigned char *headers, *key, *binding;
     Py_ssize_t headers_size, key_size, binding_size, plain, last_plain, start, stop;
     unsigned long long first;
-    int count, ends, at_once;
+    int count, ends, nowait;
     const char *paths[MAX_SHARDS];
     (void)self;
     if (!PyArg_ParseTuple(arguments, "Oy#y#y#Kipnnnnp", &names, &headers, &headers_size, &key, &key_size, &binding,
-                          &binding_size, &first, &count, &ends, &plain, &last_plain, &start, &stop, &at_once)) return NULL;
+                          &binding_size, &first, &count, &ends, &plain, &last_plain, &start, &stop, &nowait)) return NULL;
     Py_ssize_t shards = PyTuple_Size(names);
     if (shards < 0) return NULL;
     if (aes_256_gcm == NULL || shards < 1 || shards > MAX_SHARDS || headers_size != shards * SHARD_HEADER || key_size != KEY ||
         binding_size > MAX_BINDING || count < 1 || last_plain < 1 || last_plain > plain || plain > (1 << 30) ||
         plain > PY_SSIZE_T_MAX / count || start < 0 || start >= plain || start >= stop ||
         stop <= (count - 1) * plain || stop > (count - 1) * plain + last_plain) {
-        PyErr_SetString(PyExc_ValueError, "these are not the shards and sizes of a span");
+        PyErr_SetString(PyExc_ValueError, "invalid shards or sizes for a span");
         return NULL;
     }
     for (Py_ssize_t i = 0; i < shards; i++) {
@@ -173,7 +174,7 @@ static PyObject *read_span(PyObject *self, PyObject *arguments) {
     PyObject *found = PyBytes_FromStringAndSize(NULL, stop - start);
     if (found == NULL) return NULL;
     unsigned char *to = (unsigned char *)PyBytes_AsString(found);
-    reading r = {.shards = (int)shards, .at_once = at_once, .binding_size = (int)binding_size};
+    span_reader r = {.shards = (int)shards, .nowait = nowait, .binding_size = (int)binding_size};
     for (int i = 0; i < MAX_SHARDS; i++) r.files[i] = -1;
     memcpy(r.binding, binding, (size_t)binding_size);
     int good;
@@ -199,7 +200,7 @@ static PyObject *read_span(PyObject *self, PyObject *arguments) {
     Py_RETURN_NONE;
 }
 
-/* cached(path, extents): the bytes of (offset, length) pairs one after the other, if all are in the page cache. */
+/* cached(path, extents): Return the concatenated (offset, length) extents, or None unless all are cached. */
 static PyObject *read_cached(PyObject *self, PyObject *arguments) {
     const char *path;
     PyObject *extents;
@@ -219,7 +220,7 @@ static PyObject *read_cached(PyObject *self, PyObject *arguments) {
         Py_DECREF(extent);
         if (!good) return NULL;
         if (offset < 0 || size < 0 || size > (1 << 30)) {
-            PyErr_SetString(PyExc_ValueError, "an extent is in the file");
+            PyErr_SetString(PyExc_ValueError, "an extent is negative or longer than 1 GiB");
             return NULL;
         }
         offsets[i] = (off_t)offset, sizes[i] = (size_t)size, total += (size_t)size;
@@ -240,9 +241,9 @@ static PyObject *read_cached(PyObject *self, PyObject *arguments) {
 }
 
 static PyMethodDef functions[] = {
-    {"use", use, METH_VARARGS, "Takes the functions of a libcrypto."},
-    {"span", read_span, METH_VARARGS, "What is wanted of segments of a blob, plain, or None."},
-    {"cached", read_cached, METH_VARARGS, "Extents of a file, joined, or None where a drive would have to be asked."},
+    {"use", use, METH_VARARGS, "Resolve the cipher functions in a libcrypto."},
+    {"span", read_span, METH_VARARGS, "Return a plaintext range of consecutive segments, or None on failure."},
+    {"cached", read_cached, METH_VARARGS, "Return the joined extents of a file, or None unless all are cached."},
     {NULL, NULL, 0, NULL},
 };
 static struct PyModuleDef module = {PyModuleDef_HEAD_INIT, "_spans", NULL, -1, functions, NULL, NULL, NULL, NULL};

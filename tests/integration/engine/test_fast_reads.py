@@ -187,6 +187,21 @@ async def test_damage_is_found_reported_and_read_around(stored: Stored, where: s
     assert {index for index, _ in stored.damage} == {k - 1}
 
 
+@pytest.mark.parametrize("stored", [3, 6], ids=["2+1", "4+2"], indirect=True)
+async def test_native_and_python_reads_agree_on_randomly_damaged_shards(stored: Stored) -> None:
+    chance, reference = random.Random(5), ShardReader(stored.stores.transport, Envelope(RING))
+    for _ in range(40):
+        path = stored.shard(chance.randrange(stored.blob.profile.k))
+        intact = path.read_bytes()
+        position = chance.randrange(chance.choice([100, len(intact)]))
+        removed = chance.choice([0, 1, 8, len(intact)])
+        path.write_bytes(intact[:position] + chance.randbytes(chance.choice([0, 1, 8])) + intact[position + removed :])
+        start, stop = sorted(chance.sample(range(SIZE + 1), 2))
+        expected = b"".join([piece async for piece in reference.read(stored.blob, start, stop)])
+        assert await stored.read(start, stop) == expected == DATA[start:stop]
+        path.write_bytes(intact)
+
+
 async def test_a_drive_that_fails_halfway(stored: Stored) -> None:
     hits = 0
 
