@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from starlette.types import Receive, Send
 
@@ -11,8 +11,13 @@ from dataplane.runtime.budget import ByteBudget
 from dataplane.transport.base import Buffer, Extent, OpenShard
 from dataplane.transport.peers.messages import HEAD, BadMessage, MessageAuthenticator, PeerMessage, body_bytes
 
-ShardAccess = Callable[[Callable[[OpenShard], list[Buffer]]], Awaitable[list[Buffer]]]
-"""A function that calls its argument with an open shard, in a thread of the shard's drive."""
+Result = TypeVar("Result")
+
+
+class ShardAccess(Protocol):
+    """A function that calls its argument with an open shard, in a thread of the shard's drive."""
+
+    def __call__(self, use: Callable[[OpenShard], Result], /) -> Awaitable[Result]: ...
 
 
 class PeerDisconnected(ConnectionError):

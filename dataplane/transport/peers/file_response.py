@@ -1,7 +1,7 @@
 """Sends extents of a shard file to a peer with `sendfile`, which does not copy them.
 
-`sendfile` can wait for the drive, so it runs in one of the drive's threads. The thread never waits for the peer: it
-reads whatever the socket does not accept into memory, and the event loop sends that.
+`sendfile` can wait for the drive, so it runs in one of the drive's threads. The thread never waits for the peer.
+Whatever the socket does not accept is read into memory afterwards and sent by the event loop.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Sequence
 
 from dataplane.runtime.failpoints import hit
-from dataplane.transport.base import Buffer, Extent, OpenShard, ShardFailure, ShardUnreadable
+from dataplane.transport.base import Extent, OpenShard, ShardFailure, ShardUnreadable
 
 logger = logging.getLogger(__name__)
 
@@ -33,18 +33,20 @@ class FileResponse:
         self._sending = False
         self.started = False
         """Whether sending has started. If it is false after `close`, another response can be sent instead."""
+        self.unsent_message = b""
+        self.unsent_extents: list[Extent] = []
 
-    def send(self, shard: OpenShard) -> list[Buffer]:
-        """Send as much as the socket accepts, and return the rest. Raises `ShardFailure` before sending starts."""
+    def send(self, shard: OpenShard) -> None:
+        """Send as much as the socket accepts. Raises `ShardFailure` before sending starts."""
         size, needed = shard.size(), max(offset + length for offset, length in self._extents)
         if size < needed:
             raise ShardUnreadable(f"the shard file is truncated: it has {size} bytes, but {needed} are needed")
         with self._lock:
             if self._closed:
-                return []
+                return
             self.started = self._sending = True
         try:
-            return self._send(shard)
+            self._send(shard)
         finally:
             with self._lock:
                 self._sending = False
@@ -60,27 +62,28 @@ class FileResponse:
             else:
                 self._socket.close()
 
-    def _send(self, shard: OpenShard) -> list[Buffer]:
+    def read_unsent(self, shard: OpenShard) -> list[bytes]:
+        """Read the unsent extents. Their length is already announced, so unreadable ones are replaced by zeros.
+
+        The peer then finds that the frame checksums do not match.
+        """
+        try:
+            return shard.read(self.unsent_extents)
+        except ShardFailure as failure:
+            logger.warning("Could not read a shard for a peer", extra={"reason": str(failure)})
+            return [bytes(length) for _, length in self.unsent_extents]
+
+    def _send(self, shard: OpenShard) -> None:
         # Errors are ignored here because they recur when the rest is read from the file or written to the socket.
         message = self._seal_message()
         with contextlib.suppress(OSError):
             message = message[self._socket.send(message, socket.MSG_MORE) :]
-        rest: list[Buffer] = [message] if message else []
+        self.unsent_message = message
         for offset, length in self._extents:
             sent = 0
-            if not rest:
+            if not message and not self.unsent_extents:
                 with contextlib.suppress(OSError):
                     hit("shards.read")
                     sent = os.sendfile(self._socket.fileno(), shard.fileno(), offset, length)
             if sent < length:
-                rest.append(_read_or_zeros(shard, offset + sent, length - sent))
-        return rest
-
-
-def _read_or_zeros(shard: OpenShard, offset: int, length: int) -> bytes:
-    """Read an extent whose length has already been announced. After an error, zeros make the frame checksums fail."""
-    try:
-        return shard.read([(offset, length)])[0]
-    except ShardFailure as failure:
-        logger.warning("Could not read a shard for a peer", extra={"reason": str(failure)})
-        return bytes(length)
+                self.unsent_extents.append((offset + sent, length - sent))

@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -172,13 +173,13 @@ class PeerServer:
         shards = _parse_placement(request["shards"])
         extents = _extents(request["extents"], len(shards))
         count = len(shards) * sum(length for _, length in extents)
-        await exchange.hold(count)
         blob_id = UUID(request["blob"])
         unsigned = bool(request.get(ACCEPT_UNSIGNED)) and count > COALESCE_BYTES
         if unsigned and len(shards) == 1 and count >= SENDFILE_BYTES:
             [(index, number)] = shards.items()
             if await self._send_file(exchange, (blob_id, index, number), extents):
                 return
+        await exchange.hold(count)
         respond = exchange.respond_unsigned if unsigned else exchange.respond
         if (cached := self._stores.cached(blob_id, shards, extents)) is not None:
             await respond({"shards": list(cached), "failures": {}}, list(cached.values()))
@@ -203,7 +204,7 @@ class PeerServer:
         _, index, _ = name
         try:
             return await exchange.respond_from_file(
-                {"shards": [index], "failures": {}}, lambda send: self._stores.with_shard(name, send), extents
+                {"shards": [index], "failures": {}}, partial(self._stores.with_shard, name), extents
             )
         except ShardFailure as failure:
             await exchange.respond({"shards": [], "failures": _encode_failures({index: failure})})

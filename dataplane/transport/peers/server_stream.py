@@ -122,14 +122,16 @@ class ServerStream(MessageWire):
         response = FileResponse(descriptor, announce, extents)
         try:
             with contextlib.closing(response):
-                rest = await with_shard(response.send)
+                await with_shard(response.send)
+            if response.unsent_extents:
+                # Memory is reserved only now, so that requests for a hanging drive cannot use it up.
+                await self.hold(sum(length for _, length in response.unsent_extents))
+                self.write_buffers([response.unsent_message, *await with_shard(response.read_unsent)])
+                await self.drained()
         except ShardFailure as failure:
             if response.started:
                 raise ConnectionAbortedError(str(failure)) from failure
             raise
-        if rest:
-            self.write_buffers(rest)
-            await self.drained()
         return True
 
     def _announce(self, description: Mapping[str, Any], count: int) -> bytes:

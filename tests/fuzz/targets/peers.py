@@ -148,8 +148,10 @@ class _Connection:
             await asyncio.sleep(0)
         said = bytes(self.transport.written)
         self.transport.written.clear()
-        assert body_bytes(said[: HEAD.size]) == len(said) - HEAD.size
-        return self.seal.open(said[: HEAD.size], said[HEAD.size :])
+        end = HEAD.size + body_bytes(said[: HEAD.size])
+        message = self.seal.open(said[: HEAD.size], said[HEAD.size : end])
+        assert len(said) == end + message.description.get("unsigned_bytes", 0)
+        return message
 
     async def end(self) -> None:
         self.stream.connection_lost(None)
@@ -207,6 +209,7 @@ def _requests() -> list[bytes]:
     asked = [
         (WRITE, {**begun, "last": True}, b"h" * 64 + b"abc"),
         (READ, {"blob": BLOB, "shards": shards, "extents": [[0, 64], [64, 3]]}, b""),
+        (READ, {"blob": BLOB, "shards": shards, "extents": [[0, 1 << 20]], "accept_unsigned": True}, b""),
         (LENGTHS, {"names": [[BLOB, 0, 1], [BLOB, 1, 2]]}, b""),
         (DELETE, {"blob": BLOB, "shards": shards}, b""),
     ]
