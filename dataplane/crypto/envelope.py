@@ -31,7 +31,6 @@ __all__ = ["INLINE_BINDING", "TAG_BYTES", "Envelope", "SegmentCipher"]
 INLINE_BINDING = b"anvil/v1/inline"
 """The associated data shared by all inline bodies, which lets a copy reuse the ciphertext."""
 
-_TAG_BYTES = 16
 _JOIN_BYTES = 128 << 10
 """The segment size up to which joining the pieces is cheaper than setting up an incremental decryption."""
 
@@ -59,7 +58,7 @@ class SegmentCipher:
 
     def open_pieces(self, index: int, pieces: Sequence[memoryview], *, last: bool) -> bytes | memoryview:
         """Decrypt a segment like `open`, but from consecutive pieces, without joining them."""
-        size = sum(map(len, pieces)) - _TAG_BYTES
+        size = sum(map(len, pieces)) - TAG_BYTES
         if size <= _JOIN_BYTES:
             return self.open(index, b"".join(pieces), last=last)
         context = Cipher(AES(self._data_key), GCM(index.to_bytes(NONCE_BYTES, "big"))).decryptor()

@@ -36,8 +36,8 @@ OnDamage = Callable[[BlobRecord, int, RepairReason], None]
 _LATE_FACTOR = 4
 """The multiple of the usual latency after which a response counts as late."""
 
-BATCH_SEGMENTS = 4
-BATCH_BYTES = 4 << 20
+BATCH_SEGMENTS = 8
+BATCH_BYTES = 8 << 20
 """The limits of a batch, which is a run of segments whose frames take one request per shard."""
 
 Fragments = dict[int, memoryview]
@@ -45,8 +45,8 @@ Fragments = dict[int, memoryview]
 
 
 def batch_segments(blob: BlobRecord) -> int:
-    """Return the number of segments in a full batch. No shard contributes more than the size of one segment."""
-    return max(1, min(BATCH_SEGMENTS, blob.profile.k, BATCH_BYTES // blob.segment_bytes))
+    """Return the number of segments in a full batch. No shard contributes more than the size of four segments."""
+    return max(1, min(BATCH_SEGMENTS, 4 * blob.profile.k, BATCH_BYTES // blob.segment_bytes))
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,8 +105,12 @@ class FragmentReader:
         timeouts: FragmentTimeouts,
         on_damage: OnDamage | None = None,
         suspect: Iterable[int] = (),
+        prefer_data: bool = False,
     ) -> None:
-        """Plan the read. `suspect` lists shards known to be damaged, whose intact frames are a last resort."""
+        """Plan the read. `suspect` lists shards known to be damaged, whose intact frames are a last resort.
+
+        With `prefer_data`, data shards on other nodes are chosen over local parity, which would need decoding.
+        """
         self._blob = blob
         self._k = blob.profile.k
         self._stripes = StripeLayout.of(blob)
@@ -123,7 +127,7 @@ class FragmentReader:
             for index in group.indexes
         ]
         far = {index for group in self._groups if not group.near for index in group.indexes}
-        self._plan = ReadPlan(blob.profile, list(self._group_of), {*suspect, *slow}, far)
+        self._plan = ReadPlan(blob.profile, list(self._group_of), {*suspect, *slow}, () if prefer_data else far)
         self._seeds = {index: shard_seed(blob.shards_id, index) for index in self._group_of}
         self._header_seen: set[int] = set()
         self._served = False

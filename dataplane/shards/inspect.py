@@ -1,6 +1,6 @@
 """Verifies a shard's presence, length, header and frame checksums.
 
-The shard is read sequentially in pieces of about 1 MiB, which bounds memory use and leaves the drive's threads free for
+The shard is read sequentially in pieces of 1 to 4 MiB, which bounds memory use and leaves the drive's threads free for
 requests.
 """
 
@@ -26,6 +26,8 @@ from dataplane.transport.base import (
 
 PIECE_BYTES = 1 << 20
 """The size of one read. It is exceeded only if a single frame is larger."""
+TRANSPORT_PIECE_BYTES = 4 << 20
+"""The size of one read through the transport, where each piece may cost a message to another node."""
 
 ThrottleCallback = Callable[[int], Awaitable[None]]
 """A rate-limiting callback, which is awaited with the number of bytes before they are read."""
@@ -63,13 +65,19 @@ async def inspect_shard(
     """Check the length and header of shard `index` on its recorded store and, if `full` is set, every frame."""
     source = _TransportSource(transport, blob, index)
     try:
-        return await inspect_source(source, blob, index, full=full, pace=pace)
+        return await inspect_source(source, blob, index, full=full, pace=pace, piece_bytes=TRANSPORT_PIECE_BYTES)
     finally:
         source.close()
 
 
 async def inspect_source(
-    source: ShardSource, blob: BlobRecord, index: int, *, full: bool, pace: ThrottleCallback | None = None
+    source: ShardSource,
+    blob: BlobRecord,
+    index: int,
+    *,
+    full: bool,
+    pace: ThrottleCallback | None = None,
+    piece_bytes: int = PIECE_BYTES,
 ) -> ShardFinding:
     """Check a shard like `inspect_shard`, but read it from `source`."""
     stripes = StripeLayout.of(blob)
@@ -78,7 +86,7 @@ async def inspect_source(
         length = await source.length()
         if length != stripes.shard_bytes:
             raise BadFrame(f"the file has {length} bytes, not {stripes.shard_bytes}")
-        for piece in _pieces(stripes) if full else [_Piece((0, SHARD_HEADER_BYTES), range(0))]:
+        for piece in _pieces(stripes, piece_bytes) if full else [_Piece((0, SHARD_HEADER_BYTES), range(0))]:
             if pace is not None:
                 await pace(piece.extent[1])
             [data] = await source.read([piece.extent])
@@ -106,8 +114,8 @@ class _Piece:
     segments: range
 
 
-def _pieces(stripes: StripeLayout) -> Iterator[_Piece]:
-    step = max(1, PIECE_BYTES // stripes.full_frame_bytes)
+def _pieces(stripes: StripeLayout, piece_bytes: int) -> Iterator[_Piece]:
+    step = max(1, piece_bytes // stripes.full_frame_bytes)
     start = 0
     for first in range(0, stripes.segments, step):
         segments = range(first, min(first + step, stripes.segments))

@@ -109,7 +109,7 @@ class ShardReader:
             ranges = ranges[yielded:]
             if not ranges:
                 return
-        segment_reader = _SegmentReader(self, blob)
+        segment_reader = _SegmentReader(self, blob, batched=len(ranges) > 1)
         try:
             if len(ranges) == 1:
                 yield await segment_reader.open(ranges[0], await segment_reader.fetch(ranges))
@@ -188,9 +188,10 @@ class ShardReader:
     ) -> AsyncGenerator[tuple[Span, Result], None]:
         """Split the ranges into spans and yield each with the result of `read`, while the following ones are read.
 
-        A span counts against the memory limit until it has been consumed. At the limit, spans have a single segment.
+        A span counts against the memory limit until it has been consumed, and takes at most half of the free memory.
+        At the limit, each read continues one segment at a time.
         """
-        started = 0
+        settings, started = self.settings, 0
         pending: deque[tuple[Span, asyncio.Future[Result]]] = deque()
 
         def account(segments: int) -> None:
@@ -200,15 +201,13 @@ class ShardReader:
         def wants_more() -> bool:
             return not pending or sum(len(span) for span, _ in islice(pending, 1, None)) < settings.read_ahead_segments
 
-        settings = self.settings
         try:
             while pending or started < len(ranges):
                 while started < len(ranges) and wants_more():
-                    span = ranges[started : started + span_segments]
-                    if self._in_flight_bytes + len(span) * segment_bytes > settings.max_bytes_in_flight:
-                        if pending:
-                            break
-                        span = span[:1]
+                    allowed = (settings.max_bytes_in_flight - self._in_flight_bytes) // (2 * segment_bytes)
+                    if pending and allowed < span_segments:
+                        break
+                    span = ranges[started : started + max(1, min(allowed, span_segments))]
                     pending.append((span, asyncio.ensure_future(read(span))))
                     account(len(span))
                     started += len(span)
@@ -230,7 +229,7 @@ def _slice(segment: bytes | memoryview, wanted: SegmentRange) -> bytes | memoryv
 class _SegmentReader:
     """Fetches, decodes and decrypts the segments for one read of a blob."""
 
-    def __init__(self, owner: ShardReader, blob: BlobRecord) -> None:
+    def __init__(self, owner: ShardReader, blob: BlobRecord, *, batched: bool) -> None:
         self._blob = blob
         self._stripes = StripeLayout.of(blob)
         self._codec = codec_for(blob.profile)
@@ -240,8 +239,11 @@ class _SegmentReader:
                 self._cipher = owner.envelope.cipher(blob.encryption, blob.id.bytes)
             except DecryptionError as error:
                 raise _decryption_error(blob, error) from error
+        # In batches, fetching a data shard is cheaper than decoding. With one or two data shards, local parity is still
+        # used, because it saves at least half of the network traffic.
+        prefer_data = batched and blob.profile.k > 2
         self._fragments = FragmentReader(
-            owner.transport, blob, timeouts=owner.settings.patience, on_damage=owner.on_damage
+            owner.transport, blob, timeouts=owner.settings.patience, on_damage=owner.on_damage, prefer_data=prefer_data
         )
 
     async def close(self) -> None:

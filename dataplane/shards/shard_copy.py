@@ -1,4 +1,4 @@
-"""Copies a shard unchanged from one store to another, in pieces of 1 MiB.
+"""Copies a shard unchanged from one store to another, in pieces of 4 MiB.
 
 The caller must verify the copy before relying on it.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
-from dataplane.shards.inspect import PIECE_BYTES, ThrottleCallback
+from dataplane.shards.inspect import TRANSPORT_PIECE_BYTES, ThrottleCallback
 from dataplane.transport.base import ShardFailure, ShardTransport, StoreFailed
 
 
@@ -24,7 +24,7 @@ async def copy_shard(
     header, start = b"", 0
     try:
         while start < length:
-            count = min(PIECE_BYTES, length - start)
+            count = min(TRANSPORT_PIECE_BYTES, length - start)
             await pace(2 * count)
             found = (await reader.read([index], [(start, count)]))[index]
             if isinstance(found, ShardFailure):

@@ -20,6 +20,24 @@ def test_segments_round_trip() -> None:
     assert [opening.open(i, sealed[i], last=i == 2) for i in range(3)] == [b"segment 0", b"segment 1", b"segment 2"]
 
 
+@pytest.mark.parametrize("size", [100, 200_001])
+@pytest.mark.parametrize("last_piece", [1, TAG_BYTES, TAG_BYTES + 1, 50])
+def test_pieces_are_authenticated_wherever_the_tag_is_split(size: int, last_piece: int) -> None:
+    _, cipher = Envelope(RING).create(b"blob")
+    plain = b"p" * size
+    sealed = memoryview(bytearray(cipher.seal(3, plain, last=True)))
+    pieces = [sealed[:7], sealed[7:-last_piece], sealed[-last_piece:]]
+    assert cipher.open_pieces(3, pieces, last=True) == plain
+    for index, last in ((2, True), (3, False)):
+        with pytest.raises(DecryptionError):
+            cipher.open_pieces(index, pieces, last=last)
+    for piece in pieces:
+        piece[-1] ^= 1
+        with pytest.raises(DecryptionError):
+            cipher.open_pieces(3, pieces, last=True)
+        piece[-1] ^= 1
+
+
 def test_a_segment_opens_in_its_place_only() -> None:
     _, cipher = Envelope(RING).create(b"blob")
     sealed = cipher.seal(1, b"text", last=False)

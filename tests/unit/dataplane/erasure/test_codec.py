@@ -72,12 +72,17 @@ def test_a_mirror_is_a_whole_copy() -> None:
     assert [bytes(f) for f in codec_for(ErasureProfile(1, 1)).encode(b"mirror")] == [b"mirror", b"mirror"]
 
 
-def test_reconstruct_makes_the_lost_fragments() -> None:
-    segment = random.Random(1).randbytes(10_001)
-    codec = codec_for(ErasureProfile(4, 2))
-    fragments = [bytes(f) for f in codec.encode(segment)]
-    left = {i: fragments[i] for i in (1, 2, 4, 5)}
-    assert codec.reconstruct(left, len(segment), [0, 3]) == [fragments[0], fragments[3]]
+@pytest.mark.parametrize(("k", "m"), [(1, 2), (2, 2), (4, 2), (6, 3)])
+@pytest.mark.parametrize("size", [1, 1001])
+def test_any_k_fragments_reconstruct_all_others(k: int, m: int, size: int) -> None:
+    segment = random.Random(1).randbytes(size)
+    codec = codec_for(ErasureProfile(k, m))
+    fragments = codec.encode(segment)
+    for chosen in itertools.combinations(range(k + m), k):
+        left = {i: fragments[i] for i in chosen}
+        assert codec.reconstruct(left, size, range(k + m)[::-1]) == fragments[::-1]
+        assert [codec.reconstruct(left, size, [i])[0] for i in range(k + m)] == fragments
+        assert b"".join(codec.decode_pieces(left, size)) == segment
 
 
 @pytest.mark.parametrize("kind", [bytearray, memoryview])

@@ -14,7 +14,7 @@ import pytest
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.runtime import failpoints
-from dataplane.shards.inspect import PIECE_BYTES, ShardFinding, ShardState, inspect_shard
+from dataplane.shards.inspect import TRANSPORT_PIECE_BYTES, ShardFinding, ShardState, inspect_shard
 from tests.support.crashes.damage import DAMAGE, open_six, shard_file, swap, write_blob
 from tests.support.engine import Stores
 
@@ -120,5 +120,5 @@ async def test_large_shards_are_read_in_bounded_pieces(stores: Stores) -> None:
     finding = await inspect_shard(stores.transport, blob, 4, full=True, pace=pace)
     assert finding == ShardFinding(ShardState.GOOD, StripeLayout.of(blob).shard_bytes)
     assert sum(asked) == finding.bytes_read
-    assert len(asked) > 4
-    assert max(asked) <= PIECE_BYTES + SHARD_HEADER_BYTES
+    assert len(asked) > 1
+    assert max(asked) <= TRANSPORT_PIECE_BYTES + SHARD_HEADER_BYTES

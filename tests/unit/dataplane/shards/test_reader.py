@@ -183,7 +183,7 @@ async def test_a_cancelled_read_ends_its_tasks() -> None:
 
     task = asyncio.create_task(consume())
     async with asyncio.timeout(60):
-        while sum(store.reads for store in transport.stores.values()) < 2 * 4:  # noqa: ASYNC110 - counted by the stores
+        while sum(store.reads for store in transport.stores.values()) < 4:  # noqa: ASYNC110 - counted by the stores
             await asyncio.sleep(0)
     task.cancel()
     with pytest.raises(asyncio.CancelledError):

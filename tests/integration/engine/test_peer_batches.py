@@ -1,0 +1,207 @@
+"""Large transfers between nodes use batches and unsigned data, and still never return wrong bytes."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import socket
+import threading
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, aclosing
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from dataplane.contracts.storage import BlobRecord, RepairReason
+from dataplane.crypto.envelope import Envelope
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
+from dataplane.runtime import failpoints
+from dataplane.shards.blob_ids import new_blob_id
+from dataplane.shards.fragments import FragmentTimeouts
+from dataplane.shards.frames import frame_head, shard_seed
+from dataplane.shards.reader import ReadSettings, ShardReader
+from dataplane.shards.rebuild import rebuild_shards
+from dataplane.shards.store_selection import WriteSettings
+from dataplane.shards.writer import ShardWriter
+from dataplane.transport.base import Buffer
+from dataplane.transport.peers import client, server
+from dataplane.transport.peers.server_stream import ServerStream
+from tests.integration.engine.test_peers import MIB, data_of, feed
+from tests.support.engine import RING
+from tests.support.peers import PeerNode, Region, running_region
+
+DATA = data_of(8 * MIB + 5)
+NO_HEDGING = ReadSettings(patience=FragmentTimeouts(30.0, 30.0, 30.0))
+
+
+@dataclass
+class Stored:
+    region: Region
+    blob: BlobRecord
+    damage: set[tuple[int, RepairReason]] = field(default_factory=set)
+
+    async def read(self, start: int = 0, stop: int = len(DATA), settings: ReadSettings = NO_HEDGING) -> bytes:
+        reader = ShardReader(
+            self.region.transport, Envelope(RING), settings, on_damage=lambda _, i, why: self.damage.add((i, why))
+        )
+        return b"".join([piece async for piece in reader.read(self.blob, start, stop)])
+
+    def file(self, index: int) -> Path:
+        return next(path for path in self.region.shard_files() if path.name == f"{self.blob.id}.{index}")
+
+    def requests(self) -> int:
+        return sum(node.requests.count("/shards/read") for node in self.region.nodes.values())
+
+
+async def write(region: Region, envelope: Envelope | None) -> Stored:
+    blob = ShardWriter(region.transport, envelope, WriteSettings(straggler_grace_seconds=30)).begin(len(DATA))
+    await feed(blob, DATA)
+    return Stored(region, (await blob.finish()).blob)
+
+
+@pytest.fixture
+async def stored(tmp_path: Path) -> AsyncIterator[Stored]:
+    """A 4+2 blob on six peers. The reading node has no stores."""
+    nodes = [PeerNode(tmp_path / f"n{n}", f"n{n}", [n] if n else []) for n in range(7)]
+    async with running_region(nodes) as region:
+        yield await write(region, Envelope(RING))
+
+
+async def test_a_batch_takes_one_request_per_shard(stored: Stored) -> None:
+    assert await stored.read(0, 8 * MIB) == DATA[: 8 * MIB]
+    assert stored.requests() == 4
+    for start, stop in [(0, len(DATA)), (MIB + 1, 6 * MIB - 1), (7, 9), (5 * MIB, len(DATA))]:
+        assert await stored.read(start, stop) == DATA[start:stop]
+    assert not stored.damage
+
+
+async def test_a_peer_that_ignores_the_offer_sends_signed_data(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server, "ACCEPT_UNSIGNED", "an unknown field")
+    assert await stored.read() == DATA
+    assert not stored.damage
+
+
+async def test_a_full_socket_receives_the_rest_later(stored: Stored) -> None:
+    await stored.read()
+    for node in stored.region.nodes.values():
+        for connection in node.connections:
+            connection.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 100_000)
+    assert await stored.read() == DATA
+    assert not stored.damage
+
+
+async def test_missing_and_truncated_shards_are_reported(stored: Stored) -> None:
+    stored.file(0).unlink()
+    os.truncate(stored.file(1), MIB + MIB // 2)
+    assert await stored.read() == DATA
+    assert stored.damage == {(0, RepairReason.MISSING), (1, RepairReason.CORRUPT)}
+
+
+async def test_a_batch_without_enough_intact_shards_is_read_by_segment(stored: Stored) -> None:
+    intact = stored.file(0).read_bytes()
+    for index in range(4):
+        data = bytearray(stored.file(index).read_bytes())
+        data[StripeLayout.of(stored.blob).frame_offset(index) + 100] ^= 1
+        stored.file(index).write_bytes(data)
+    assert await stored.read() == DATA
+    assert stored.damage == {(index, RepairReason.CORRUPT) for index in range(4)}
+    await rebuild_shards(stored.region.transport, stored.blob, {0: stored.blob.stores[0]})
+    assert stored.file(0).read_bytes() == intact
+
+
+async def test_a_read_error_during_a_response_affects_only_its_shard(stored: Stored) -> None:
+    def fail_for_first_shard(function: Any, position: int) -> Any:
+        def call(*arguments: int) -> Any:
+            if os.fstat(arguments[position]).st_ino == inode:
+                raise OSError(errno.EIO, "bad sector")
+            return function(*arguments)
+
+        return call
+
+    inode = stored.file(0).stat().st_ino
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(os, "sendfile", fail_for_first_shard(os.sendfile, 1))
+        patch.setattr(os, "pread", fail_for_first_shard(os.pread, 0))
+        assert await stored.read() == DATA
+    assert stored.damage == {(0, RepairReason.CORRUPT)}
+
+
+async def test_a_drive_that_hangs_during_a_response_is_hedged(stored: Stored) -> None:
+    first, released, returned = threading.Lock(), threading.Event(), threading.Event()
+
+    def hang_once() -> None:
+        if first.acquire(blocking=False):
+            released.wait(20)
+            returned.set()
+
+    try:
+        with failpoints.armed("shards.read", hang_once):
+            assert await stored.read(settings=ReadSettings(patience=FragmentTimeouts(give_up_seconds=30))) == DATA
+        assert first.locked() and not returned.is_set()
+    finally:
+        released.set()
+    assert await stored.read() == DATA
+    assert not stored.damage
+
+
+async def test_unsigned_data_with_valid_checksums_is_not_trusted(
+    stored: Stored, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Encrypted data is read again with a MAC. Repairs and unencrypted blobs never accept unsigned data."""
+    respond, replaced = ServerStream.respond_unsigned, []
+
+    async def replace_fragments(stream: ServerStream, description: Any, payload: Sequence[Buffer]) -> None:
+        fragment, pieces = bytes(len(payload[0]) - SHARD_HEADER_BYTES - FRAME_HEAD_BYTES), list[Buffer]()
+        for index, data in zip(description["shards"], payload, strict=True):
+            replaced.append(index)
+            pieces += [data[:SHARD_HEADER_BYTES], frame_head(shard_seed(stored.blob.id, index), 0, fragment), fragment]
+        await respond(stream, description, pieces)
+
+    monkeypatch.setattr(ServerStream, "respond_unsigned", replace_fragments)
+    monkeypatch.setattr(server, "SENDFILE_BYTES", 1 << 40)
+    assert await stored.read(0, MIB) == DATA[:MIB]
+    assert (len(replaced), stored.damage) == (4, set())
+    assert await (await write(stored.region, None)).read() == DATA
+    await rebuild_shards(stored.region.transport, stored.blob, {0: stored.blob.stores[0]})
+    assert len(replaced) == 4
+
+
+async def test_stalled_downloads_hold_one_segment_each_beyond_the_limit(stored: Stored) -> None:
+    reader = ShardReader(stored.region.transport, Envelope(RING), replace(NO_HEDGING, max_bytes_in_flight=8 * MIB))
+    async with AsyncExitStack() as downloads:
+        for _ in range(5):
+            pieces = await downloads.enter_async_context(aclosing(reader.read(stored.blob, 0, len(DATA))))
+            assert bytes(await anext(pieces)) == DATA[:MIB]
+        assert reader._in_flight_bytes == (4 + 2 + 1 + 1 + 1) * MIB
+    assert reader._in_flight_bytes == 0
+
+
+async def test_an_append_that_exceeds_a_message_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client, "MAX_STEP_BYTES", 300_000)
+    monkeypatch.setattr("dataplane.transport.peers.messages.MAX_PAYLOAD_BYTES", 301_000)
+    blob_id, header = new_blob_id(), b"h" * SHARD_HEADER_BYTES
+    async with running_region([PeerNode(tmp_path / "a", "a", []), PeerNode(tmp_path / "b", "b", [1, 2])]) as region:
+        [group] = region.transport.write_groups(blob_id, {0: 1, 1: 2}, 2 * MIB)
+        frames = {index: [DATA[index:20], DATA[20 : MIB + index]] for index in (0, 1)}
+        assert await group.append(frames) == {}
+        assert await group.append(frames, {0: header, 1: header}) == {}
+        monkeypatch.undo()
+        [source] = region.transport.read_groups(blob_id, {0: 1, 1: 2})
+        found = await source.read([0, 1], [(0, len(header)), (len(header), 2 * MIB)], signed=False)
+        assert found == {index: [header, 2 * DATA[index : MIB + index]] for index in (0, 1)}
+
+
+async def test_stalled_uploads_do_not_use_up_the_memory_of_a_peer(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "MEMORY_BYTES", 2 * MIB)
+    async with running_region([PeerNode(tmp_path / f"n{n}", f"n{n}", [n]) for n in (1, 2)]) as region:
+        groups = [region.transport.write_groups(new_blob_id(), {0: 2}, 2 * MIB)[0] for _ in range(4)]
+        async with asyncio.timeout(20):
+            for group in groups:
+                assert await group.append({0: [DATA[:MIB]]}) == {}
+            for group in groups:
+                assert await group.append({0: []}, {0: bytes(SHARD_HEADER_BYTES)}) == {}
