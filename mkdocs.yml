@@ -155,6 +155,7 @@ nav:
       - reference/jobs.md
       - reference/exemptions.md
       - reference/formats.md
+      - reference/peer-protocol.md
       - reference/s3-tests.md
       - reference/glossary.md
       - benchmarks.md

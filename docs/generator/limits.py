@@ -144,7 +144,7 @@ def _memory() -> Rows:
         (f"bodies in transfer, of more than {_size(S3.small_body_bytes)} each", _option("TRANSFER_MEMORY"), busy),
         ("of these: transfers of up to a segment", f"1/{SMALL_SHARE} of that memory", "the same"),
         ("segments being written, with all their copies", _size(WriteSettings().max_bytes_in_flight), "uploads wait"),
-        ("segments read ahead", _size(ReadSettings().max_bytes_in_flight), "no read-ahead"),
+        ("segments read ahead", _size(ReadSettings().max_bytes_in_flight), "one segment at a time"),
         (
             "receive buffer for a request body",
             f"{_size(LISTENER.initial_buffer_bytes)} until the handler starts reading, "
