@@ -131,6 +131,7 @@ async def test_a_read_error_during_a_response_affects_only_its_shard(stored: Sto
 
 async def test_a_drive_that_hangs_during_a_response_is_hedged(stored: Stored) -> None:
     first, released, returned = threading.Lock(), threading.Event(), threading.Event()
+    hedging = ReadSettings(patience=FragmentTimeouts(give_up_seconds=30))
 
     def hang_once() -> None:
         if first.acquire(blocking=False):
@@ -139,7 +140,7 @@ async def test_a_drive_that_hangs_during_a_response_is_hedged(stored: Stored) ->
 
     try:
         with failpoints.armed("shards.read", hang_once):
-            assert await stored.read(settings=ReadSettings(patience=FragmentTimeouts(give_up_seconds=30))) == DATA
+            assert await stored.read(0, 8 * MIB, hedging) == DATA[: 8 * MIB]
         assert first.locked() and not returned.is_set()
     finally:
         released.set()

@@ -294,7 +294,7 @@ async def test_what_cannot_be_read_back_does_not_count(six: Case) -> None:
 
 async def test_a_store_that_fills_up_meanwhile_is_a_failure_of_its_own(six: Case) -> None:
     six.file(0).unlink()
-    with armed("shards.appended", failing(28)), pytest.raises(RepairIncomplete, match="no_room"):
+    with armed("shards.synced", failing(28)), pytest.raises(RepairIncomplete, match="no_room"):
         await six.repair(0, reason="missing")
     assert six.stores.temporary_files() == []
     await six.repair(0)

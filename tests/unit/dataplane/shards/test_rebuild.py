@@ -142,7 +142,7 @@ async def test_too_little_is_left_and_nothing_changes(tmp_path: Path) -> None:
 @pytest.mark.parametrize("place", ["shards.opened", "shards.appended", "shards.synced"])
 async def test_a_failed_write_leaves_what_was_there(tmp_path: Path, place: str) -> None:
     async with opened(tmp_path) as stores:
-        blob = await stored(stores)
+        blob = await stored(stores, 10 * SEGMENT)
         DAMAGE["last byte"](shard_file(stores, blob, 3), blob)
         before = contents(stores, blob)
         with armed(place, failing(28)):
