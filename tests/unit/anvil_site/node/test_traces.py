@@ -72,6 +72,12 @@ class FakeExchange:
     async def respond(self, description: Mapping[str, Any], payload: Sequence[Any] = (), *, last: bool = True) -> None:
         self.answered = said(description, payload)
 
+    async def respond_unsigned(self, description: Mapping[str, Any], payload: Sequence[Any]) -> None:
+        await self.respond(description, payload)
+
+    async def respond_from_file(self, description: Mapping[str, Any], with_shard: object, extents: object) -> bool:
+        return False
+
 
 def said(description: Mapping[str, Any], payload: Sequence[Any]) -> PeerMessage:
     return PeerMessage(json.loads(json.dumps(description)), memoryview(b"".join(payload)))
