@@ -13,8 +13,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from anvil_site.cluster.database.report import AgentReport
-from anvil_site.cluster.database.router import HOLD_SECONDS, NO_PRIMARY, Router
-from anvil_site.cluster.database.state import PRIMARY_PORT, DatabaseFiles, DatabaseState, socket_path
+from anvil_site.cluster.database.router import NO_PRIMARY, Router
+from anvil_site.cluster.database.state import HOLD_SECONDS, PRIMARY_PORT, DatabaseFiles, DatabaseState, socket_path
 from anvil_site.cluster.database.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel, request_report
 from anvil_site.cluster.membership import ClusterFiles, Member, require_membership
 from anvil_site.storage_layout import StorageError, StorageLayout

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 import uvloop
 
 from anvil_site.cluster.database.report import AgentReport, find_primary
-from anvil_site.cluster.database.state import MANUAL, PRIMARY_PORT, socket_path
+from anvil_site.cluster.database.state import HOLD_SECONDS, MANUAL, PRIMARY_PORT, socket_path
 from anvil_site.cluster.database.tunnel import (
     CONNECTION_ERRORS,
     Stream,
@@ -31,8 +31,6 @@ from anvil_site.cluster.membership import Member
 
 _T = TypeVar("_T")
 
-HOLD_SECONDS = 30.0
-"""The time for which a new connection waits for a primary."""
 NO_PRIMARY = f"The cluster's database has no primary. Start a majority of the database nodes, or see {MANUAL}."
 _POLL_SECONDS = 1.0
 _SEARCH_SECONDS = 0.25

@@ -19,6 +19,10 @@ SERVER_PORT = 5432
 PRIMARY_PORT = 6432
 """Like all port numbers in this module, this only names a Unix socket."""
 _PEER_PORTS = range(10000, 65000)
+HOLD_SECONDS = 30
+"""The time for which the router lets a new connection wait for a primary."""
+_CONNECT_SECONDS = HOLD_SECONDS + 10
+"""Clients must outwait the router. If they gave up in its queue and retried, a busy primary might never serve any."""
 
 
 class PendingStep(enum.StrEnum):
@@ -98,7 +102,8 @@ def socket_path(directory: Path, port: int) -> Path:
 
 def primary_url(directory: Path, database: str) -> str:
     """Return the URL of a database on the primary, through the router that listens in `directory`."""
-    return f"{socket_url(directory, database)}&port={PRIMARY_PORT}&target_session_attrs=read-write"
+    options = f"port={PRIMARY_PORT}&target_session_attrs=read-write&connect_timeout={_CONNECT_SECONDS}"
+    return f"{socket_url(directory, database)}&{options}"
 
 
 def peer_ports(hosts: Iterable[Member]) -> dict[Member, int]:

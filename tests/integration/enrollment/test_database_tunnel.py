@@ -7,24 +7,28 @@ import os
 import socket
 import ssl
 import tempfile
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import psycopg
 import pytest
+from psycopg.conninfo import conninfo_to_dict
 
 from anvil_site.cluster.certificates import CertificateAuthority, ensure_key
+from anvil_site.cluster.database import router
 from anvil_site.cluster.database.report import AgentReport
 from anvil_site.cluster.database.router import Router
 from anvil_site.cluster.database.state import SERVER_PORT, primary_url, socket_path
-from anvil_site.cluster.database.tunnel import CONNECTION_ERRORS, TlsContexts, TunnelServer, open_tunnel
+from anvil_site.cluster.database.tunnel import CONNECTION_ERRORS, Stream, TlsContexts, TunnelServer, open_tunnel, relay
 from anvil_site.cluster.membership import ClusterFiles, Member
 from anvil_site.databases.postgres import EmbeddedPostgres
 from anvil_site.storage_layout import StorageLayout
+from dataplane.metadata.database.timeout_connection import SERVER_OPTIONS
 from tests.support.waiting import wait_until
 
 GENERATION = 7
@@ -76,6 +80,42 @@ def test_large_values_arrive_intact(tunnel: Tunnel) -> None:
     value = os.urandom(16 << 20)
     with tunnel.connect() as connection:
         assert connection.execute("SELECT %b", [value], binary=True).fetchone() == (value,)
+
+
+@pytest.mark.long
+def test_a_slow_primary_admits_all_pools_that_reconnect(tunnel: Tunnel, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each connection takes 3 s: one for the handshake, and two until the server answers."""
+
+    async def slow_handshake(*arguments: Any) -> Stream:
+        latency = asyncio.Event()
+        asyncio.get_running_loop().call_later(1, latency.set)
+        await latency.wait()
+        return await open_tunnel(*arguments)
+
+    async def slow_relay(client: Stream, server: Stream) -> None:
+        transport = cast("asyncio.Transport", server[1].transport)
+        transport.pause_reading()
+        asyncio.get_running_loop().call_later(2, lambda: transport.is_closing() or transport.resume_reading())
+        await relay(client, server)
+
+    tunnel.connect().close()
+    monkeypatch.setattr(router, "open_tunnel", slow_handshake)
+    monkeypatch.setattr(router, "relay", slow_relay)
+    options: dict[str, Any] = {**SERVER_OPTIONS, **conninfo_to_dict(primary_url(tunnel.directory, "postgres"))}
+    clients, deadline = 40, time.monotonic() + 60
+
+    def reconnect() -> bool:
+        while time.monotonic() < deadline:
+            with suppress(psycopg.OperationalError), psycopg.connect(**options):
+                return True
+        return False
+
+    with ThreadPoolExecutor(clients) as threads:
+        attempts = []
+        for _ in range(clients):
+            attempts.append(threads.submit(reconnect))
+            time.sleep(0.125)  # The pools notice a failure at different times.
+    assert sum(attempt.result() for attempt in attempts) == clients
 
 
 def test_a_primary_without_a_lease_answers_no_read(tunnel: Tunnel) -> None:
