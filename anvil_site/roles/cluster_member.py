@@ -18,7 +18,7 @@ from anvil_site.cluster.database.state import DatabaseFiles, DatabaseState, Pend
 from anvil_site.cluster.database.status import read_cluster_database_status
 from anvil_site.configuration.options import Options
 from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
-from anvil_site.drive_calls import call_on_drives, describe_os_error
+from anvil_site.drive_calls import call_on_drive, call_on_drives, describe_os_error
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.member_storage import MemberStorage
 from anvil_site.node.state.node_storage import StorageFailure
@@ -36,6 +36,8 @@ logger = logging.getLogger(__name__)
 _POLL_SECONDS = 0.25
 _LOG_SECONDS = 15.0
 _MAX_ATTEMPTS = 10
+_RETRY_START_SECONDS = 30.0
+"""How long workers may fail to start while the database is available. The agent notices an outage much sooner."""
 
 
 class ClusterMemberStorage(MemberStorage):
@@ -43,6 +45,8 @@ class ClusterMemberStorage(MemberStorage):
 
     is_member = True
     _member_agent: MemberAgent | None = None
+    _first_failure: tuple[int, float] | None = None
+    """The modification time of the availability marker, and the monotonic time of the first failed start after it."""
 
     @property
     def provisions(self) -> bool:
@@ -78,6 +82,17 @@ class ClusterMemberStorage(MemberStorage):
         if not missing_programs():
             database_roles.fill_vacancy(name, self.membership.database_nodes, origin=origin)
         super().finish_start(options)
+
+    def should_retry_start(self) -> bool:
+        """Retry as long as a failover can explain the failure, because a worker cannot start without a primary."""
+        marker = DatabaseFiles(self.layout).available
+        try:
+            available_since = call_on_drive(self.layout.root, lambda _: marker.stat().st_mtime_ns)
+        except OSError:
+            return True
+        if self._first_failure is None or self._first_failure[0] != available_since:
+            self._first_failure = available_since, time.monotonic()
+        return time.monotonic() - self._first_failure[1] < _RETRY_START_SECONDS
 
     def maintain(self) -> None:
         try:

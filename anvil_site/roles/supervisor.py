@@ -448,8 +448,8 @@ class Supervisor:
             self._selector.unregister(child.ready_fd)
             child.close_pipe()
         self._remove_gauges(child.last_pid)
-        may_fail_over = self._storage_type.is_member  # A worker cannot start while the cluster has no primary.
-        if not may_fail_over and not any(each.was_ready for each in self._children):
+        assert self._storage is not None
+        if not any(each.was_ready for each in self._children) and not self._storage.should_retry_start():
             raise NodeStartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
 
     def _remove_gauges(self, pid: int) -> None:

@@ -93,3 +93,15 @@ def test_a_member_restores_damaged_files_and_never_starts_as_a_single_node(machi
     for command in (["serve"], ["cluster", "init"]):
         assert "membership" in machine.run(*command, *machine.flags).stderr
     assert control_file.read_bytes() == before
+
+
+def test_a_member_exits_if_its_workers_never_start(machines: list[Machine], tmp_path: Path) -> None:
+    (tmp_path / "sitecustomize.py").write_text(
+        "import os, sys\nif 'anvil_site.node.processes.entry' in sys.orig_argv:\n    os._exit(7)\n"
+    )
+    machine = machines[0]
+    machine.environment["PYTHONPATH"] = str(tmp_path)
+    result = machine.run("cluster", "init", *machine.flags)
+    assert result.returncode == 1
+    assert "worker-1 exited with status 7 before it was ready" in result.stderr
+    assert (result.stdout + result.stderr).count("Worker exited") > 1, "a failover could have explained the first exit"

@@ -118,6 +118,10 @@ class NodeStorage:
         """Call `register` once the databases can be used. Return None if `wait` returns False first."""
         return register()
 
+    def should_retry_start(self) -> bool:
+        """Return whether to restart a worker that has exited before any worker was ready."""
+        return False
+
     def maintain(self) -> None:
         """Do periodic work that needs the main thread. Only cluster members have any."""
 
