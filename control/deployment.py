@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from control.embedded_database import ClusterDatabase, EmbeddedDatabase
     from control.explanations import Explainer
     from control.object_access.port import StoreAccess
+    from dataplane.contracts.storage import ErasureProfile
     from dataplane.crypto.keys import KeyRing
     from dataplane.crypto.vault import VaultTransit
     from dataplane.ports import RegionalBuckets
@@ -76,6 +77,8 @@ class Deployment:
     """Returns the state of the replicated database, or None unless the cluster manages its own."""
     sign_in: SignInConfig = field(default_factory=SignInConfig)
     vault: VaultTransit | None = None
+    min_profile: ErasureProfile | None = None
+    """The local node's `MIN_PROFILE`."""
 
     @property
     def key_ring(self) -> KeyRing:

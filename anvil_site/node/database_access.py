@@ -160,6 +160,7 @@ def _deployment(options: Options) -> Deployment:
         notify_nodes,
         lambda: _members(layout),
         vault=options.vault,
+        min_profile=options.min_profile,
         explain=explain,
         accountless_tenant=accountless,
         database=lambda: read_database_status(layout),

@@ -9,6 +9,7 @@ from django.db.models import ExpressionWrapper, F
 from django.db.models import fields as django_fields
 from django.db.models.functions import Now
 
+from control.deployment import get_deployment_or_none
 from control.models import Node, Region, Store
 from control.services import audit
 from control.services.lookup import get_region
@@ -69,6 +70,7 @@ def begin_removal(store: Store, *, force: bool = False, origin: AuditOrigin) -> 
         if not remaining:
             raise InvalidArgument("store", store.number, "it is the region's last store; add another one before.")
         if not force:
+            _require_min_profile("store", store.number, store.region, remaining)
             stuck = "there is no other store for the shards on this one, and they stay where they are"
             _require_failure_domains(
                 "store", store.number, active, remaining, domains=len(remaining), consequence=stuck
@@ -89,8 +91,10 @@ def check_drainable(node: Node, *, force: bool) -> None:
         return
     if not remaining:
         raise InvalidArgument("node", node.node_id, "no other node of the region has a store; add another one before.")
-    nodes = node_count(remaining)
-    if not force and nodes != SMALLEST_CLUSTER:
+    if force:
+        return
+    _require_min_profile("node", node.node_id, node.region, remaining)
+    if (nodes := node_count(remaining)) != SMALLEST_CLUSTER:
         doubled = "those on this node would stay there, or go to nodes that have one already"
         _require_failure_domains("node", node.node_id, active, remaining, domains=nodes, consequence=doubled)
 
@@ -101,6 +105,20 @@ def leave_with_node(store: Store, *, origin: AuditOrigin) -> Store:
 
 def reactivate_with_node(store: Store, *, origin: AuditOrigin) -> Store:
     return _change(store, "store.keep", origin, state=StoreState.ACTIVE.value, left_with_node=False)
+
+
+def _require_min_profile(name: str, value: object, region: Region, remaining: list[StoreRecord]) -> None:
+    """Raise `InvalidArgument` if `MIN_PROFILE` would stop writes. Its value is known only for the local region."""
+    deployment = get_deployment_or_none()
+    if deployment is None or deployment.regional.region != region.name:
+        return
+    if not supported_profiles(remaining, floor=deployment.min_profile):
+        raise InvalidArgument(
+            name,
+            value,
+            f"the remaining {name}s cannot satisfy MIN_PROFILE ({deployment.min_profile}), so writes would fail. Add a "
+            f"{name} first, or lower MIN_PROFILE on all nodes.",
+        )
 
 
 def _require_failure_domains(

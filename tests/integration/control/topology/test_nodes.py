@@ -200,6 +200,24 @@ def test_one_of_three_nodes_can_be_drained_once_a_fourth_was_added(make_nodes: M
     assert states(node) == ["leaving", "leaving"]
 
 
+def test_a_removal_that_would_stop_writes_is_refused(
+    make_nodes: MakeNodes, regional: RegionalServices, key_ring: KeyRing, origin: AuditOrigin
+) -> None:
+    node = make_nodes(4)[0]
+    first, last = Store.objects.filter(node=node)
+    deployment.install(deployment.Deployment(key_ring, regional, min_profile=ErasureProfile(2, 2)))
+    try:
+        with pytest.raises(InvalidArgument, match=r"nodes cannot satisfy MIN_PROFILE \(2\+2\)"):
+            node_lifecycle.drain(node, origin=origin)
+        stores.begin_removal(first, origin=origin)
+        with pytest.raises(InvalidArgument, match="stores cannot satisfy MIN_PROFILE"):
+            stores.begin_removal(last, origin=origin)
+        node_lifecycle.drain(node, force=True, origin=origin)
+    finally:
+        deployment.install(None)
+    assert states(node) == ["leaving", "leaving"]
+
+
 def test_nodes_are_found_as_people_name_them(make_nodes: MakeNodes, region: Region, origin: AuditOrigin) -> None:
     make_nodes(2)
     register_node("abcdefgh", region=region.name, origin=origin, hostname="anvil2")
