@@ -207,6 +207,7 @@ def test_restarts_a_restore_and_the_removal_of_a_running_node(cluster: Cluster, 
     third.command(f"anvil backup restore {tmp_path / 'backup'} --bucket photos")
 
     first.stop()
+    assert "Timeout during postmaster stop" not in (first.stores[0] / "postgres" / "patroni.log").read_text()
     wait_until(lambda: second.status.primary in ("node2", "node3"), "a standby takes over", pause_seconds=0.2)
     cluster.check(second)
     first.start("serve")

@@ -11,6 +11,7 @@ import re
 import shutil
 import signal
 import sys
+import threading
 import time
 from collections.abc import Mapping
 from typing import Any
@@ -25,6 +26,7 @@ from anvil_site.durable_files import write_private
 
 logger = logging.getLogger(__name__)
 
+_REAP_SECONDS = 0.2
 _CHECK_SECONDS = 5.0
 _MAX_FAILED_CHECKS = 5
 _MAX_STALLED_CHECKS = 18
@@ -48,16 +50,22 @@ class PatroniServer:
         self._check_at = 0.0
         self._failed_checks = self._stalled_checks = 0
         self._last_segment = ""
+        threading.Thread(target=self._reap_adopted, name="reaper", daemon=True).start()
 
     def reap(self) -> None:
-        """Stop PostgreSQL if Patroni has exited, and collect the exit status of adopted processes."""
+        """Stop PostgreSQL if Patroni has exited."""
         if self.program.has_exited():
             self.stop(0)
-        with contextlib.suppress(ChildProcessError):
-            while ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-                if ended.si_pid in (self.program.pid, self._etcd.pid):
-                    return
-                os.waitpid(ended.si_pid, 0)
+
+    def _reap_adopted(self) -> None:
+        """Reap adopted processes, also while the main thread waits for Patroni, which takes a zombie for a server."""
+        while True:
+            with contextlib.suppress(ChildProcessError):
+                ended = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+                if ended is not None and ended.si_pid not in (self.program.pid, self._etcd.pid):
+                    os.waitpid(ended.si_pid, os.WNOHANG)
+                    continue
+            time.sleep(_REAP_SECONDS)
 
     def keep_running(self, configuration: Mapping[str, Any], *, is_behind: bool) -> None:
         """Start or reload Patroni. `is_behind` means that another node is primary and this one does not stream."""
