@@ -58,6 +58,8 @@ class Candidate:
     """The hashes of the shared options that the operator has set on this machine."""
     missing_programs: str = ""
     """The reason why the machine cannot run the database, or "" if it can."""
+    lacks_tls: bool = False
+    """Whether the node would serve plain HTTP although the operator has not set TLS_REQUIRED=false."""
 
 
 def create_cluster(
@@ -146,6 +148,7 @@ def _join_at(endpoint: Endpoint, candidate: Candidate, token: JoinToken) -> Memb
         "secret": token.secret.hex(),
         "option_digests": dict(candidate.option_digests),
         "missing_programs": candidate.missing_programs,
+        "lacks_tls": candidate.lacks_tls,
         **dataclasses.asdict(candidate.member),
     }
     signed = protocol.sign(ensure_key(ClusterFiles(candidate.layout).key), request)

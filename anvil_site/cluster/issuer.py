@@ -68,6 +68,11 @@ class Issuer:
                 )
             if row.role == Role.DATABASE and request["missing_programs"]:
                 raise ClusterError(f"This machine is needed as a database node. {request['missing_programs']}")
+            if request.get("lacks_tls") and self._options.tls_directory is not None and self._options.tls_required:
+                raise ClusterError(
+                    f"The node {record.node.name} requires HTTPS, but this machine would serve plain HTTP. Pass "
+                    "--tls-directory, or --tls-required=false if plain HTTP is intended."
+                )
             shared = options_for_joining_node(self._options, self._files.layout, dict(request["option_digests"]))
             response = {**self._credentials(row, key), "database_nodes": record.database_nodes, "options": shared}
         logger.info("A node has joined the cluster", extra={"member": row.name, "address": address, "role": row.role})

@@ -135,7 +135,8 @@ class MemberCommand(anvil_serve.Command, ABC):
             del digests["REGION"]
         member = Member(flags["name"] or addresses.default_name(), address, listen.port)
         remembered = remembered_flags(flags, options)
-        return Candidate(layout, member, listen_host, remembered, digests, " ".join(missing_programs()))
+        lacks_tls = options.tls_required and options.tls_directory is None
+        return Candidate(layout, member, listen_host, remembered, digests, " ".join(missing_programs()), lacks_tls)
 
     def _prepare(self, flags: Flags) -> None:
         from anvil_site.drive_calls import START_TIMEOUT_SECONDS

@@ -19,6 +19,21 @@ class Command(AnvilCommand):
     help = (
         "Start a node: S3 and gRPC on one port, the console on another. Every option is also an environment variable."
     )
+    usage = "%(prog)s [FLAGS]"
+
+    def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> Any:
+        """Create a parser with a one-line usage, because a list of all flags would bury the error message."""
+        kwargs.setdefault("usage", self.usage)
+        parser = super().create_parser(prog_name, subcommand, **kwargs)
+        report = parser.error
+
+        def report_with_advice(message: str) -> None:
+            if message.startswith(("unrecognized arguments: /", "unrecognized arguments: .")):
+                message += ". Give --storage-path one value, with commas or with three dots as in /mnt/disk{1...4}."
+            report(message)
+
+        parser.error = report_with_advice
+        return parser
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument(

@@ -61,11 +61,12 @@ class Command(MemberCommand):
         )
         member = candidate.member
         arguments = [f"--token-file {shlex.quote(str(path))}" for path in files] or [each.encode() for each in tokens]
+        needed = "--storage-path and --tls-directory" if options.tls_directory else "--storage-path"
         lines = [
             f"Created the cluster {tokens[0].cluster_id} with the node {member.name} at {member.address}.",
             *(["Other machines cannot reach this loopback address."] if is_loopback(member.address) else []),
             "It survives the loss of a machine only after two more have joined.",
-            "Run one of these commands on each of them, and add its --storage-path:\n",
+            f"Run one of these commands on each of them, and add its {needed}:\n",
             *(f"  anvil cluster join {argument}" for argument in arguments),
             f"\nEach token works once, until {expires_at:%Y-%m-%dT%H:%M:%SZ}. `anvil cluster token` creates more.",
         ]

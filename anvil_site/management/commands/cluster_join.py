@@ -28,6 +28,7 @@ class Command(MemberCommand):
         "Join a cluster with empty stores and start the node. Repeating the command resumes an interrupted join, or "
         "restarts the node as `anvil serve` does."
     )
+    usage = "%(prog)s [TOKEN] [FLAGS]"
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         source = parser.add_mutually_exclusive_group()

@@ -58,11 +58,14 @@ class Command(ControlCommand):
             raise
         document = _document(layout)
         members = view.members if view is not None else (_single_member(node, document),)
+        names = _member_names() if node.is_member and "nodes" in document else {}
         if options["format"] == "table":
-            self.list([_line(member) for member in members], columns=COLUMNS)
+            lines = [{**_line(member), "name": names.get(member.node_id)} for member in members]
+            self.list(lines, columns=("name", *COLUMNS) if names else COLUMNS)
             self._write_details(document)
         else:
-            self.show({"members": [_row(member) for member in members], **document})
+            rows = [_row(member) | ({"name": names.get(member.node_id)} if names else {}) for member in members]
+            self.show({"members": rows, **document})
         waiting = view.waiting if view is not None else ""
         if waiting:
             self.stderr.write(f"The node is not ready: {waiting}")
@@ -124,6 +127,16 @@ def _document(layout: StorageLayout) -> dict[str, Any]:
         return cluster_document(cluster_status.status())
     except (DatabaseError, InterfaceError) as error:
         return _outage_document(layout, f"{unknown}: {' '.join(str(error).split())}")
+
+
+def _member_names() -> dict[str, str]:
+    """Return the names that `anvil cluster remove` takes, by node ID, or nothing if the database is unreachable."""
+    from control.models import ClusterMember
+
+    try:
+        return dict(ClusterMember.objects.values_list("node_id", "name"))
+    except (DatabaseError, InterfaceError):
+        return {}
 
 
 def _outage_document(layout: StorageLayout, *reasons: str) -> dict[str, Any]:

@@ -138,6 +138,13 @@ def test_expired_reused_unknown_and_foreign_tokens_are_refused(machines: Machine
     assert ClusterMember.objects.count() == 2
 
 
+def test_a_cluster_that_requires_https_refuses_a_machine_without_it(machines: Machines, tmp_path: Path) -> None:
+    token, candidate = machines.init(TLS_DIRECTORY=str(tmp_path))[0], machines.candidate(1)
+    with pytest.raises(ClusterError, match="Pass --tls-directory"):
+        join(dataclasses.replace(candidate, lacks_tls=True), token)
+    assert join(candidate, token).role == Role.DATABASE
+
+
 def test_a_refused_machine_can_use_its_token_after_the_fault_is_corrected(machines: Machines) -> None:
     token, candidate = machines.init()[0], machines.candidate(1)
     for wrong, message in (

@@ -127,3 +127,7 @@ def test_an_address_is_detected_only_if_it_is_unambiguous() -> None:
         only_address(["127.0.0.1", "::1", "fe80::1"])
     with pytest.raises(ClusterError, match=r"several addresses: 10\.0\.0\.1, 172\.17\.0\.1"):
         only_address(["10.0.0.1", "172.17.0.1"])
+
+
+def test_paths_that_the_shell_has_expanded_are_explained(machine: Machine) -> None:
+    machine.assert_refused("with commas or with three dots", "init", f"{machine.store}2", f"{machine.store}3")
