@@ -177,11 +177,19 @@ class MetadataPool:
         self._used.set()
         if self._idle:
             return self._idle.pop()
+        task = asyncio.current_task()
+        assert task is not None
+        cancellations = task.cancelling()
         self._waiters += 1
         try:
-            return await self._pool.getconn()
+            connection = await self._pool.getconn()
         finally:
             self._waiters -= 1
+        # psycopg's pool uses `asyncio.wait_for`, which in Python 3.11 drops a cancellation that comes with the result.
+        if task.cancelling() > cancellations:
+            await self._release(connection)
+            raise asyncio.CancelledError
+        return connection
 
     async def _release(self, connection: Connection) -> None:
         """Hold a connection for the next caller, or return it to psycopg's pool if callers are waiting there.

@@ -65,6 +65,25 @@ async def test_lookups_go_on_after_every_connection_went_silent(
         await store.close()
 
 
+async def test_a_caller_that_is_cancelled_as_it_gets_a_connection_stops(regional_url: str) -> None:
+    """A finished task hands its connection to its lease renewal and cancels it, which must end the renewal."""
+    pool = MetadataPool(regional_url, size=1, wait_seconds=5.0)
+    await pool.open()
+    try:
+        for turns in range(6):
+            async with pool.connection() as connection:
+                waiting = asyncio.create_task(pool.read(b"SELECT pg_sleep(0.05)", {}))
+                await connection.execute("SELECT pg_sleep(0.02)")
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            was_running = waiting.cancel()
+            await asyncio.wait([waiting])
+            assert waiting.cancelled() == was_running
+        assert await pool.read(b"SELECT 1", {}) == [(1,)]
+    finally:
+        await pool.close()
+
+
 async def test_callers_that_are_cancelled_take_no_connection_with_them(regional_url: str) -> None:
     """One waits in line and leaves; another gives its connection back at that moment and is cancelled too."""
     pool = MetadataPool(regional_url, size=1, wait_seconds=5.0)
