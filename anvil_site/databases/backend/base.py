@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Any
+import select
+from typing import Any, cast
 
 from django.db.backends.postgresql import base
 from psycopg import IsolationLevel
@@ -15,6 +16,21 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def get_new_connection(self, conn_params: dict[str, Any]) -> Any:
         if self.settings_dict["OPTIONS"].get("pool"):
-            return super().get_new_connection(conn_params)
+            return self._take_from_pool(conn_params)
         self.isolation_level = IsolationLevel.READ_COMMITTED
         return FailoverConnection.connect(**conn_params)
+
+    def _take_from_pool(self, conn_params: dict[str, Any]) -> Any:
+        """Take a connection, but replace the pool's connections first if the server has closed this one.
+
+        An idle connection becomes readable when it is closed. Unlike Django's health check, this needs no round trip.
+        """
+        connection = super().get_new_connection(conn_params)
+        poller = select.poll()
+        poller.register(connection.fileno(), select.POLLIN)
+        if not poller.poll(0):
+            return connection
+        pool = cast("Any", self).pool
+        pool.drain()
+        pool.putconn(connection)
+        return super().get_new_connection(conn_params)

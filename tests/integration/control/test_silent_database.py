@@ -85,6 +85,22 @@ async def test_a_restart_of_the_database_is_not_told_to_who_looks_up(
         directory.close()
 
 
+def test_a_write_does_not_get_a_connection_that_was_closed_while_idle(control_databases: Databases) -> None:
+    connections.close_all()
+    connections.settings["default"].update(django_database(control_databases.global_url, pool_size=1))
+    try:
+        with connections["default"].cursor() as cursor:
+            cursor.execute("SELECT pg_backend_pid()")
+            backend = cursor.fetchone()
+        connections.close_all()
+        with psycopg.connect(control_databases.global_url, autocommit=True) as connection:
+            connection.execute("SELECT pg_terminate_backend(%s, 30000)", backend)
+        assert Region.objects.create(name="eu-west-1").pk
+    finally:
+        connections.close_all()
+        connections["default"].close_pool()  # type: ignore[attr-defined]
+
+
 def test_who_waits_in_line_is_served_when_the_database_is_back(
     control_databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
