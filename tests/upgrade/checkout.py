@@ -20,7 +20,7 @@ from tests.support.node_process import ROOT, Software
 
 RELEASES = ROOT / "tests" / "upgrade" / "releases.txt"
 CACHE = ROOT / ".cache" / "releases"
-_REQUIREMENTS = ("build", "base", "embedded", "select", "personaldb")
+_REQUIREMENTS = ("build", "base", "embedded", "select", "personaldb", "cluster")
 """What `make install` takes."""
 
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import pwd
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -22,7 +24,7 @@ from tests.support.cluster.member import API_PORT
 from tests.support.cluster.network import Host, Network, why_not_isolated
 from tests.support.crashes.crashable_drive import CrashableDrive
 from tests.support.manual.blocks import shell_block
-from tests.support.node_process import READY_SECONDS, compile_once, read_credentials
+from tests.support.node_process import READY_SECONDS, STOP_SECONDS, Software, compile_once, read_credentials
 from tests.support.s3_node import App
 from tests.support.tls import Authority
 from tests.support.waiting import wait_until
@@ -41,8 +43,9 @@ class ClusterMachine:
         self._namespace = host.namespace
         self._process: subprocess.Popen[bytes] | None = None
         self._start_command = ""
+        self._wrapper: list[str] = []
         self._environment = {
-            "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "PATH": f"{root}/bin:{Path(sys.executable).parent}:{os.environ['PATH']}",
             "HOME": str(root),
             "LANG": "C.UTF-8",
             "WORKERS": "1",
@@ -51,8 +54,25 @@ class ClusterMachine:
         compile_once(self._environment)
         self.empty_drives()
 
+    def install(self, software: Software) -> None:
+        """Use this version for all later commands."""
+        command = self.root / "bin" / "anvil"
+        command.parent.mkdir(exist_ok=True)
+        command.write_text(f'#!/bin/sh\nexec {shlex.join(software.command())} "$@"\n')
+        command.chmod(0o755)
+
+    def use_account(self, account: pwd.struct_passwd, hosts_file: Path) -> None:
+        """Run all later commands under the account, in a mount namespace in which `hosts_file` is /etc/hosts."""
+        bytecode = self.root.parent / "bytecode"
+        bytecode.mkdir(exist_ok=True)
+        for path in (bytecode, self.root, *self.root.rglob("*")):
+            os.chown(path, account.pw_uid, account.pw_gid)
+        self._environment["PYTHONPYCACHEPREFIX"] = str(bytecode)
+        self._wrapper = ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts_file)]
+        self._wrapper += ["setpriv", f"--reuid={account.pw_uid}", f"--regid={account.pw_gid}", "--clear-groups"]
+
     def _shell(self, command: str) -> list[str]:
-        return ["bash", "-c", re.sub(r"(?<=[ =])(?=/mnt/|/etc/)", str(self.root), command)]
+        return [*self._wrapper, "bash", "-c", re.sub(r"(?<=[ =])(?=/mnt/|/etc/)", str(self.root), command)]
 
     def start(self, command: str = "") -> None:
         """Start the node. Without `command`, repeat the previous one, as a service manager does at boot."""
@@ -108,6 +128,11 @@ class ClusterMachine:
                     os.kill(pid, number)
             signalled |= pids
 
+    def stop(self) -> None:
+        assert self._process is not None
+        self._process.terminate()
+        assert self._process.wait(STOP_SECONDS) == 0
+
     def kill(self) -> None:
         self.send_signal(signal.SIGSTOP)  # No process may react to the death of another.
         pids = self._namespace.processes()
@@ -127,7 +152,7 @@ class ClusterMachine:
 class ProductionCluster:
     def __init__(self, network: Network, machines: list[ClusterMachine], authority: Authority) -> None:
         self.network, self.machines, self.authority = network, machines, authority
-        self._credentials: dict[str, str] = {}
+        self.credentials: dict[str, str] = {}
 
     def set_up(self) -> None:
         first, *others = self.machines
@@ -147,13 +172,13 @@ class ProductionCluster:
         self.wait_until_complete()
         status = others[0].run(shell_block("deploy/production-cluster.md", "cluster status"), check=False)
         assert "The database tolerates the failure of 1 node." in status.stdout, status
-        self._credentials = read_credentials(first.layout.root / "credentials.env")
+        self.credentials = read_credentials(first.layout.root / "credentials.env")
 
     def join(self, machine: ClusterMachine, token: str) -> None:
         machine.start(shell_block("deploy/production-cluster.md", "cluster join", {"TOKEN": token}))
 
     def app(self, machine: ClusterMachine, timeout_seconds: float = 60.0) -> App:
-        keys = (self._credentials.get(name, "") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
+        keys = (self.credentials.get(name, "") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))
         url = f"https://{machine.host.address}:{API_PORT}"
         return App(url, "us-east-1", *keys, timeout_seconds=timeout_seconds, tls=self.authority.client_context())
 
@@ -165,6 +190,13 @@ class ProductionCluster:
         name = wait_until(lambda: self.machines[0].database_status.primary, "there is a primary")
         return next(machine for machine in self.machines if machine.member.name == name)
 
+    def is_ready(self, machine: ClusterMachine) -> bool:
+        machine.require_running()
+        try:
+            return self.app(machine, 10).raw_signed("GET", "/ready", {"Host": machine.host.address}, b"").status == 200
+        except OSError:
+            return False
+
     def wait_until_complete(self) -> None:
         """Wait until all nodes are ready, agree on the primary, and report that the database tolerates a failure."""
 
@@ -174,13 +206,7 @@ class ProductionCluster:
                 not each.tolerated_failures or each.problems or each.primary != statuses[0].primary for each in statuses
             ):
                 return False
-            with suppress(OSError):
-                replies = (
-                    self.app(each, 10).raw_signed("GET", "/ready", {"Host": each.host.address}, b"")
-                    for each in self.machines
-                )
-                return all(reply.status == 200 for reply in replies)
-            return False
+            return all(map(self.is_ready, self.machines))
 
         wait_until(is_complete, "the cluster is complete", READY_SECONDS, 0.5)
 
