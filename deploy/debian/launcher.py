@@ -107,7 +107,7 @@ def enroll(arguments: Sequence[str]) -> int:
             "anvil: The node is set up but not started, because systemd is not running. Run "
             f"`anvil serve --env-file {ENV_FILE}` as the account {ACCOUNT}."
         )
-    sys.stderr.write("Starting anvil.service. `journalctl -u anvil` shows its log.\n")
+    sys.stderr.write("Starting anvil.service. Follow it with `anvil cluster status` or `journalctl -u anvil`.\n")
     return subprocess.call(["/bin/systemctl", "enable", "--now", "anvil"])
 
 
@@ -116,7 +116,12 @@ def select_stores(requested: str | None) -> list[Path]:
     from anvil_site.configuration.storage_paths import split_storage_paths
 
     current = configured_storage_path() or (str(DEFAULT_STORE) if (DEFAULT_STORE / "store.json").exists() else "")
-    stores = [Path(path) for path in split_storage_paths(requested or current or str(DEFAULT_STORE))]
+    if not requested and not current:
+        raise ValueError(
+            "none is set. Name the drives, as in `--storage-path /mnt/disk{1...4}`, or keep the data on the system's "
+            f"drive with `--storage-path {DEFAULT_STORE}`."
+        )
+    stores = [Path(path) for path in split_storage_paths(requested or current)]
     if current and set(stores) != {Path(path) for path in split_storage_paths(current)}:
         raise ValueError(
             f"the service uses {current}, not {requested}. Omit --storage-path, or set STORAGE_PATH in {ENV_FILE}."
