@@ -10,13 +10,14 @@ RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-de
 WORKDIR /opt/anvil
 RUN python -m venv .venv
 COPY requirements requirements
-RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes \
-    -r requirements/build.txt -r requirements/base.txt -r requirements/embedded.txt \
+# Source distributions are built with the pinned setuptools. Build isolation would download an unverified one.
+RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes -r requirements/build.txt
+RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes --no-build-isolation --use-pep517 \
+    -r requirements/base.txt -r requirements/embedded.txt \
     -r requirements/relations.txt -r requirements/select.txt -r requirements/extract.txt \
     -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt \
     -r requirements/kafka.txt -r requirements/amqp.txt -r requirements/nats.txt -r requirements/mqtt.txt \
-    -r requirements/cluster.txt
-RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes --no-build-isolation -r requirements/ldap.txt
+    -r requirements/cluster.txt -r requirements/ldap.txt
 WORKDIR /src
 COPY requirements requirements
 COPY pyproject.toml README.md LICENSE setup.py ./
@@ -40,6 +41,8 @@ RUN groupadd --gid 10001 anvil && useradd --uid 10001 --gid anvil --home-dir /da
 # appears to be taken and no account can be added.
 RUN apt-get update && apt-get install --yes --no-install-recommends curl etcd-server ldap-utils \
     && apt-get install --yes --no-install-recommends libnss-unknown && rm -rf /var/lib/apt/lists/*
+# The base image has no bytecode for the standard library, and the node's account cannot write it.
+RUN python -m compileall -q -x '/(site-packages|tests?)/' "$(python -c 'import os; print(os.path.dirname(os.__file__))')"
 COPY --from=build /opt/anvil /opt/anvil
 COPY deploy/docker /usr/bin/
 # Certificates for MinIO are often mounted in the home of root. Unlike dash, bash replaces itself with the last

@@ -40,7 +40,7 @@ mount -t proc proc "$root/proc"
 mount -t tmpfs tmpfs "$root/tmp" && chmod 1777 "$root/tmp"
 for file in ${FROM_HERE-}; do
     [ -e "$root$file" ] || touch "$root$file"
-    mount --bind "$file" "$root$file"
+    mount --bind --read-only "$file" "$root$file"
 done
 [ -n "${FROM_HERE-}" ] || ip link set lo up
 exec "$@"
