@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import secrets
 import shutil
 import subprocess
@@ -22,6 +23,7 @@ from tests.support.manual.blocks import code_blocks
 from tests.support.node_process import running_node
 from tests.support.postgres import Databases
 from tests.support.programs.clients import PROGRAMS, ROOT, VENV
+from tests.support.s3_node import App
 
 CHART = ROOT / "deploy" / "helm" / "anvil"
 Documents = dict[tuple[str, str], Any]
@@ -239,12 +241,18 @@ def test_the_bootstrap_job_works_without_a_store(production: Documents, database
     [job] = pod_of(production, "Job", "anvil-bootstrap")["containers"]
     shared = {name: value for name, value in environment_of(job).items() if "SECRET" in name or "ROOT_" in name}
     shared |= {"GLOBAL_DATABASE_URL": databases.global_url, "REGIONAL_DATABASE_URL": databases.regional_url}
+    shared["DEFAULT_BUCKETS"] = environment_of(job)["DEFAULT_BUCKETS"]
     with running_node(tmp_path, workers=1, options={**shared, "ENABLE_MDNS": "false"}) as node:
         command = [word.replace("http://anvil:50051", node.url) for word in job["command"]]
         path = f"{Path(sys.executable).parent}:{os.defpath}"
         environment = {**node.environment, "STORAGE_PATH": str(tmp_path / "absent"), "PATH": path}
-        subprocess.run(command, env=environment, check=True, timeout=300)
-        assert "acme" in node.manage("tenants_list")
+        log = subprocess.check_output(command, env=environment, text=True, timeout=300)
+        assert not (tmp_path / "absent").exists(), "the Job's file system is read-only"
+        printed = dict(re.findall(r"^client_(id|secret)\s+(\S+)", log, re.MULTILINE))
+        acme = App(node.url, "us-east-1", printed["id"], printed["secret"]).s3()
+        acme.create_bucket(Bucket="invoices")
+        root = App(node.url, "us-east-1", shared["ROOT_USER"], shared["ROOT_PASSWORD"]).s3()
+        assert [bucket["Name"] for bucket in root.list_buckets()["Buckets"]] == ["photos"]
         with pytest.raises(urllib.error.HTTPError, match="404") as hidden:  # The Ingress sends /metrics to this port.
             urllib.request.urlopen(f"http://{node.environment['ADMIN_LISTEN_ADDR']}/metrics", timeout=60)
         hidden.value.close()

@@ -220,7 +220,8 @@ def running_node(
         )
     try:
         wait_until_ready(f"http://127.0.0.1:{port}", process, log)
-        credentials = read_credentials(storage[0] / "credentials.env")
+        file = storage[0] / "credentials.env"
+        credentials = {} if "CLUSTER_SECRET" in environment and not file.exists() else read_credentials(file)
         yield RunningNode(port, admin_port, process.pid, storage, log, credentials, environment, software)
     finally:
         process.send_signal(signal.SIGTERM)
