@@ -102,14 +102,6 @@ TUNABLE_SETTINGS = (
 """The settings that an operator may override, because they depend on the machine's size and load."""
 
 
-def wal_buffers_for(commit_bytes: int) -> str:
-    """Return a `wal_buffers` setting of 4 to 16 MB with room for twice the bytes that can be committed at once.
-
-    Unlike shared buffers, all WAL buffers become resident even on an idle server.
-    """
-    return f"{min(16, max(4, 2 * commit_bytes >> 20))}MB"
-
-
 class EmbeddedPostgresError(Exception):
     """The server cannot be installed, started or reached. The message gives the reason and the remedy."""
 

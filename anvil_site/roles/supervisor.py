@@ -34,7 +34,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
 from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_site.databases.mirrors.primary import reports_damage
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError, wal_buffers_for
+from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError
 from anvil_site.drive_calls import call_on_drive
 from anvil_site.durable_files import make_private_directory
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
@@ -296,9 +296,6 @@ class Supervisor:
                 self._wakeup_writer.send(b"\0")
 
         settings = {**tuned, "max_connections": str(max(100, sessions))}
-        if not self._storage_type.is_member:  # A member's database also serves the workers of other nodes.
-            commit_bytes = options.workers * options.database_pool_size * options.inline_object_bytes
-            settings.setdefault("wal_buffers", wal_buffers_for(commit_bytes))
         storage = self._storage = self._storage_type(options, self._lock, settings, on_failure)
         storage.open(accept_loss=self._accept_loss and failure is None, failure=failure, remembered=record)
         layout = self._layout = storage.layout
