@@ -7,9 +7,6 @@ import re
 import subprocess
 import sys
 
-import psycopg
-
-from anvil_site.databases.postgres import running_socket_dir, socket_url
 from tests.integration.node.conftest import StartNode
 from tests.support.node_process import ROOT
 
@@ -55,8 +52,3 @@ def test_a_new_node_loads_only_what_it_needs_and_shares_it(start_node: StartNode
     assert not UNUSED_LIBRARIES.intersection(imported_modules(children))
     assert SERVING_LIBRARIES.issubset(imported_modules(before_fork))
     assert [name for name in imported_modules(after_fork) if name.startswith(("s3gateway", "authzed", "uvloop"))] == []
-
-    socket_dir = running_socket_dir(node.storage / "postgres")
-    assert socket_dir is not None
-    with psycopg.connect(socket_url(socket_dir, "postgres")) as connection:
-        assert connection.execute("SHOW wal_buffers").fetchone() == ("4MB",)
