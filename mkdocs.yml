@@ -137,6 +137,7 @@ nav:
           - decisions/cluster-database.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
+          - decisions/large-writes.md
           - decisions/cli-transport.md
           - decisions/launcher.md
           - decisions/fast-start.md

@@ -17,6 +17,7 @@ from control.services.buckets.bucket_documents import MAX_PER_KIND
 from control.sizes import format_exact_size, in_units
 from dataplane.access.acl import MAX_GRANTS
 from dataplane.access.policy.parse import MAX_POLICY_BYTES
+from dataplane.hashing.scheduler import MAX_BACKLOG_BYTES
 from dataplane.metadata.database import pool
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS as BATCH
 from dataplane.metadata.tasks.user_lease_rows import MAX_HELD
@@ -144,6 +145,8 @@ def _memory() -> Rows:
         (f"bodies in transfer, of more than {_size(S3.small_body_bytes)} each", _option("TRANSFER_MEMORY"), busy),
         ("of these: transfers of up to a segment", f"1/{SMALL_SHARE} of that memory", "the same"),
         ("segments being written, with all their copies", _size(WriteSettings().max_bytes_in_flight), "uploads wait"),
+        ("segments held for a batch", _size(WriteSettings().max_batched_bytes), "one segment at a time"),
+        ("segments waiting for a hash", _size(MAX_BACKLOG_BYTES), "one segment for each upload"),
         ("segments read ahead", _size(ReadSettings().max_bytes_in_flight), "one segment at a time"),
         (
             "receive buffer for a request body",
