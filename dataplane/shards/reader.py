@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import time
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -42,6 +43,11 @@ logger = logging.getLogger(__name__)
 
 LONG_SEGMENTS = 3 * SPAN_SEGMENTS
 """The minimum number of segments for decrypting in a thread. Shorter reads finish before it pays off."""
+
+FIRST_SPAN_SEGMENTS = 2
+"""The size of a read's first span. It is small because it delays the first byte and has a short deadline."""
+SPAN_SECONDS = 1.0
+"""The target duration of a span. On a slow network or drive, spans shrink so that they do not run into timeouts."""
 
 Span = Sequence[SegmentRange]
 Result = TypeVar("Result")
@@ -193,22 +199,33 @@ class ShardReader:
         """
         settings, started = self.settings, 0
         pending: deque[tuple[Span, asyncio.Future[Result]]] = deque()
+        size, measured = min(FIRST_SPAN_SEGMENTS, span_segments), False
+
+        async def timed_read(span: Span) -> Result:
+            nonlocal size, measured
+            began = time.monotonic()
+            result = await read(span)
+            affordable = int(len(span) * SPAN_SECONDS / max(time.monotonic() - began, 1e-6))
+            size, measured = max(1, min(affordable, span_segments)), True
+            return result
 
         def account(segments: int) -> None:
             self._in_flight_bytes += segments * segment_bytes
             metrics.BLOB_SEGMENTS_READING.inc(segments)
 
         def wants_more() -> bool:
-            return not pending or sum(len(span) for span, _ in islice(pending, 1, None)) < settings.read_ahead_segments
+            ahead = sum(len(span) for span, _ in islice(pending, 1, None))
+            return not pending or (ahead < settings.read_ahead_segments and (measured or size == span_segments))
 
         try:
             while pending or started < len(ranges):
                 while started < len(ranges) and wants_more():
-                    allowed = (settings.max_bytes_in_flight - self._in_flight_bytes) // (2 * segment_bytes)
-                    if pending and allowed < span_segments:
+                    free = (settings.max_bytes_in_flight - self._in_flight_bytes) // segment_bytes
+                    allowed = (free + 1) // 2
+                    if pending and allowed < size:
                         break
-                    span = ranges[started : started + max(1, min(allowed, span_segments))]
-                    pending.append((span, asyncio.ensure_future(read(span))))
+                    span = ranges[started : started + max(1, min(allowed, size))]
+                    pending.append((span, asyncio.ensure_future(timed_read(span))))
                     account(len(span))
                     started += len(span)
                 yield pending[0][0], await pending[0][1]

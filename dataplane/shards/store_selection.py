@@ -27,7 +27,7 @@ class WriteSettings:
     max_batched_bytes: int = 36 << 20
     """The additional limit for segments that are held back to be sent with a later one. Nobody waits for it."""
     straggler_grace_seconds: float = 1.0
-    """The time to wait for the remaining shards once the quorum is reached."""
+    """The time to wait for the remaining shards once the quorum is reached, for each segment of a batch."""
 
 
 async def choose_stores(

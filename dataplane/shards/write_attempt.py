@@ -68,6 +68,7 @@ class WriteAttempt:
         self._failed_nodes: set[str] = set()
         self._groups: list[WriteGroup] = self._grouped(self._stores)
         self._started = False
+        self._grace_seconds = settings.straggler_grace_seconds
         self._failures: dict[int, ShardFailure] = {}
 
     def record(self, size: int, content_hash: bytes) -> BlobRecord:
@@ -93,7 +94,8 @@ class WriteAttempt:
         if the quorum is lost.
         """
         frames: dict[int, list[Buffer]] = {}
-        for index, segment in segments:
+        for count, (index, segment) in enumerate(segments, 1):
+            self._grace_seconds = count * self._settings.straggler_grace_seconds
             last = index * self._settings.segment_bytes + len(segment) == final_size
             for shard, frame in self._frames(index, segment, last=last).items():
                 frames.setdefault(shard, []).extend(frame)
@@ -186,9 +188,7 @@ class WriteAttempt:
         failures: dict[int, ShardFailure] = {}
         try:
             while waiting:
-                grace = (
-                    self._settings.straggler_grace_seconds if self._has_quorum(group_of, waiting, failures) else None
-                )
+                grace = self._grace_seconds if self._has_quorum(group_of, waiting, failures) else None
                 done, waiting = await asyncio.wait(waiting, timeout=grace, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     break

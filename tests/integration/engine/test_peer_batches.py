@@ -70,12 +70,19 @@ async def stored(tmp_path: Path) -> AsyncIterator[Stored]:
         yield await write(region, Envelope(RING))
 
 
-async def test_a_batch_takes_one_request_per_shard(stored: Stored) -> None:
+async def test_a_batch_takes_one_request_per_shard(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dataplane.shards.reader.SPAN_SECONDS", 1000)
     assert await stored.read(0, 8 * MIB) == DATA[: 8 * MIB]
-    assert stored.requests() == 4
+    assert stored.requests() == 2 * 4
     for start, stop in [(0, len(DATA)), (MIB + 1, 6 * MIB - 1), (7, 9), (5 * MIB, len(DATA))]:
         assert await stored.read(start, stop) == DATA[start:stop]
     assert not stored.damage
+
+
+async def test_a_slow_network_gets_no_large_batches(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dataplane.shards.reader.SPAN_SECONDS", 0)
+    assert await stored.read(0, 8 * MIB) == DATA[: 8 * MIB]
+    assert stored.requests() == (1 + 6) * 4
 
 
 async def test_a_peer_that_ignores_the_offer_sends_signed_data(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -173,10 +180,10 @@ async def test_unsigned_data_with_valid_checksums_is_not_trusted(
 async def test_stalled_downloads_hold_one_segment_each_beyond_the_limit(stored: Stored) -> None:
     reader = ShardReader(stored.region.transport, Envelope(RING), replace(NO_HEDGING, max_bytes_in_flight=8 * MIB))
     async with AsyncExitStack() as downloads:
-        for _ in range(5):
+        for _ in range(7):
             pieces = await downloads.enter_async_context(aclosing(reader.read(stored.blob, 0, len(DATA))))
             assert bytes(await anext(pieces)) == DATA[:MIB]
-        assert reader._in_flight_bytes == (4 + 2 + 1 + 1 + 1) * MIB
+        assert reader._in_flight_bytes == (3 * 2 + 4 * 1) * MIB
     assert reader._in_flight_bytes == 0
 
 
