@@ -123,7 +123,7 @@ class MetadataStore:
             limits=limits,
         )
         self._lookups: Batcher[KeyLookup, ObjectVersion | None] = Batcher(
-            "lookups", lambda batch: lookup.current_batch(self._pool, batch), limits=limits, collect=True
+            "lookups", lambda batch: lookup.current_batch(self._pool, batch), limits=limits
         )
         self._deletes: Batcher[removal.PlainDelete, bool | BatchFallback] = Batcher(
             "deletes",

@@ -1,7 +1,7 @@
 """Micro-batching: items that arrive while a statement is running are sent together in the next one.
 
-An idle batcher sends an item immediately. An item never joins a batch that was already sent. A failed batch is retried
-item by item, so that one bad request does not fail the others.
+An idle batcher sends an item immediately. A failed batch is retried item by item, so that one bad request does not fail
+the others.
 """
 
 from __future__ import annotations
@@ -35,21 +35,11 @@ class BatchLimits:
 
 DEFAULT_LIMITS = BatchLimits()
 
-COLLECT_ITERATIONS = 3
-"""The number of event loop iterations without a new item or a finished batch after which collecting stops."""
-COLLECT_ITEMS = 16
-"""The queue length at which collecting stops, because the fixed cost of the statement is then small per item."""
-COLLECT_SECONDS = 0.005
-"""The time after which collecting stops. It matters when other work makes the iterations long."""
-
 
 class Batcher(Generic[Item, Outcome]):
     """Queues items and passes them to `run` in batches.
 
     `run(items)` returns one outcome per item, in order. Items with the same `identity` never share a batch.
-
-    Set `collect` if `run` is so fast that few items arrive in the meantime. While there are concurrent callers, the
-    batcher then yields to the event loop before each batch, so that requests that have already arrived can join it.
     """
 
     def __init__(
@@ -60,7 +50,6 @@ class Batcher(Generic[Item, Outcome]):
         identity: Callable[[Item], Hashable] | None = None,
         weight_bytes: Callable[[Item], int] | None = None,
         limits: BatchLimits = DEFAULT_LIMITS,
-        collect: bool = False,
     ) -> None:
         self._name = name
         self._title = f"metadata {name}"
@@ -71,11 +60,6 @@ class Batcher(Generic[Item, Outcome]):
         self._queue: deque[tuple[Item, int, asyncio.Future[Outcome], float]] = deque()
         self._queued_bytes = 0
         self._senders: set[asyncio.Task[None]] = set()
-        self._collects = collect
-        self._collector: asyncio.Task[None] | None = None
-        """The sender that is about to take the next batch, if `collect` is set."""
-        self._quiet_iterations = 0
-        self._last_batch_items = 0
 
     def submit(self, item: Item) -> asyncio.Future[Outcome]:
         """Queue an item and return a future for its outcome.
@@ -91,8 +75,10 @@ class Batcher(Generic[Item, Outcome]):
         self._queue.append((item, weight, future, loop.time()))
         self._queued_bytes += weight
         tracing.tracer.trace_future(self._title, future)
-        self._quiet_iterations = 0
-        self._start_sender()
+        if len(self._senders) < limits.flights:
+            sender = loop.create_task(self._send_batches(), name=self._title)
+            self._senders.add(sender)
+            sender.add_done_callback(self._senders.discard)  # It may be canceled before it starts.
         return future
 
     async def drain(self) -> None:
@@ -100,47 +86,17 @@ class Batcher(Generic[Item, Outcome]):
         while self._senders:
             await asyncio.wait(self._senders)
 
-    def _start_sender(self) -> None:
-        if self._collector is None and len(self._senders) < self._limits.flights:
-            sender = asyncio.get_running_loop().create_task(self._send_batches(), name=self._title)
-            self._senders.add(sender)
-            sender.add_done_callback(self._deregister)  # It may be canceled before it starts.
-            if self._collects:
-                self._collector = sender
-
     async def _send_batches(self) -> None:
         tracing.tracer.leave()
-        sender = cast("asyncio.Task[None]", asyncio.current_task())
         try:
-            while self._queue and self._collector in (None, sender):
-                if self._collects and max(len(self._queue), len(self._senders), self._last_batch_items) > 1:
-                    self._collector = sender
-                    await self._collect()
-                self._collector = None
+            while self._queue:
                 batch = self._next_batch()
-                self._last_batch_items = len(batch)
-                if self._collects and self._queue:
-                    self._start_sender()  # The remaining items did not fit into the batch.
                 if batch:
                     await self._send(batch)
-                self._quiet_iterations = 0
         finally:
             # Deregister as soon as the queue is empty. A caller may submit again before the done callback runs, and its
             # item would be left to a task that has ended.
-            self._deregister(sender)
-
-    def _deregister(self, sender: asyncio.Task[None]) -> None:
-        self._senders.discard(sender)
-        if self._collector is sender:
-            self._collector = None
-
-    async def _collect(self) -> None:
-        """Let other tasks run while they add items. This uses no timer, so it returns quickly on an idle loop."""
-        now = asyncio.get_running_loop().time
-        deadline = now() + COLLECT_SECONDS
-        while self._quiet_iterations < COLLECT_ITERATIONS and len(self._queue) < COLLECT_ITEMS and now() < deadline:
-            self._quiet_iterations += 1
-            await asyncio.sleep(0)
+            self._senders.discard(cast("asyncio.Task[None]", asyncio.current_task()))
 
     def _next_batch(self) -> list[tuple[Item, asyncio.Future[Outcome]]]:
         limits = self._limits
