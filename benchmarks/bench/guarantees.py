@@ -43,6 +43,9 @@ def _tracing_syncs(pids: set[int], log: Path) -> Iterator[bool]:
 
 def observe(target: Target, storage: Storage) -> Guarantees:
     """Upload an object. It counts as encrypted if the response says so and no data file contains its plaintext."""
+    # A first write may create and sync files that later writes only append to.
+    target.call("PUT", "before-guarantees", body=os.urandom(4096))
+    settle(target.pids, timeout=3, interval=0.5)
     body, before = os.urandom(PROBE_BYTES), storage.files()
     with tempfile.NamedTemporaryFile("r") as log:
         with _tracing_syncs(target.pids, Path(log.name)) as traced:
