@@ -42,11 +42,16 @@ class CrashableDrive:
         deadline = time.monotonic() + UNMOUNT_SECONDS
         while True:
             try:
-                return _run("umount", str(self.path))
+                _run("umount", str(self.path))
+                break
             except subprocess.CalledProcessError:
                 if time.monotonic() >= deadline:
                     raise
                 time.sleep(0.05)
+        # Another test's mount namespace may hold a copy of the old mount, which keeps the failed file system alive.
+        # Removing the mount point detaches it in all namespaces.
+        self.path.rmdir()
+        self.path.mkdir()
 
     def sync(self) -> None:
         """Makes everything on it durable."""
