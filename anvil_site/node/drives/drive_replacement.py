@@ -28,7 +28,8 @@ def record_mounts(paths: Sequence[Path], layout: StorageLayout) -> None:
     """Record which of the given working stores are mount points. Entries for other paths are left unchanged."""
     known = _read_mounts(layout)
     mounts = {str(path) for path in paths if _is_mount(path)}
-    plain = {str(path) for path in paths} - mounts
+    # A drive may have been unmounted since it was found working. Its empty mount point must stay on record.
+    plain = {path for path in set(map(str, paths)).intersection(known) - mounts if _is_store(Path(path))}
     now = sorted((set(known) | mounts) - plain)
     if now != known:
         write_private(layout.known_mounts, json.dumps(now, indent=1).encode() + b"\n")
@@ -39,13 +40,7 @@ def adopt_empty_drive(path: Path, store_id: str, layout: StorageLayout) -> bool:
 
     Return False and change nothing if `path` is not empty or not a known mount point. May raise OSError.
     """
-    try:
-        read_identity(path)
-    except NotAStore:
-        pass
-    else:
-        return False
-    if str(path) not in _read_mounts(layout) or not _is_mount(path):
+    if _is_store(path) or str(path) not in _read_mounts(layout) or not _is_mount(path):
         return False
     try:
         recreate_store(path, store_id)
@@ -70,6 +65,14 @@ def replace_drive(path: Path, store_id: str) -> None:
         raise DriveReplacementFailed(str(error)) from error
     except OSError as error:
         raise DriveReplacementFailed(f"{path} cannot be initialized as a store: {error.strerror or error}") from error
+
+
+def _is_store(path: Path) -> bool:
+    try:
+        read_identity(path)
+    except NotAStore:
+        return False
+    return True
 
 
 def _is_mount(path: Path) -> bool:

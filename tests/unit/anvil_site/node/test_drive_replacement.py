@@ -151,6 +151,7 @@ def test_what_is_away_is_still_remembered_as_a_mount(
     record_mounts([tmp_path / "another"], layout)
     assert json.loads(layout.known_mounts.read_bytes()) == [str(drive)]
     mounted()
+    prepare_store(drive)
     record_mounts([drive], layout)
     assert json.loads(layout.known_mounts.read_bytes()) == []
 
@@ -181,3 +182,14 @@ def test_a_start_adopts_the_new_drive(tmp_path: Path, mounted: Callable[..., Non
     assert lost.store_id == before[1].store_id
     assert f"anvil admin stores replace --path {drive}" in lost.fault
     assert list(drive.iterdir()) == []
+
+
+def test_a_drive_that_was_just_unmounted_can_still_be_replaced(
+    drive: Path, layout: StorageLayout, mounted: Callable[..., None]
+) -> None:
+    mounted(drive)
+    record_mounts([drive], layout)
+    mounted()
+    record_mounts([drive], layout)
+    mounted(drive)
+    assert adopt_empty_drive(drive, STORE_ID, layout)
