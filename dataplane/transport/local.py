@@ -461,9 +461,7 @@ class _LocalReadGroup:
             self._closed = True
         self._close_if_idle()
 
-    def _read(
-        self, indexes: Sequence[int], extents: Sequence[Extent], *, signed: bool = True
-    ) -> dict[int, list[bytes] | ShardFailure]:
+    def _read(self, indexes: Sequence[int], extents: Sequence[Extent]) -> dict[int, list[bytes] | ShardFailure]:
         with self._lock:
             if self._closed:
                 return {index: StoreFailed("the read was given up") for index in indexes}
