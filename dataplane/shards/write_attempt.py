@@ -68,7 +68,6 @@ class WriteAttempt:
         self._failed_nodes: set[str] = set()
         self._groups: list[WriteGroup] = self._grouped(self._stores)
         self._started = False
-        self._grace_seconds = settings.straggler_grace_seconds
         self._failures: dict[int, ShardFailure] = {}
 
     def record(self, size: int, content_hash: bytes) -> BlobRecord:
@@ -94,16 +93,18 @@ class WriteAttempt:
         if the quorum is lost.
         """
         frames: dict[int, list[Buffer]] = {}
-        for count, (index, segment) in enumerate(segments, 1):
-            self._grace_seconds = count * self._settings.straggler_grace_seconds
+        count = 0
+        for index, segment in segments:
+            count += 1
             last = index * self._settings.segment_bytes + len(segment) == final_size
             for shard, frame in self._frames(index, segment, last=last).items():
                 frames.setdefault(shard, []).extend(frame)
+        grace_seconds = max(count, 1) * self._settings.straggler_grace_seconds
         is_first, self._started = not self._started, True
         headers = self._headers(final_size) if final_size is not None else None
         sending = [group for group in self._groups if not self.plan.failed.issuperset(group.indexes)]
         while sending:
-            failures, late = await self._send_to(sending, frames, headers)
+            failures, late = await self._send_to(sending, frames, headers, grace_seconds)
             replaced = self._replace(failures) if is_first else {}
             for shard in (failures.keys() - replaced.keys()) | late:
                 self.plan.fail(shard)
@@ -163,14 +164,14 @@ class WriteAttempt:
         return {shard: pack_header(ShardHeader(self.blob_id, shard, stripes)) for shard in range(self._profile.shards)}
 
     async def _send_to(
-        self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers
+        self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers, grace_seconds: float
     ) -> tuple[ShardFailures, set[int]]:
         """Send the frames to the groups, and return the failures and the late shards by index."""
         late: set[int] = set()
         if len(groups) == 1:
             failures = dict(await groups[0].append(frames, headers))
         else:
-            failures, late = await self._send_to_several(groups, frames, headers)
+            failures, late = await self._send_to_several(groups, frames, headers, grace_seconds)
         for index, failure in failures.items():
             self._failures[index] = failure
             metrics.SHARD_WRITES_FAILED.inc()
@@ -181,14 +182,14 @@ class WriteAttempt:
         return failures, late
 
     async def _send_to_several(
-        self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers
+        self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers, grace_seconds: float
     ) -> tuple[dict[int, ShardFailure], set[int]]:
         group_of = {asyncio.create_task(group.append(frames, headers)): group for group in groups}
         waiting = set(group_of)
         failures: dict[int, ShardFailure] = {}
         try:
             while waiting:
-                grace = self._grace_seconds if self._has_quorum(group_of, waiting, failures) else None
+                grace = grace_seconds if self._has_quorum(group_of, waiting, failures) else None
                 done, waiting = await asyncio.wait(waiting, timeout=grace, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     break
