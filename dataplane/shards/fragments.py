@@ -1,8 +1,9 @@
 """Reads the verified fragments of a blob in batches of segments, from whichever shards can supply them.
 
-Every frame is verified before use. A corrupt one counts as missing, and another shard is read instead. A shard with a
-bad frame still serves its other frames as a last resort. Slow stores are tried last. If a store responds later than
-usual, the read is hedged with other shards and the first k responses are used. Missing and corrupt shards are reported.
+Every frame is verified before use, here or by the caller's decryption. A corrupt one counts as missing, and another
+shard is read instead. A shard with a bad frame still serves its other frames as a last resort. Slow stores are tried
+last. If a store responds later than usual, the read is hedged with other shards and the first k responses are used.
+Missing and corrupt shards are reported.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
-from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.shards.plan import ReadPlan
 from dataplane.telemetry import metrics
@@ -41,7 +42,7 @@ BATCH_BYTES = 8 << 20
 """The limits of a batch, which is a run of segments whose frames take one request per shard."""
 
 Fragments = dict[int, memoryview]
-"""At least k verified fragments of one segment, by shard index."""
+"""At least k fragments of one segment, by shard index."""
 
 
 def batch_segments(blob: BlobRecord) -> int:
@@ -58,9 +59,9 @@ class FragmentTimeouts:
     min_hedge_seconds: float = 0.05
     """The minimum delay before hedging, which is enough to read a fragment from a busy drive."""
     give_up_seconds: float = 4.0
-    """The time after which the first segment counts as unreadable if no other shards remain.
+    """The time after which the first batch counts as unreadable if no other shards remain.
 
-    Later segments are limited only by the stores' own timeouts.
+    A batch gets this time for every two segments. Later batches are limited only by the stores' own timeouts.
     """
 
     def hedge_delay(self, usual_seconds: Iterable[float]) -> float:
@@ -154,7 +155,8 @@ class FragmentReader:
         """Return the fragments of consecutive segments, by segment. Raises `TooFewFragmentsError`.
 
         The result is empty if fewer than k shards are intact throughout, but `take` may still succeed for each segment.
-        Unless `signed` is set, the caller must authenticate the data, because checksums detect only accidental damage.
+        Unless `signed` is set, the caller must authenticate the data, and call `take` for a segment that fails. The
+        checksums of several segments are then skipped, because they would only repeat that check.
         """
         batch = _Batch(segments, signed)
         good, wanted = batch.good, self._plan.wanted()
@@ -180,7 +182,8 @@ class FragmentReader:
         running: dict[asyncio.Task[Mapping[int, ShardReadResult]], list[int]] = {}
         late: set[int] = set()
         loop = asyncio.get_running_loop()
-        deadline = None if self._served else loop.time() + self._timeouts.give_up_seconds
+        give_up_seconds = self._timeouts.give_up_seconds * max(1, len(batch.segments) / 2)
+        deadline = None if self._served else loop.time() + give_up_seconds
         try:
             while len(good) < self._k:
                 expected = {index for indexes in running.values() for index in indexes} - late
@@ -241,7 +244,7 @@ class FragmentReader:
         partly = isinstance(found, ShardUnreadable)
         if not isinstance(found, ShardFailure):
             try:
-                batch.good[shard] = self._verified(batch.segments, shard, found)
+                batch.good[shard] = self._fragments(batch, shard, found)
             except BadFrame as error:
                 found = ShardUnreadable(str(error))
                 # An unsigned header may have been damaged in transit, so it does not rule out the file.
@@ -280,8 +283,9 @@ class FragmentReader:
             extra = {"blob": str(self._blob.id), "shard": shard, "segment": segment}
             logger.log(level, "Slow shard read; hedging with other shards", extra=extra)
 
-    def _verified(self, segments: range, shard: int, found: Sequence[bytes | memoryview]) -> list[memoryview]:
-        frames = memoryview(found[-1])
+    def _fragments(self, batch: _Batch, shard: int, found: Sequence[bytes | memoryview]) -> list[memoryview]:
+        """Split a shard's response into fragments. Raises `BadFrame`."""
+        segments, frames = batch.segments, memoryview(found[-1])
         if len(found) == 2 or len(frames) > self._frames_extent(segments)[1]:
             header = unpack_header(found[0][:SHARD_HEADER_BYTES])
             if header != ShardHeader(self._blob.shards_id, shard, self._stripes):
@@ -290,6 +294,8 @@ class FragmentReader:
             if len(found) == 1:
                 frames = frames[SHARD_HEADER_BYTES:]
         seed, step = self._seeds[shard], self._stripes.full_frame_bytes
+        if not batch.signed and len(segments) > 1:
+            return [frames[i * step + FRAME_HEAD_BYTES : (i + 1) * step] for i in range(len(segments))]
         return [
             open_frame(seed, segment, frames[i * step : (i + 1) * step], self._stripes.fragment_bytes(segment))
             for i, segment in enumerate(segments)

@@ -10,16 +10,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import time
-from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, suppress
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import islice
-from typing import TypeVar
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
@@ -27,6 +23,7 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged
+from dataplane.runtime.read_ahead import ReadAhead, SpanSizer
 from dataplane.shards.fragments import (
     FragmentReader,
     Fragments,
@@ -44,13 +41,7 @@ logger = logging.getLogger(__name__)
 LONG_SEGMENTS = 3 * SPAN_SEGMENTS
 """The minimum number of segments for decrypting in a thread. Shorter reads finish before it pays off."""
 
-FIRST_SPAN_SEGMENTS = 2
-"""The size of a read's first span. It is small because it delays the first byte and has a short deadline."""
-SPAN_SECONDS = 1.0
-"""The target duration of a span. On a slow network or drive, spans shrink so that they do not run into timeouts."""
-
 Span = Sequence[SegmentRange]
-Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +50,7 @@ class ReadSettings:
 
     read_ahead_segments: int = 2
     """The number of segments to read ahead, which is rounded up to whole batches."""
-    max_bytes_in_flight: int = 32 << 20
+    max_bytes_in_flight: int = 48 << 20
     """The process-wide memory limit above which batching and read-ahead stop.
 
     Admission control bounds the minimum that each read needs to make progress.
@@ -91,7 +82,11 @@ class ShardReader:
         self.settings = settings or ReadSettings()
         self.own_files = own_files
         self.on_damage = on_damage
-        self._in_flight_bytes = 0
+        self.read_ahead = ReadAhead(
+            self.settings.read_ahead_segments, self.settings.max_bytes_in_flight, metrics.BLOB_SEGMENTS_READING.inc
+        )
+        self._latest_sizer: SpanSizer | None = None
+        """The sizer of the latest batch on the general path."""
         self._long_reads = 0
         self._threads = ThreadPoolExecutor(1, "cached-reads")
         """The thread that decrypts data from the page cache. It never waits for a drive."""
@@ -120,9 +115,12 @@ class ShardReader:
             if len(ranges) == 1:
                 yield await segment_reader.open(ranges[0], await segment_reader.fetch(ranges))
                 return
-            batches = self._read_ahead(segment_reader.fetch, ranges, blob.segment_bytes, batch_segments(blob))
+            # A lone read starts with a small batch, so that sending begins early. Concurrent reads overlap anyway.
+            sizer = SpanSizer(batch_segments(blob), self._latest_sizer if self.read_ahead.used_bytes else None)
+            batches = self.read_ahead.spans(segment_reader.fetch, ranges, blob.segment_bytes, sizer)
             async with aclosing(batches):
                 async for span, fetched in batches:
+                    self._latest_sizer = sizer
                     for wanted in span:
                         yield await segment_reader.open(wanted, fetched)
         except TooFewFragmentsError as error:
@@ -179,7 +177,9 @@ class ShardReader:
         spans: SpanReader,
     ) -> AsyncGenerator[memoryview, None]:
         """Read the ranges in batches of `SPAN_SEGMENTS` and yield one piece per range, until `read` returns None."""
-        async with aclosing(self._read_ahead(read, ranges, spans.segment_bytes, SPAN_SEGMENTS)) as found:
+        async with aclosing(
+            self.read_ahead.spans(read, ranges, spans.segment_bytes, SpanSizer(SPAN_SEGMENTS))
+        ) as found:
             async for span, plain in found:
                 if plain is None:
                     return
@@ -188,53 +188,6 @@ class ShardReader:
                     end = begin + wanted.stop - wanted.start
                     yield whole[begin:end]
                     begin = end
-
-    async def _read_ahead(
-        self, read: Callable[[Span], Awaitable[Result]], ranges: Span, segment_bytes: int, span_segments: int
-    ) -> AsyncGenerator[tuple[Span, Result], None]:
-        """Split the ranges into spans and yield each with the result of `read`, while the following ones are read.
-
-        A span counts against the memory limit until it has been consumed, and takes at most half of the free memory.
-        At the limit, each read continues one segment at a time.
-        """
-        settings, started = self.settings, 0
-        pending: deque[tuple[Span, asyncio.Future[Result]]] = deque()
-        size, measured = min(FIRST_SPAN_SEGMENTS, span_segments), False
-
-        async def timed_read(span: Span) -> Result:
-            nonlocal size, measured
-            began = time.monotonic()
-            result = await read(span)
-            affordable = int(len(span) * SPAN_SECONDS / max(time.monotonic() - began, 1e-6))
-            size, measured = max(1, min(affordable, span_segments)), True
-            return result
-
-        def account(segments: int) -> None:
-            self._in_flight_bytes += segments * segment_bytes
-            metrics.BLOB_SEGMENTS_READING.inc(segments)
-
-        def wants_more() -> bool:
-            ahead = sum(len(span) for span, _ in islice(pending, 1, None))
-            return not pending or (ahead < settings.read_ahead_segments and (measured or size == span_segments))
-
-        try:
-            while pending or started < len(ranges):
-                while started < len(ranges) and wants_more():
-                    free = (settings.max_bytes_in_flight - self._in_flight_bytes) // segment_bytes
-                    allowed = (free + 1) // 2
-                    if pending and allowed < size:
-                        break
-                    span = ranges[started : started + max(1, min(allowed, size))]
-                    pending.append((span, asyncio.ensure_future(timed_read(span))))
-                    account(len(span))
-                    started += len(span)
-                yield pending[0][0], await pending[0][1]
-                account(-len(pending.popleft()[0]))
-        finally:
-            for span, task in pending:
-                task.cancel()
-                account(-len(span))
-            await asyncio.gather(*(task for _, task in pending), return_exceptions=True)
 
 
 def _slice(segment: bytes | memoryview, wanted: SegmentRange) -> bytes | memoryview:
@@ -273,7 +226,7 @@ class _SegmentReader:
     async def open(self, wanted: SegmentRange, fetched: dict[int, Fragments]) -> bytes | memoryview:
         """Remove a segment from `fetched` and return its plaintext. Raises `ObjectDamaged` or `TooFewFragmentsError`.
 
-        A segment that is absent or not authentic is read again with signed responses, which exposes the faulty source.
+        A segment that is absent or not authentic is read again with signatures and checksums, to find the bad shard.
         """
         index = wanted.index
         if index in fetched:

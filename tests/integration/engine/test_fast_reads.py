@@ -221,7 +221,7 @@ async def test_a_read_may_be_left_at_any_piece(stored: Stored) -> None:
         async with aclosing(stored.reader.read(stored.blob, 0, SIZE)) as reading:
             for _ in range(pieces):
                 await anext(reading)
-    assert stored.reader._in_flight_bytes == 0
+    assert stored.reader.read_ahead.used_bytes == 0
 
 
 async def test_without_the_native_part_nothing_changes(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:

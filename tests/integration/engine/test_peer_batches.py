@@ -71,7 +71,7 @@ async def stored(tmp_path: Path) -> AsyncIterator[Stored]:
 
 
 async def test_a_batch_takes_one_request_per_shard(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.shards.reader.SPAN_SECONDS", 1000)
+    monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", 1000)
     assert await stored.read(0, 8 * MIB) == DATA[: 8 * MIB]
     assert stored.requests() == 2 * 4
     for start, stop in [(0, len(DATA)), (MIB + 1, 6 * MIB - 1), (7, 9), (5 * MIB, len(DATA))]:
@@ -79,8 +79,33 @@ async def test_a_batch_takes_one_request_per_shard(stored: Stored, monkeypatch: 
     assert not stored.damage
 
 
+@pytest.mark.parametrize(("span_seconds", "batches"), [(1000, 1), (0, 8)])
+async def test_a_concurrent_read_starts_with_the_measured_batch_size(
+    stored: Stored, monkeypatch: pytest.MonkeyPatch, span_seconds: int, batches: int
+) -> None:
+    monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", span_seconds)
+    reader = ShardReader(stored.region.transport, Envelope(RING), NO_HEDGING)
+    async with aclosing(reader.read(stored.blob, 0, 2 * MIB)) as running:
+        await anext(running)
+        assert b"".join([piece async for piece in reader.read(stored.blob, 0, 8 * MIB)]) == DATA[: 8 * MIB]
+    assert stored.requests() == (1 + batches) * 4
+
+
+@pytest.mark.parametrize("corrupt", [1, 4])
+@pytest.mark.parametrize("segment", [0, 5, 8])
+async def test_corruption_in_a_degraded_batch_is_traced_to_its_shard(
+    stored: Stored, corrupt: int, segment: int
+) -> None:
+    stored.file(0).unlink()
+    data = bytearray(stored.file(corrupt).read_bytes())
+    data[StripeLayout.of(stored.blob).frame_offset(segment) + FRAME_HEAD_BYTES] ^= 1
+    stored.file(corrupt).write_bytes(data)
+    assert await stored.read() == DATA
+    assert stored.damage == {(0, RepairReason.MISSING), (corrupt, RepairReason.CORRUPT)}
+
+
 async def test_a_slow_network_gets_no_large_batches(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.shards.reader.SPAN_SECONDS", 0)
+    monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", 0)
     assert await stored.read(0, 8 * MIB) == DATA[: 8 * MIB]
     assert stored.requests() == (1 + 6) * 4
 
@@ -177,14 +202,17 @@ async def test_unsigned_data_with_valid_checksums_is_not_trusted(
     assert len(replaced) == 4
 
 
-async def test_stalled_downloads_hold_one_segment_each_beyond_the_limit(stored: Stored) -> None:
+async def test_stalled_downloads_hold_one_segment_each_beyond_the_limit(
+    stored: Stored, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", 1000)
     reader = ShardReader(stored.region.transport, Envelope(RING), replace(NO_HEDGING, max_bytes_in_flight=8 * MIB))
     async with AsyncExitStack() as downloads:
         for _ in range(7):
             pieces = await downloads.enter_async_context(aclosing(reader.read(stored.blob, 0, len(DATA))))
             assert bytes(await anext(pieces)) == DATA[:MIB]
-        assert reader._in_flight_bytes == (3 * 2 + 4 * 1) * MIB
-    assert reader._in_flight_bytes == 0
+        assert reader.read_ahead.used_bytes == (2 + 3 + 2 + 4 * 1) * MIB
+    assert reader.read_ahead.used_bytes == 0
 
 
 async def test_an_append_that_exceeds_a_message_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -15,6 +15,7 @@ from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged
+from dataplane.shards.inspect import ShardState, inspect_shard
 from dataplane.shards.reader import ReadSettings, ShardReader
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
@@ -73,21 +74,17 @@ async def test_a_third_loss_is_an_honest_failure() -> None:
 @pytest.mark.parametrize("index", [0, 3])
 async def test_wrong_bytes_count_as_missing(index: int, encrypt: bool) -> None:
     stripes = StripeLayout(SIZE, SEGMENT, ErasureProfile(4, 2), encrypt)
-    spots = [
-        0,
-        20,
-        63,
-        SHARD_HEADER_BYTES,
-        SHARD_HEADER_BYTES + 30,
-        stripes.frame_offset(3) + 5,
-        stripes.shard_bytes - 1,
-    ]
-    for position in spots:
+    content = [0, 20, 63, SHARD_HEADER_BYTES + 30, stripes.frame_offset(3) + 25]
+    framing = [SHARD_HEADER_BYTES, stripes.frame_offset(3) + 5, stripes.shard_bytes - 1]
+    for position in content + framing:
         transport, blob = await stored(encrypt=encrypt)
         flip(transport, blob, index, position)
         before = metric("anvil_shard_frames_total", outcome="corrupt")
         degraded = metric("anvil_blob_segments_degraded_total")
         assert await read(transport, blob) == DATA
+        assert (await inspect_shard(transport, blob, index, full=True)).state is ShardState.CORRUPT
+        if encrypt and position in framing:
+            continue  # The GCM tag proves that the data is intact, so only a scrub finds this damage.
         assert metric("anvil_shard_frames_total", outcome="corrupt") >= before + 1
         assert metric("anvil_blob_segments_degraded_total") > degraded
 
@@ -168,7 +165,7 @@ async def test_memory_bound_is_given_back() -> None:
             async for _ in pieces:
                 if stop_early:
                     break
-        assert reader._in_flight_bytes == 0
+        assert reader.read_ahead.used_bytes == 0
 
 
 async def test_a_cancelled_read_ends_its_tasks() -> None:
@@ -188,7 +185,7 @@ async def test_a_cancelled_read_ends_its_tasks() -> None:
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    assert reader._in_flight_bytes == 0
+    assert reader.read_ahead.used_bytes == 0
     assert asyncio.all_tasks() == {asyncio.current_task()}
 
 

@@ -1,0 +1,83 @@
+"""Reads a sequence of segments in spans, ahead of its consumer and within a memory limit that all reads share."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from itertools import islice
+from typing import TypeVar
+
+FIRST_SPAN_SEGMENTS = 2
+"""The size of a span while the speed of its source is unknown. It is small because it delays the first byte."""
+SPAN_SECONDS = 1.0
+"""The target duration of a span. On a slow network or drive, spans shrink so that they do not run into timeouts."""
+
+Segment = TypeVar("Segment")
+Result = TypeVar("Result")
+
+
+class SpanSizer:
+    """Chooses the number of segments in each span of one read, from the duration of the previous span."""
+
+    def __init__(self, max_segments: int, previous: SpanSizer | None = None) -> None:
+        """`previous` belongs to another read from similar sources. Its current size is the first guess."""
+        self._max_segments = max_segments
+        self.segments: int = min(previous.segments if previous else FIRST_SPAN_SEGMENTS, max_segments)
+        self.is_settled = max_segments <= FIRST_SPAN_SEGMENTS
+        """Whether the size is reliable enough to read ahead."""
+
+    async def measure(self, read: Callable[[Sequence[Segment]], Awaitable[Result]], span: Sequence[Segment]) -> Result:
+        began = time.monotonic()
+        result = await read(span)
+        affordable = int(len(span) * SPAN_SECONDS / max(time.monotonic() - began, 1e-6))
+        self.segments, self.is_settled = max(1, min(affordable, self._max_segments)), True
+        return result
+
+
+class ReadAhead:
+    """Schedules the spans of a process's reads. `on_change` receives each change in the number of segments held."""
+
+    def __init__(self, ahead_segments: int, max_bytes: int, on_change: Callable[[int], None]) -> None:
+        self._ahead_segments = ahead_segments
+        self._max_bytes = max_bytes
+        self._on_change = on_change
+        self.used_bytes = 0
+
+    async def spans(
+        self,
+        read: Callable[[Sequence[Segment]], Awaitable[Result]],
+        segments: Sequence[Segment],
+        segment_bytes: int,
+        sizer: SpanSizer,
+    ) -> AsyncGenerator[tuple[Sequence[Segment], Result], None]:
+        """Split the segments into spans and yield each with the result of `read`, while the following ones are read.
+
+        A span counts against the memory limit until it has been consumed, and takes at most half of the free memory.
+        At the limit, each read continues one segment at a time.
+        """
+        started = 0
+        pending: deque[tuple[Sequence[Segment], asyncio.Future[Result]]] = deque()
+        try:
+            while pending or started < len(segments):
+                while started < len(segments):
+                    allowed = ((self._max_bytes - self.used_bytes) // segment_bytes + 1) // 2
+                    ahead = sum(len(span) for span, _ in islice(pending, 1, None))
+                    if pending and (not sizer.is_settled or ahead >= self._ahead_segments or allowed < sizer.segments):
+                        break
+                    span = segments[started : started + max(1, min(allowed, sizer.segments))]
+                    pending.append((span, asyncio.ensure_future(sizer.measure(read, span))))
+                    self._account(len(span), segment_bytes)
+                    started += len(span)
+                yield pending[0][0], await pending[0][1]
+                self._account(-len(pending.popleft()[0]), segment_bytes)
+        finally:
+            for span, task in pending:
+                task.cancel()
+                self._account(-len(span), segment_bytes)
+            await asyncio.gather(*(task for _, task in pending), return_exceptions=True)
+
+    def _account(self, segments: int, segment_bytes: int) -> None:
+        self.used_bytes += segments * segment_bytes
+        self._on_change(segments)
