@@ -10,6 +10,7 @@ Examples:
     make bench PEERS=minio,minio-encrypted,garage,seaweedfs ARGS="--quick"
     make bench PEERS=minio-encrypted ARGS="--quick --no-node --nodes 6 --before ../previous"
 
+Standalone servers and each size of cluster run one after another, so that idle clusters do not slow the others.
 A turn writes at least one object per client, so 256 MiB with 16 clients needs 6.5 GB of disk with 4+2 and 13 GB with
 three copies. Distributed MinIO needs root for its network namespace, and the check of fsync needs root and strace.
 """
@@ -17,12 +18,14 @@ three copies. Distributed MinIO needs root for its network namespace, and the ch
 from __future__ import annotations
 
 import argparse
+import math
 import shlex
 import signal
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from benchmarks.bench import comparison, guarantees, listing, report
@@ -30,7 +33,7 @@ from benchmarks.bench.cells import OPERATIONS, Bench, Body, Cell, Limits, Turn
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
 from benchmarks.bench.peers import parse_peers
-from benchmarks.bench.started import NodeSpec, Started, node_names, started
+from benchmarks.bench.started import Group, NodeSpec, node_names, started
 from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
 from tests.support.node_process import ROOT, NodeFailed, Software
 
@@ -101,6 +104,12 @@ def arguments() -> argparse.ArgumentParser:
     parser.add_argument("--rounds", type=int, default=3, help="the median of so many counts (default 3)")
     parser.add_argument("--most-requests", type=int, default=40_000, help="of one cell, target and round")
     parser.add_argument("--most-bytes", type=parse_size, default="2g", help="of one cell, target and round")
+    parser.add_argument(
+        "--total-seconds",
+        type=float,
+        default=math.inf,
+        help="start no further round for a target that has spent this long on one size and client count",
+    )
     parser.add_argument("--listing", type=int, default=0, metavar="KEYS", help="also list a bucket of so many keys")
     parser.add_argument("--output", type=Path, help="write the Markdown here as well, after every cell")
     return parser
@@ -135,7 +144,7 @@ def show_turn(turn: Turn, cells: list[Cell]) -> None:
 def run(options: argparse.Namespace, targets: list[Target], scratch: Path) -> Iterator[Cell]:
     driver = Driver(binary(ROOT / ".cache" / "bench"), scratch)
     body = Body(scratch / "body", max(options.sizes))
-    limits = Limits(options.seconds, options.most_requests, options.most_bytes)
+    limits = Limits(options.seconds, options.most_requests, options.most_bytes, options.total_seconds)
     print("\n".join(report.table_head()), flush=True)
     bench = Bench(targets, driver, body, limits, options.rounds, on_turn=show_turn)
     if options.operations:
@@ -154,20 +163,28 @@ def run(options: argparse.Namespace, targets: list[Target], scratch: Path) -> It
         )
 
 
-def compare(cells: list[Cell], servers: Started, external: list[Target]) -> list[str]:
-    """Return one comparison table for each group of servers."""
-    lines = []
-    for group in servers.groups:
-        if group.others:
-            others = [target.name for target in (*group.others, *external)]
-            lines += ["", *comparison.table(cells, [target.name for target in group.own], others)]
-    return lines[1:]
+@dataclass(slots=True)
+class Results:
+    """The results of a run so far."""
+
+    output: Path | None
+    notes: list[str] = field(default_factory=list)
+    comparisons: list[str] = field(default_factory=list)
+    cells: list[Cell] = field(default_factory=list)
+
+    def save(self, *, complete: bool) -> None:
+        if self.output:
+            notes = self.notes if complete else ["This run is incomplete.", *self.notes]
+            self.output.write_text(
+                report.document(shown_command(sys.argv[1:]), notes, self.comparisons[1:], self.cells)
+            )
 
 
-def measure(options: argparse.Namespace, servers: Started, scratch: Path) -> bool:
-    """Run the benchmark and report each cell as it finishes. Return whether all checks and requests succeeded."""
-    targets = [target for group in servers.groups for target in (*group.own, *group.others)] + options.target
-    for line in servers.missing:
+def measure(options: argparse.Namespace, group: Group, scratch: Path, results: Results) -> bool:
+    """Measure one group and report each cell as it finishes. Return whether all checks and requests succeeded."""
+    others = [*group.others, *map(replace, options.target)]  # A listing changes its target's bucket.
+    targets = [*group.own, *others]
+    for line in group.missing:
         print(f"bench: {line}", file=sys.stderr)
     if not targets:
         return False
@@ -175,20 +192,33 @@ def measure(options: argparse.Namespace, servers: Started, scratch: Path) -> boo
         target.make_bucket()
     observed, problems = guarantees.verify(targets)
     print("\n".join([*observed, "", *problems]), flush=True)
-    about = [*servers.missing, *problems, "", *observed]
-    cells: list[Cell] = []
-
-    def save(*notes: str) -> None:
-        if options.output:
-            compared = compare(cells, servers, options.target)
-            options.output.write_text(report.document(shown_command(sys.argv[1:]), [*notes, *about], compared, cells))
-
+    results.notes += ["", *group.missing, *problems, "", *observed]
+    first = len(results.cells)
     for cell in run(options, targets, scratch):
-        show(cell, cells)
-        save("This run is incomplete.")
-    save()
-    print("\n".join(["", *compare(cells, servers, options.target)]), flush=True)
+        show(cell, results.cells)
+        results.save(complete=False)
+    cells = results.cells[first:]
+    if group.others:
+        table = comparison.table(cells, [target.name for target in group.own], [target.name for target in others])
+        results.comparisons += ["", *table]
+        print("\n".join(["", *table, ""]), flush=True)
     return not problems and not any(report.failures(cell) for cell in cells)
+
+
+def measure_groups(options: argparse.Namespace, wanted: NodeSpec) -> bool:
+    """Start, measure and stop each group of servers in turn. Return whether everything succeeded."""
+    results, succeeded = Results(options.output), True
+    for nodes in wanted.node_counts:
+        with (
+            tempfile.TemporaryDirectory(prefix="anvil-bench-") as made,
+            tempfile.TemporaryDirectory(dir=ram()) as scratch,
+            started(
+                wanted, nodes, (options.directory or Path(made)).resolve(), disposable=not options.directory
+            ) as group,
+        ):
+            succeeded &= measure(options, group, Path(scratch), results)
+    results.save(complete=True)
+    return succeeded
 
 
 def main() -> int:
@@ -203,18 +233,14 @@ def main() -> int:
         parser.error("--before needs a node or a cluster: remove --no-node or add --nodes")
     wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the servers and delete their data, as for Ctrl-C.
-    with tempfile.TemporaryDirectory(prefix="anvil-bench-") as made, tempfile.TemporaryDirectory(dir=ram()) as scratch:
-        try:
-            with started(
-                wanted, (options.directory or Path(made)).resolve(), disposable=not options.directory
-            ) as servers:
-                return 0 if measure(options, servers, Path(scratch)) else 1
-        except (TargetRefused, NodeFailed) as problem:
-            print(f"bench: {problem}", file=sys.stderr)
-            return 1
-        except KeyboardInterrupt:
-            print("bench: the run was interrupted", file=sys.stderr)
-            return 130
+    try:
+        return 0 if measure_groups(options, wanted) else 1
+    except (TargetRefused, NodeFailed) as problem:
+        print(f"bench: {problem}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        print("bench: the run was interrupted", file=sys.stderr)
+        return 130
 
 
 def shown_command(given: list[str]) -> str:

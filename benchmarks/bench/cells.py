@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import hashlib
 import itertools
+import math
 import os
 import time
 import zlib
@@ -45,6 +46,8 @@ class Limits:
     seconds: float
     requests: int
     bytes: int
+    total_seconds: float = math.inf
+    """The time, over all rounds of one size and client count, after which a target starts no further round."""
 
     def requests_of(self, size: int, clients: int) -> int:
         """Return the most requests in a round: a multiple of `clients`, and at least one for each."""
@@ -152,13 +155,17 @@ class Bench:
                 for operation in operations
                 if operation != "list" or size == sizes[0]  # The cost of a listing does not depend on object size.
             ]
+            spent = {target.name: 0.0 for target in self._targets}
             for number in range(self._rounds if cells else 0):
                 for target in reversed(self._targets) if number % 2 else self._targets:
+                    if number and spent[target.name] >= self._limits.total_seconds:
+                        continue
                     self._settle(self._targets)
                     turn = Turn(target, size, count)
                     for cell in cells:
                         cell.samples[target.name].append(self._sample(turn, cell.operation))
                     self._clean_up(turn)
+                    spent[target.name] += time.time() - turn.started_at
                     if self._on_turn:
                         self._on_turn(turn, cells)
             yield from cells

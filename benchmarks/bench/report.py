@@ -42,7 +42,7 @@ def ratio(samples: list[Sample], first: list[Sample]) -> str:
     """Format the median of the per-round ratios between the request rates of `samples` and `first`."""
     rates = [
         (own.outcome.requests_per_second, other.outcome.requests_per_second)
-        for own, other in zip(samples, first, strict=True)
+        for own, other in zip(samples, first, strict=False)  # A slow target may have had fewer rounds.
     ]
     ratios = [own / other for own, other in rates if own and other]
     return f"{median(ratios):.2f}" if ratios else "-"

@@ -33,6 +33,11 @@ class NodeSpec:
     before: Software | None = None
     """Another version of Anvil, which is started in the same configurations."""
 
+    @property
+    def node_counts(self) -> list[int]:
+        """The node count of each group of servers. 0 stands for the standalone ones."""
+        return [0, *self.clusters] if self.stores or not self.clusters else self.clusters
+
 
 @dataclass(frozen=True, slots=True)
 class Group:
@@ -40,11 +45,6 @@ class Group:
 
     own: list[Target] = field(default_factory=list)
     others: list[Target] = field(default_factory=list)
-
-
-@dataclass(frozen=True, slots=True)
-class Started:
-    groups: list[Group] = field(default_factory=list)
     missing: list[str] = field(default_factory=list)
     """A message for each peer that could not be started."""
 
@@ -85,33 +85,28 @@ def _anvil(folder: Path, software: Software, nodes: int, stores: int, workers: i
 
 
 @contextlib.contextmanager
-def started(wanted: NodeSpec, directory: Path, *, disposable: bool) -> Iterator[Started]:
-    """Start the servers and yield them. Set `disposable` if `directory` will be deleted afterwards."""
-    found = Started()
-    layouts = {nodes: {f"{nodes} nodes": nodes} for nodes in wanted.clusters}
-    if wanted.stores or not layouts:
-        layouts = {0: dict(zip(node_names(wanted.stores), wanted.stores, strict=True))} | layouts
+def started(wanted: NodeSpec, nodes: int, directory: Path, *, disposable: bool) -> Iterator[Group]:
+    """Run the group for one of `wanted.node_counts`. Set `disposable` if `directory` will be deleted afterwards."""
+    group = Group()
+    layouts = {f"{nodes} nodes": nodes} if nodes else dict(zip(node_names(wanted.stores), wanted.stores, strict=True))
     versions = {"": PRESENT} | ({" before": wanted.before} if wanted.before else {})
     directory.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as running:
-        for nodes, store_counts in layouts.items():
-            found.groups.append(group := Group())
-            for (name, stores), (suffix, software) in itertools.product(store_counts.items(), versions.items()):
-                folder = directory / ((f"cluster-{nodes}" if nodes else name) + suffix).replace(" ", "-")
-                target = running.enter_context(_anvil(folder, software, nodes, stores, wanted.workers))
-                target.name, target.disposable = name + suffix, disposable
-                (group.others if suffix else group.own).append(target)
-            for peer, program in wanted.peers.items():
-                name = f"{peer.name} x{nodes}" if nodes else peer.name
-                try:
-                    folder = directory / name.replace(" ", "-")
-                    target = running.enter_context(running_peer(peer, program, folder, nodes or 1))
-                except PeerMissing as problem:
-                    found.missing.append(f"{name} was not measured: {problem}")
-                else:
-                    target.name = name
-                    group.others.append(target)
-        for group in found.groups:
-            for target in (*group.own, *group.others):
-                settle(target.pids, timeout=15, interval=0.3, idle_share=0.2)
-        yield found
+        for (name, stores), (suffix, software) in itertools.product(layouts.items(), versions.items()):
+            folder = directory / ((f"cluster-{nodes}" if nodes else name) + suffix).replace(" ", "-")
+            target = running.enter_context(_anvil(folder, software, nodes, stores, wanted.workers))
+            target.name, target.disposable = name + suffix, disposable
+            (group.others if suffix else group.own).append(target)
+        for peer, program in wanted.peers.items():
+            name = f"{peer.name} x{nodes}" if nodes else peer.name
+            try:
+                folder = directory / name.replace(" ", "-")
+                target = running.enter_context(running_peer(peer, program, folder, nodes or 1))
+            except PeerMissing as problem:
+                group.missing.append(f"{name} was not measured: {problem}")
+            else:
+                target.name = name
+                group.others.append(target)
+        for target in (*group.own, *group.others):
+            settle(target.pids, timeout=15, interval=0.3, idle_share=0.2)
+        yield group
