@@ -194,7 +194,8 @@ class RepairStatus:
     def unreadable_issue(self) -> HealthIssue:
         return HealthIssue(
             f"{format_blob_count(self.unreadable)} cannot be read: too few shards are left or reachable.",
-            "Bring the unreachable stores back; nothing is deleted meanwhile. `anvil verify` names the objects.",
+            "Bring back any unreachable stores, or restore the objects from a backup; nothing is deleted meanwhile. "
+            "`anvil verify` names the objects.",
         )
 
     @property
