@@ -231,6 +231,11 @@ def main() -> int:
         parser.error(f"every target needs a name of its own, and these are {', '.join(names)}")
     if options.before and not (stores or options.nodes):
         parser.error("--before needs a node or a cluster: remove --no-node or add --nodes")
+    for name in ("seconds", "rounds", "total_seconds", "workers", "most_requests"):
+        if (value := getattr(options, name)) <= 0:
+            parser.error(f"--{name.replace('_', '-')} must be greater than 0, but is {value:g}")
+    if options.output and not options.output.parent.is_dir():
+        parser.error(f"--output: the directory {options.output.parent} does not exist; create it first")
     wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the servers and delete their data, as for Ctrl-C.
     try:

@@ -7,6 +7,7 @@ import platform
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
+from itertools import groupby
 from pathlib import Path
 from statistics import median
 
@@ -15,7 +16,7 @@ from benchmarks.bench.cells import Cell, Sample
 UNITS = ((1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"))
 COLUMNS = (
     "operation", "clients", "target", "requests/s", "MB/s", "p50 ms", "p99 ms", "CPU ms/request", "RSS MiB", "PSS MiB",
-    "errors", "requests", "MB read from disk", "cores of other targets", "times the first",
+    "errors", "requests", "MB read from disk", "cores of other targets", "rounds", "times the first",
 )  # fmt: skip
 
 
@@ -75,6 +76,7 @@ def rows(cell: Cell) -> list[tuple[str, ...]]:
                 str(sum(sample.outcome.requests for sample in samples)),
                 f"{sum(sample.disk_read_bytes for sample in samples) / 1e6:.0f}",
                 f"{max(sample.other_cores for sample in samples):.2f}",
+                str(len(samples)),
                 ratio(samples, first) if name != names[0] else "1",
             )
         )
@@ -113,8 +115,9 @@ def document(command: str, about: list[str], compared: list[str], cells: list[Ce
     """Return the Markdown report. `compared` is a summary table that precedes the full results."""
     lines = ["```sh", command, "```", "", f"{datetime.now(UTC):%Y-%m-%d}, {machine()}.", *about, ""]
     lines += [*compared, ""] if compared else []
-    lines += table_head()
-    lines += [table_line(row) for cell in cells for row in rows(cell)]
+    for number, (_, group) in enumerate(groupby(cells, lambda cell: list(cell.samples))):
+        lines += ["", *table_head()] if number else table_head()
+        lines += [table_line(row) for cell in group for row in rows(cell)]
     failed = [line for cell in cells for line in failures(cell)]
     if failed:
         lines += ["", "Errors:", "", *(f"- {line}" for line in failed)]
