@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
+from dataplane.runtime.read_ahead import FIRST_SPAN_SEGMENTS
 from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.shards.plan import ReadPlan
 from dataplane.telemetry import metrics
@@ -41,8 +42,13 @@ BATCH_SEGMENTS = 8
 BATCH_BYTES = 8 << 20
 """The limits of a batch, which is a run of segments whose frames take one request per shard."""
 
-Fragments = dict[int, memoryview]
-"""At least k fragments of one segment, by shard index."""
+
+class Fragments(dict[int, memoryview]):
+    """At least k fragments of one segment, by shard index. `frames` has the same data with its checksums."""
+
+    def __init__(self, frames: Mapping[int, memoryview]) -> None:
+        super().__init__({shard: frame[FRAME_HEAD_BYTES:] for shard, frame in frames.items()})
+        self.frames = frames
 
 
 def batch_segments(blob: BlobRecord) -> int:
@@ -59,9 +65,10 @@ class FragmentTimeouts:
     min_hedge_seconds: float = 0.05
     """The minimum delay before hedging, which is enough to read a fragment from a busy drive."""
     give_up_seconds: float = 4.0
-    """The time after which the first batch counts as unreadable if no other shards remain.
+    """The time after which the first segment counts as unreadable if no other shards remain.
 
-    A batch gets this time for every two segments. Later batches are limited only by the stores' own timeouts.
+    A large first batch gets half of it, which leaves the rest for reading that segment alone. Later segments are
+    limited only by the stores' own timeouts.
     """
 
     def hedge_delay(self, usual_seconds: Iterable[float]) -> float:
@@ -89,10 +96,12 @@ class _Batch:
     segments: range
     signed: bool
     good: dict[int, list[memoryview]] = field(default_factory=dict)
-    """The fragments of each shard whose frames are all intact."""
+    """The frames of each shard that has supplied all of them without known damage."""
     requested: set[int] = field(default_factory=set)
     partly_damaged: bool = False
     """Whether a shard was rejected that may still have intact frames."""
+    too_slow: bool = False
+    """Whether the batch timed out although a single segment may still arrive in time."""
 
 
 class FragmentReader:
@@ -132,6 +141,7 @@ class FragmentReader:
         self._seeds = {index: shard_seed(blob.shards_id, index) for index in self._group_of}
         self._header_seen: set[int] = set()
         self._served = False
+        self._give_up_seconds = timeouts.give_up_seconds
         self._buffered: dict[int, Fragments] = {}
         self._late: set[asyncio.Task[Mapping[int, ShardReadResult]]] = set()
 
@@ -154,9 +164,9 @@ class FragmentReader:
     async def take_batch(self, segments: range, *, signed: bool = True) -> dict[int, Fragments]:
         """Return the fragments of consecutive segments, by segment. Raises `TooFewFragmentsError`.
 
-        The result is empty if fewer than k shards are intact throughout, but `take` may still succeed for each segment.
-        Unless `signed` is set, the caller must authenticate the data, and call `take` for a segment that fails. The
-        checksums of several segments are then skipped, because they would only repeat that check.
+        The result is empty if fewer than k shards are intact throughout or fast enough, but `take` may still succeed.
+        Unless `signed` is set, the caller must authenticate the data and call `find_damage` if that fails. The
+        checksums of several segments are not verified before then.
         """
         batch = _Batch(segments, signed)
         good, wanted = batch.good, self._plan.wanted()
@@ -169,11 +179,23 @@ class FragmentReader:
         if len(good) < self._k and len(self._groups) > 1:
             await self._read_hedged(batch)
         if len(good) < self._k:
-            if batch.partly_damaged and (len(segments) > 1 or not signed):
+            if batch.too_slow or (batch.partly_damaged and (len(segments) > 1 or not signed)):
                 return {}
             raise TooFewFragmentsError(min(self._plan.left, self._k - 1))
         self._served = True
-        return {segment: {shard: good[shard][i] for shard in good} for i, segment in enumerate(segments)}
+        return {segment: Fragments({shard: good[shard][i] for shard in good}) for i, segment in enumerate(segments)}
+
+    def find_damage(self, segment: int, fragments: Fragments) -> None:
+        """Verify the checksums of a segment that failed authentication, and report the shards that do not match."""
+        for shard, frame in fragments.frames.items():
+            try:
+                self._verify(shard, segment, frame)
+            except BadFrame as error:
+                self._plan.mark_suspect(shard)
+                self._report_failure(segment, shard, ShardUnreadable(str(error)))
+
+    def _verify(self, shard: int, segment: int, frame: memoryview) -> None:
+        open_frame(self._seeds[shard], segment, frame, self._stripes.fragment_bytes(segment))
 
     async def _read_hedged(self, batch: _Batch) -> None:
         """Read shards concurrently, adding others for those that fail or are late, until k of them are verified."""
@@ -182,7 +204,8 @@ class FragmentReader:
         running: dict[asyncio.Task[Mapping[int, ShardReadResult]], list[int]] = {}
         late: set[int] = set()
         loop = asyncio.get_running_loop()
-        give_up_seconds = self._timeouts.give_up_seconds * max(1, len(batch.segments) / 2)
+        is_large = len(batch.segments) > FIRST_SPAN_SEGMENTS
+        give_up_seconds = self._give_up_seconds / 2 if is_large else self._give_up_seconds
         deadline = None if self._served else loop.time() + give_up_seconds
         try:
             while len(good) < self._k:
@@ -203,6 +226,7 @@ class FragmentReader:
                     self._report_late(batch.segments[0], slow)
                     late |= slow
                     if not others:
+                        batch.too_slow, self._give_up_seconds = is_large, give_up_seconds
                         return
         finally:
             for task in running:
@@ -244,7 +268,7 @@ class FragmentReader:
         partly = isinstance(found, ShardUnreadable)
         if not isinstance(found, ShardFailure):
             try:
-                batch.good[shard] = self._fragments(batch, shard, found)
+                batch.good[shard] = self._frames(batch, shard, found)
             except BadFrame as error:
                 found = ShardUnreadable(str(error))
                 # An unsigned header may have been damaged in transit, so it does not rule out the file.
@@ -283,8 +307,8 @@ class FragmentReader:
             extra = {"blob": str(self._blob.id), "shard": shard, "segment": segment}
             logger.log(level, "Slow shard read; hedging with other shards", extra=extra)
 
-    def _fragments(self, batch: _Batch, shard: int, found: Sequence[bytes | memoryview]) -> list[memoryview]:
-        """Split a shard's response into fragments. Raises `BadFrame`."""
+    def _frames(self, batch: _Batch, shard: int, found: Sequence[bytes | memoryview]) -> list[memoryview]:
+        """Split a shard's response into frames. Raises `BadFrame`."""
         segments, frames = batch.segments, memoryview(found[-1])
         if len(found) == 2 or len(frames) > self._frames_extent(segments)[1]:
             header = unpack_header(found[0][:SHARD_HEADER_BYTES])
@@ -293,13 +317,12 @@ class FragmentReader:
             self._header_seen.add(shard)
             if len(found) == 1:
                 frames = frames[SHARD_HEADER_BYTES:]
-        seed, step = self._seeds[shard], self._stripes.full_frame_bytes
-        if not batch.signed and len(segments) > 1:
-            return [frames[i * step + FRAME_HEAD_BYTES : (i + 1) * step] for i in range(len(segments))]
-        return [
-            open_frame(seed, segment, frames[i * step : (i + 1) * step], self._stripes.fragment_bytes(segment))
-            for i, segment in enumerate(segments)
-        ]
+        step = self._stripes.full_frame_bytes
+        split = [frames[i * step : (i + 1) * step] for i in range(len(segments))]
+        if batch.signed or len(segments) == 1:
+            for segment, frame in zip(segments, split, strict=True):
+                self._verify(shard, segment, frame)
+        return split
 
 
 def _seconds_left(until: float | None, now: float) -> float | None:

@@ -12,7 +12,7 @@ import logging
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import partial
@@ -124,6 +124,7 @@ class ShardReader:
                     for wanted in span:
                         yield await segment_reader.open(wanted, fetched)
         except TooFewFragmentsError as error:
+            self._latest_sizer = None  # The size may be outdated, so the client's retry starts with a small batch.
             metrics.BLOB_READS_DAMAGED.inc()
             raise ObjectDamaged(str(blob.id), error.left, blob.profile.k) from error
         finally:
@@ -226,12 +227,14 @@ class _SegmentReader:
     async def open(self, wanted: SegmentRange, fetched: dict[int, Fragments]) -> bytes | memoryview:
         """Remove a segment from `fetched` and return its plaintext. Raises `ObjectDamaged` or `TooFewFragmentsError`.
 
-        A segment that is absent or not authentic is read again with signatures and checksums, to find the bad shard.
+        A segment that is absent or not authentic is read again with signatures and verified checksums.
         """
         index = wanted.index
-        if index in fetched:
-            with suppress(DecryptionError):
-                return _slice(self._decode(index, fetched.pop(index)), wanted)
+        if (fragments := fetched.pop(index, None)) is not None:
+            try:
+                return _slice(self._decode(index, fragments), wanted)
+            except DecryptionError:
+                self._fragments.find_damage(index, fragments)
         try:
             return _slice(self._decode(index, await self._fragments.take(index)), wanted)
         except DecryptionError as error:

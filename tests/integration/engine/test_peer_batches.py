@@ -8,7 +8,7 @@ import os
 import socket
 import threading
 from collections.abc import AsyncIterator, Sequence
-from contextlib import AsyncExitStack, aclosing
+from contextlib import AsyncExitStack, aclosing, nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -18,6 +18,7 @@ import pytest
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
+from dataplane.errors import ObjectDamaged
 from dataplane.runtime import failpoints
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.fragments import FragmentTimeouts
@@ -102,6 +103,43 @@ async def test_corruption_in_a_degraded_batch_is_traced_to_its_shard(
     stored.file(corrupt).write_bytes(data)
     assert await stored.read() == DATA
     assert stored.damage == {(0, RepairReason.MISSING), (corrupt, RepairReason.CORRUPT)}
+
+
+@pytest.mark.parametrize("max_bytes", [MIB // 2, 0])
+async def test_a_first_batch_that_times_out_is_read_by_segment(
+    stored: Stored, monkeypatch: pytest.MonkeyPatch, max_bytes: int
+) -> None:
+    """The peers are fast at first, and then respond only to reads of up to `max_bytes`."""
+    read = client.PeerReadGroup.read
+
+    async def stall(group: client.PeerReadGroup, indexes: Any, extents: Any, *, signed: bool) -> Any:
+        if extents[-1][1] > max_bytes:
+            await asyncio.Event().wait()
+        return await read(group, indexes, extents, signed=signed)
+
+    monkeypatch.setattr("dataplane.runtime.read_ahead.SPAN_SECONDS", 1000)
+    reader = ShardReader(stored.region.transport, Envelope(RING))
+    async with aclosing(reader.read(stored.blob, 0, 2 * MIB)) as running:
+        await anext(running)
+        monkeypatch.setattr(client.PeerReadGroup, "read", stall)
+        with nullcontext() if max_bytes else pytest.raises(ObjectDamaged):
+            assert b"".join([piece async for piece in reader.read(stored.blob, 0, 8 * MIB)]) == DATA[: 8 * MIB]
+
+
+async def test_damage_that_a_second_read_does_not_show_is_reported(
+    stored: Stored, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    read = client.PeerReadGroup.read
+
+    async def corrupt(group: client.PeerReadGroup, indexes: Any, extents: Any, *, signed: bool) -> Any:
+        found = await read(group, indexes, extents, signed=signed)
+        if 1 in found and not signed:
+            found[1][-1][999] ^= 1
+        return found
+
+    monkeypatch.setattr(client.PeerReadGroup, "read", corrupt)
+    assert await stored.read(0, 2 * MIB) == DATA[: 2 * MIB]
+    assert stored.damage == {(1, RepairReason.CORRUPT)}
 
 
 async def test_a_slow_network_gets_no_large_batches(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
