@@ -158,7 +158,7 @@ class Bench:
             spent = {target.name: 0.0 for target in self._targets}
             for number in range(self._rounds if cells else 0):
                 for target in reversed(self._targets) if number % 2 else self._targets:
-                    if number and spent[target.name] >= self._limits.total_seconds:
+                    if spent[target.name] >= self._limits.total_seconds:
                         continue
                     self._settle(self._targets)
                     turn = Turn(target, size, count)

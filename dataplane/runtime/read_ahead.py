@@ -21,10 +21,9 @@ Result = TypeVar("Result")
 class SpanSizer:
     """Chooses the number of segments in each span of one read, from the duration of the previous span."""
 
-    def __init__(self, max_segments: int, previous: SpanSizer | None = None) -> None:
-        """`previous` belongs to another read from similar sources. Its current size is the first guess."""
+    def __init__(self, max_segments: int, first_segments: int = FIRST_SPAN_SEGMENTS) -> None:
         self._max_segments = max_segments
-        self.segments: int = min(previous.segments if previous else FIRST_SPAN_SEGMENTS, max_segments)
+        self.segments = min(first_segments, max_segments)
         self.is_settled = max_segments <= FIRST_SPAN_SEGMENTS
         """Whether the size is reliable enough to read ahead."""
 

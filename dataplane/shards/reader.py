@@ -23,7 +23,7 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged
-from dataplane.runtime.read_ahead import ReadAhead, SpanSizer
+from dataplane.runtime.read_ahead import FIRST_SPAN_SEGMENTS, ReadAhead, SpanSizer
 from dataplane.shards.fragments import (
     FragmentReader,
     Fragments,
@@ -85,8 +85,8 @@ class ShardReader:
         self.read_ahead = ReadAhead(
             self.settings.read_ahead_segments, self.settings.max_bytes_in_flight, metrics.BLOB_SEGMENTS_READING.inc
         )
-        self._latest_sizer: SpanSizer | None = None
-        """The sizer of the latest batch on the general path."""
+        self._measured_segments = FIRST_SPAN_SEGMENTS
+        """The batch size that a read on the general path has most recently measured."""
         self._long_reads = 0
         self._threads = ThreadPoolExecutor(1, "cached-reads")
         """The thread that decrypts data from the page cache. It never waits for a drive."""
@@ -116,15 +116,16 @@ class ShardReader:
                 yield await segment_reader.open(ranges[0], await segment_reader.fetch(ranges))
                 return
             # A lone read starts with a small batch, so that sending begins early. Concurrent reads overlap anyway.
-            sizer = SpanSizer(batch_segments(blob), self._latest_sizer if self.read_ahead.used_bytes else None)
+            first_segments = self._measured_segments if self.read_ahead.used_bytes else FIRST_SPAN_SEGMENTS
+            sizer = SpanSizer(batch_segments(blob), first_segments)
             batches = self.read_ahead.spans(segment_reader.fetch, ranges, blob.segment_bytes, sizer)
             async with aclosing(batches):
                 async for span, fetched in batches:
-                    self._latest_sizer = sizer
+                    self._measured_segments = sizer.segments
                     for wanted in span:
                         yield await segment_reader.open(wanted, fetched)
         except TooFewFragmentsError as error:
-            self._latest_sizer = None  # The size may be outdated, so the client's retry starts with a small batch.
+            self._measured_segments = FIRST_SPAN_SEGMENTS  # The size may be outdated, so a retry starts small.
             metrics.BLOB_READS_DAMAGED.inc()
             raise ObjectDamaged(str(blob.id), error.left, blob.profile.k) from error
         finally:
