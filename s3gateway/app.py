@@ -17,6 +17,7 @@ from typing import Any
 
 from starlette.types import Receive, Send
 
+from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import metrics
 from s3gateway.accounting import RequestAccounting, RequestOutcome, log_fields
 from s3gateway.admission.inflight import (
@@ -175,7 +176,7 @@ class S3Gateway:
                 await self._access_logs.write_change(context, response, stream.received_bytes)
             return response
         except S3Error as error:
-            failure = error
+            failure = drop_tracebacks(error)
         except ClientDisconnected:
             raise
         except asyncio.CancelledError:

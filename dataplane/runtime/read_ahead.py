@@ -72,11 +72,18 @@ class ReadAhead:
                 yield pending[0][0], await pending[0][1]
                 self._account(-len(pending.popleft()[0]), segment_bytes)
         finally:
-            for span, task in pending:
-                task.cancel()
-                self._account(-len(span), segment_bytes)
-            await asyncio.gather(*(task for _, task in pending), return_exceptions=True)
+            self._account(-sum(len(span) for span, _ in pending), segment_bytes)
+            await _cancel_all(pending)
 
     def _account(self, segments: int, segment_bytes: int) -> None:
         self.used_bytes += segments * segment_bytes
         self._on_change(segments)
+
+
+async def _cancel_all(pending: deque[tuple[Sequence[Segment], asyncio.Future[Result]]]) -> None:
+    """Cancel and remove the reads. A failed one would otherwise form a cycle with its traceback and keep its data."""
+    tasks = [task for _, task in pending]
+    pending.clear()
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)

@@ -22,6 +22,7 @@ from uuid import UUID
 
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.runtime.failpoints import any_armed, hit
+from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.shards.directory_sync import DirectoryChange, DirectorySync
 from dataplane.shards.identity import NotAStore, read_identity
 from dataplane.shards.layout import TEMPORARY_DIRECTORY, shard_path, temporary_path
@@ -410,7 +411,7 @@ def publish_batch(
         try:
             prepared[index] = file.prepare(headers[index], frames.get(index, ()))
         except ShardFailure as failure:
-            failures[index] = failure
+            failures[index] = drop_tracebacks(failure)
     outcomes = native(tuple(prepared.values()))
     if outcomes is None:
         return None
@@ -418,7 +419,7 @@ def publish_batch(
         try:
             files[index].settle(step, error_number)
         except ShardFailure as failure:
-            failures[index] = failure
+            failures[index] = drop_tracebacks(failure)
     return failures
 
 

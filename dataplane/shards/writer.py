@@ -95,6 +95,7 @@ class BlobWriter:
         self._declared_size = size
         self._placement: WriteAttempt | None = None
         self._sending: asyncio.Task[None] | None = None
+        """The running send. Keeping a failed one would form a cycle with its traceback, which holds the batch."""
         self._size = 0
         self._segments = 0
         self._ended = False
@@ -171,6 +172,7 @@ class BlobWriter:
         if self._sending is not None:
             self._sending.cancel()
             await asyncio.gather(self._sending, return_exceptions=True)
+            self._sending = None
         if self._placement is not None:
             await self._placement.discard()
             metrics.BLOB_WRITES_REFUSED.inc()
@@ -178,12 +180,12 @@ class BlobWriter:
     async def wait_for_send(self) -> None:
         """Wait until the batch that is being sent has been written. Raises `QuorumNotReached` or `StorageFull`."""
         if self._sending is not None:
-            task, self._sending = self._sending, None
             try:
-                await task
-            except asyncio.CancelledError:
-                self._sending = task
+                await self._sending
+            except Exception:
+                self._sending = None
                 raise
+            self._sending = None
 
     async def _send(self, batch: dict[int, bytes], last: bool) -> None:
         final_size = self._size if last else None

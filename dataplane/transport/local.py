@@ -21,6 +21,7 @@ from uuid import UUID
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.runtime.drive_thread import start_drive_call
+from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import tracing
 from dataplane.transport.base import (
     Buffer,
@@ -242,7 +243,7 @@ class LocalTransport:
             try:
                 found.update(await executor.read(job))
             except StoreFailed as failure:
-                found.update(dict.fromkeys(requested, failure))
+                found.update(dict.fromkeys(requested, drop_tracebacks(failure)))
 
         async with asyncio.TaskGroup() as group:
             for executor, requested in executors.items():
@@ -265,7 +266,7 @@ class LocalTransport:
             try:
                 failures.update(await executor.write(job))
             except StoreFailed as failure:
-                failures.update(dict.fromkeys(indexes, failure))
+                failures.update(dict.fromkeys(indexes, drop_tracebacks(failure)))
 
         async with asyncio.TaskGroup() as group:
             for executor, indexes in self._by_executor(known):
@@ -298,7 +299,7 @@ def _length(store: StoreFiles, name: ShardName) -> int | ShardFailure:
     try:
         return store.length(name[0], name[1])
     except ShardFailure as failure:
-        return failure
+        return drop_tracebacks(failure)
 
 
 Item = TypeVar("Item")
@@ -314,7 +315,7 @@ def _each(
         try:
             results[index] = call(index, item)
         except ShardFailure as failure:
-            failures[index] = failure
+            failures[index] = drop_tracebacks(failure)
     return results, failures
 
 
@@ -352,7 +353,7 @@ class _LocalWriteGroup:
             # and repaired under the same names by then. The rest are removed when the job ends.
             self._discarded = True
             self._executor.later(self._abandon)
-            failures = dict.fromkeys(self.indexes, failure)
+            failures = dict.fromkeys(self.indexes, drop_tracebacks(failure))
         if failures:
             self._on_failure()
         return failures
@@ -453,7 +454,7 @@ class _LocalReadGroup:
             with tracing.tracer.step("read shards", drive=self._executor.name):
                 return await self._executor.read(lambda: self._read(indexes, extents))
         except StoreFailed as failure:
-            return dict.fromkeys(indexes, failure)
+            return dict.fromkeys(indexes, drop_tracebacks(failure))
 
     def close(self) -> None:
         """Close the files now, or when the last running read finishes."""

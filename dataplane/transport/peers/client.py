@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from uuid import UUID
 
+from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import tracing
 from dataplane.transport.base import Buffer, Extent, ShardFailure, ShardFailures, ShardName, ShardReadResult
 from dataplane.transport.peers.link import Conversation, Description, PeerFailed, PeerLink, PeerRequest
@@ -119,7 +120,7 @@ class PeerWriteGroup:
                     self._stream = self._stream or _StreamingWrite(self._link)
                     reply = await self._stream.exchange(description, payload, last=last)
         except PeerFailed as failure:
-            failures: ShardFailures = dict.fromkeys(self._remaining, failure)
+            failures: ShardFailures = dict.fromkeys(self._remaining, drop_tracebacks(failure))
         else:
             failures = _failures(reply)
             for index in self._remaining:
@@ -233,7 +234,7 @@ class PeerReadGroup:
                     found[index] = PeerFailed(f"the node {self._link.peer.node_id} sent no result for the shard")
             return found
         except PeerFailed as failure:
-            return dict.fromkeys(indexes, failure)
+            return dict.fromkeys(indexes, drop_tracebacks(failure))
 
     def close(self) -> None:
         """Do nothing, because the peer holds no files open between reads."""
@@ -248,7 +249,7 @@ async def peer_lengths(link: PeerLink, names: Sequence[ShardName]) -> list[int |
             encoded = (await link.request(LENGTHS, {"names": request})).description["lengths"]
             found += [each if isinstance(each, int) else decode_failure(each) for each in encoded]
         except PeerFailed as failure:
-            found += [failure] * len(request)
+            found += [drop_tracebacks(failure)] * len(request)
     return found
 
 
@@ -257,7 +258,7 @@ async def delete_on_peer(link: PeerLink, blob_id: UUID, stores: Mapping[int, int
     try:
         return _failures(await link.request(DELETE, {"blob": str(blob_id), "shards": stores}))
     except PeerFailed as failure:
-        return dict.fromkeys(stores, failure)
+        return dict.fromkeys(stores, drop_tracebacks(failure))
 
 
 def _failures(reply: PeerMessage) -> dict[int, ShardFailure]:

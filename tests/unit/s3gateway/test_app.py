@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import re
+import weakref
 from collections.abc import AsyncIterator
 from ipaddress import ip_network
 
@@ -55,6 +57,22 @@ def raising(error: Exception) -> Fixture:
         raise error
 
     return Fixture(handler)
+
+
+async def test_a_failed_request_frees_its_buffers_without_a_garbage_collection() -> None:
+    buffers = []
+
+    async def handler(_call: Call) -> Response:
+        buffer = memoryview(b"body")
+        buffers.append(weakref.ref(buffer))
+        raise QuorumNotReached(3, 5, "two stores failed")
+
+    gc.disable()
+    try:
+        assert (await Fixture(handler).signed("PUT", "/bucket/key")).status == 503
+        assert buffers[0]() is None
+    finally:
+        gc.enable()
 
 
 async def test_every_reply_is_signed_off() -> None:

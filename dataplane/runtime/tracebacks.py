@@ -1,0 +1,25 @@
+"""Frees the memory that a handled exception holds.
+
+A function that keeps an exception in a variable forms a reference cycle with its traceback. The buffers of all
+functions in that traceback then stay in memory until the next garbage collection, which can be hundreds of requests
+away.
+"""
+
+from __future__ import annotations
+
+from typing import TypeVar
+
+Error = TypeVar("Error", bound=BaseException)
+
+
+def drop_tracebacks(error: Error) -> Error:
+    """Remove the tracebacks of an exception and its causes, and return the exception."""
+    pending: list[BaseException | None] = [error]
+    seen: set[int] = set()
+    while pending:
+        current = pending.pop()
+        if current is not None and id(current) not in seen:
+            seen.add(id(current))
+            current.__traceback__ = None
+            pending += (current.__cause__, current.__context__)
+    return error

@@ -1,0 +1,102 @@
+"""Transfers that meet a failure free their buffers at once. A node rarely collects garbage, so cycles would pile up."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import gc
+from collections.abc import AsyncIterator, Awaitable, Callable
+from pathlib import Path
+
+import pytest
+
+from dataplane.crypto.envelope import Envelope
+from dataplane.errors import ObjectDamaged, QuorumNotReached
+from dataplane.runtime.failpoints import armed, failing, on_hit
+from dataplane.shards.writer import ShardWriter
+from tests.integration.engine.test_peer_batches import DATA, Stored, write
+from tests.integration.engine.test_peers import MIB
+from tests.support.crashes.damage import DAMAGE
+from tests.support.engine import RING
+from tests.support.peers import PeerNode, running_region
+
+LAYOUTS = {"local": [[1, 2, 3, 4, 5, 6]], "peers": [[], [1], [2], [3], [4], [5], [6]]}
+
+
+@pytest.fixture(params=LAYOUTS)
+async def stored(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Stored]:
+    nodes = [PeerNode(tmp_path / f"n{n}", f"n{n}", stores) for n, stores in enumerate(LAYOUTS[request.param])]
+    async with running_region(nodes) as region:
+        yield await write(region, Envelope(RING))
+
+
+async def assert_no_buffers_in_cycles(transfer: Callable[[], Awaitable[None]]) -> None:
+    """Run the transfer several times, and check that the garbage collector finds no shard data."""
+    gc.collect()
+    gc.set_debug(gc.DEBUG_SAVEALL)
+    try:
+        for _ in range(4):
+            await transfer()
+        gc.collect()
+        sizes = [len(each) for each in gc.get_referents(*gc.garbage) if isinstance(each, bytes)]
+        assert max(sizes, default=0) < 64 << 10
+    finally:
+        gc.set_debug(0)
+        gc.garbage.clear()
+
+
+@pytest.mark.parametrize("shards", [1, 3])
+@pytest.mark.parametrize("damage", ["missing", "cut by a byte", "zeros in the middle"])
+async def test_a_read_of_damaged_shards(stored: Stored, damage: str, shards: int) -> None:
+    async def read() -> None:
+        try:
+            assert await stored.read() == DATA
+        except ObjectDamaged:
+            assert shards == 3
+
+    for index in range(shards):
+        DAMAGE.get(damage, lambda file, _: file.unlink())(stored.file(index), stored.blob)
+    await assert_no_buffers_in_cycles(read)
+
+
+async def upload(stored: Stored, halfway: Callable[[], Awaitable[None]] | None = None) -> None:
+    stored.region.discard_and_rebuild()  # Forget which stores have failed.
+    stored.region.know_all()
+    blob = ShardWriter(stored.region.transport, Envelope(RING)).begin(8 * MIB)
+    try:
+        for index in range(8):
+            await blob.write(bytes(MIB), last=index == 7)
+            if index == 4 and halfway:
+                await halfway()
+        await blob.finish()
+    except (QuorumNotReached, ConnectionResetError):
+        await blob.discard()
+
+
+@pytest.mark.parametrize("every_store", [False, True])
+@pytest.mark.parametrize("step", ["shards.appended", "shards.synced"])
+async def test_a_write_to_failing_stores(stored: Stored, step: str, every_store: bool) -> None:
+    async def fail() -> None:
+        with armed(step, failing(errno.EIO) if every_store else on_hit(1, failing(errno.EIO))):
+            await upload(stored)
+
+    await assert_no_buffers_in_cycles(fail)
+
+
+async def test_an_aborted_write(stored: Stored) -> None:
+    async def disconnect() -> None:
+        await asyncio.sleep(0)  # Let the batch start.
+        raise ConnectionResetError
+
+    await assert_no_buffers_in_cycles(lambda: upload(stored, disconnect))
+
+
+@pytest.mark.parametrize("stored", ["peers"], indirect=True)
+async def test_transfers_with_a_dead_peer(stored: Stored) -> None:
+    async def transfer() -> None:
+        await upload(stored, peer.kill)
+        assert await stored.read() == DATA
+        await peer.start()
+
+    peer = stored.region.nodes[f"n{stored.blob.stores[0]}"]
+    await assert_no_buffers_in_cycles(transfer)
