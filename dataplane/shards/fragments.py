@@ -46,9 +46,11 @@ BATCH_BYTES = 8 << 20
 class Fragments(dict[int, memoryview]):
     """At least k fragments of one segment, by shard index. `frames` has the same data with its checksums."""
 
-    def __init__(self, frames: Mapping[int, memoryview]) -> None:
+    def __init__(self, frames: Mapping[int, memoryview], *, verified: bool) -> None:
         super().__init__({shard: frame[FRAME_HEAD_BYTES:] for shard, frame in frames.items()})
         self.frames = frames
+        self.verified = verified
+        """Whether the checksums have been verified, and the frames counted as good."""
 
 
 def batch_segments(blob: BlobRecord) -> int:
@@ -103,6 +105,10 @@ class _Batch:
     too_slow: bool = False
     """Whether the batch timed out although a single segment may still arrive in time."""
 
+    @property
+    def verifies_checksums(self) -> bool:
+        return self.signed or len(self.segments) == 1
+
 
 class FragmentReader:
     """Reads the fragments of one blob and tracks the health of its open shards. It must be closed."""
@@ -155,7 +161,10 @@ class FragmentReader:
         return (await self.take_batch(range(segment, segment + 1)))[segment]
 
     async def take_next(self, segment: int) -> Fragments:
-        """Return the same as `take`, but read in batches, for a caller that needs all segments in order."""
+        """Return the same as `take`, but read in batches, for a caller that needs all segments in order.
+
+        The result keeps its whole batch in memory, so drop it before the next call.
+        """
         count = batch_segments(self._blob)
         if segment % count == 0:
             self._buffered = await self.take_batch(range(segment, min(segment + count, self._stripes.segments)))
@@ -183,16 +192,23 @@ class FragmentReader:
                 return {}
             raise TooFewFragmentsError(min(self._plan.left, self._k - 1))
         self._served = True
-        return {segment: Fragments({shard: good[shard][i] for shard in good}) for i, segment in enumerate(segments)}
+        return {
+            segment: Fragments({shard: good[shard][i] for shard in good}, verified=batch.verifies_checksums)
+            for i, segment in enumerate(segments)
+        }
 
     def find_damage(self, segment: int, fragments: Fragments) -> None:
         """Verify the checksums of a segment that failed authentication, and report the shards that do not match."""
+        if fragments.verified:
+            return
         for shard, frame in fragments.frames.items():
             try:
                 self._verify(shard, segment, frame)
             except BadFrame as error:
                 self._plan.mark_suspect(shard)
                 self._report_failure(segment, shard, ShardUnreadable(str(error)))
+            else:
+                metrics.SHARD_FRAMES_GOOD.inc()
 
     def _verify(self, shard: int, segment: int, frame: memoryview) -> None:
         open_frame(self._seeds[shard], segment, frame, self._stripes.fragment_bytes(segment))
@@ -274,7 +290,8 @@ class FragmentReader:
                 # An unsigned header may have been damaged in transit, so it does not rule out the file.
                 partly = shard in self._header_seen or not batch.signed
             else:
-                metrics.SHARD_FRAMES_GOOD.inc(len(batch.segments))
+                if batch.verifies_checksums:
+                    metrics.SHARD_FRAMES_GOOD.inc(len(batch.segments))
                 return
         if partly:
             batch.partly_damaged = True
@@ -319,7 +336,7 @@ class FragmentReader:
                 frames = frames[SHARD_HEADER_BYTES:]
         step = self._stripes.full_frame_bytes
         split = [frames[i * step : (i + 1) * step] for i in range(len(segments))]
-        if batch.signed or len(segments) == 1:
+        if batch.verifies_checksums:
             for segment, frame in zip(segments, split, strict=True):
                 self._verify(shard, segment, frame)
         return split

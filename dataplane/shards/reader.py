@@ -248,7 +248,10 @@ class _SegmentReader:
         pieces = self._codec.decode_pieces(good, self._stripes.coded_bytes(index))
         if self._cipher is None:
             return b"".join(pieces)
-        return self._cipher.open_pieces(index, pieces, last=self._stripes.is_last(index))
+        plain = self._cipher.open_pieces(index, pieces, last=self._stripes.is_last(index))
+        if not good.verified:
+            metrics.SHARD_FRAMES_GOOD.inc(len(good))
+        return plain
 
 
 def _decryption_error(blob: BlobRecord, error: DecryptionError) -> ObjectDamaged:

@@ -33,6 +33,7 @@ from dataplane.transport.peers.server_stream import ServerStream
 from tests.integration.engine.test_peers import MIB, data_of, feed
 from tests.support.engine import RING
 from tests.support.peers import PeerNode, Region, running_region
+from tests.unit.dataplane.shards.test_reader import metric
 
 DATA = data_of(8 * MIB + 5)
 NO_HEDGING = ReadSettings(patience=FragmentTimeouts(30.0, 30.0, 30.0))
@@ -103,6 +104,19 @@ async def test_corruption_in_a_degraded_batch_is_traced_to_its_shard(
     stored.file(corrupt).write_bytes(data)
     assert await stored.read() == DATA
     assert stored.damage == {(0, RepairReason.MISSING), (corrupt, RepairReason.CORRUPT)}
+
+
+async def test_a_corrupt_frame_in_a_batch_is_not_counted_as_good(stored: Stored) -> None:
+    def counts() -> list[float]:
+        return [metric("anvil_shard_frames_total", outcome=outcome) for outcome in ("good", "corrupt")]
+
+    data = bytearray(stored.file(1).read_bytes())
+    data[SHARD_HEADER_BYTES + FRAME_HEAD_BYTES] ^= 1
+    stored.file(1).write_bytes(data)
+    good, corrupt = counts()
+    assert await stored.read(0, 2 * MIB) == DATA[: 2 * MIB]
+    # The batch has eight frames, and four more are read to replace the damaged segment.
+    assert counts() == [good + 7 + 4, corrupt + 1]
 
 
 @pytest.mark.parametrize("max_bytes", [MIB // 2, 0])
