@@ -59,6 +59,7 @@ async def rebuild_shards(
             writer.rebuilt.bytes_read += stripes.frame_bytes(segment) * len(good)
             wanted = writer.left()
             coded = codec.reconstruct(good, stripes.coded_bytes(segment), wanted)
+            del good
             await writer.append(segment, dict(zip(wanted, coded, strict=True)))
             if not writer.groups:
                 break

@@ -44,6 +44,7 @@ async def recode_shards(
             good = await fragments.take_next(segment)
             writer.rebuilt.bytes_read += before.frame_bytes(segment) * len(good)
             coded = decoder.decode(good, before.coded_bytes(segment))
+            del good
             verify(segment, coded)
             await writer.append(segment, dict(enumerate(encoder.encode(coded))))
             writer.require_all()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import random
+import tracemalloc
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -15,7 +16,7 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.profile import LADDER
 from dataplane.runtime.failpoints import armed, failing
-from dataplane.shards.fragments import TooFewFragmentsError
+from dataplane.shards.fragments import BATCH_BYTES, TooFewFragmentsError
 from dataplane.shards.rebuild import rebuild_shards
 from dataplane.shards.store_selection import WriteSettings
 from dataplane.shards.writer import ShardWriter
@@ -38,14 +39,19 @@ async def opened(root: Path, count: int = 6) -> AsyncIterator[Stores]:
 
 
 async def stored(
-    stores: Stores, size: int = 5 * SEGMENT + 123, *, profile: ErasureProfile | None = None, sealed: bool = True
+    stores: Stores,
+    size: int = 5 * SEGMENT + 123,
+    *,
+    profile: ErasureProfile | None = None,
+    sealed: bool = True,
+    segment: int = SEGMENT,
 ) -> BlobRecord:
-    settings = WriteSettings(segment_bytes=SEGMENT, wanted_profile=profile)
+    settings = WriteSettings(segment_bytes=segment, wanted_profile=profile)
     writer = ShardWriter(stores.transport, Envelope(RING) if sealed else None, settings)
     data = random.Random(size).randbytes(size)
     blob = writer.begin(size)
-    for start in range(0, size, SEGMENT):
-        await blob.write(data[start : start + SEGMENT], last=start + SEGMENT >= size)
+    for start in range(0, size, segment):
+        await blob.write(data[start : start + segment], last=start + segment >= size)
     written = await blob.finish()
     await writer.close()
     assert written.owed == ()
@@ -189,3 +195,17 @@ async def test_the_pace_is_asked_for_what_is_read_and_written(tmp_path: Path) ->
         rebuilt = await rebuild_shards(stores.transport, blob, targets(blob, 0), pace=pace)
         assert len(asked) == 6
         assert sum(asked) >= rebuilt.bytes_read + rebuilt.bytes_written > blob.size
+
+
+async def test_a_rebuild_holds_one_batch_at_a_time(tmp_path: Path) -> None:
+    async with opened(tmp_path) as stores:
+        blob = await stored(stores, 3 * BATCH_BYTES, segment=1 << 20)
+        shard_file(stores, blob, 0).unlink()
+        tracemalloc.start()
+        try:
+            rebuilt = await rebuild_shards(stores.transport, blob, targets(blob, 0))
+            _, peak_bytes = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+    assert rebuilt.failures == {}
+    assert peak_bytes < 2 * BATCH_BYTES
