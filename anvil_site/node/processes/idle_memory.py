@@ -16,8 +16,11 @@ from pathlib import Path
 from dataplane.tasks.registry import PeriodicJob
 
 _INTERVAL_SECONDS = 30.0
-_IDLE_CPU_SECONDS = 0.6
-"""A process is idle if it used less CPU time than this during an interval."""
+_IDLE_CPU_SECONDS = 3.0
+"""A process is idle if it used less CPU time than this during an interval.
+
+The limit must allow for gossip and periodic jobs, which take up to 5 % of a core in the steward of a cluster node.
+"""
 _MIN_GROWTH_BYTES = 16 << 20
 """Less growth is not returned, so that occasional requests still find their buffers in memory."""
 

@@ -22,7 +22,8 @@ from anvil_site.node.processes.process_setup import prepare_process
 prepare_process()
 cpu_seconds, growth, start = 0, [], anonymous_bytes()
 trimmer = HeapTrimmer(lambda: cpu_seconds)
-for mib, used_seconds in [(64, 10), (0, 0), (10, 0)]:
+idle_steward_seconds = 1.5
+for mib, used_seconds in [(64, 10), (0, idle_steward_seconds), (10, 0)]:
     buffers = [b"x" * (1 << 20) for _ in range(mib)]
     del buffers
     cpu_seconds += used_seconds
