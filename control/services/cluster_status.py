@@ -196,6 +196,7 @@ def _healing(repair: RepairStatus, count: ShardCount | None, lost: Sequence[int]
     moving, rebalance_seconds = _rebalancing(repair, count)
     waiting = counting.shards_awaiting_repair(lost)
     on_leaving, on_lost = (count.on(numbers) if count is not None else ShardTotal() for numbers in (leaving, lost))
+    shards = (_missing_amount(waiting) + on_lost + on_leaving).shards
     return HealingProgress(
         pause=repair.pause,
         concentrated=count.concentrated if count is not None else 0,
@@ -204,9 +205,7 @@ def _healing(repair: RepairStatus, count: ShardCount | None, lost: Sequence[int]
         leaving=on_leaving,
         rebalancing=moving,
         done=repair_totals.last(),
-        left_seconds=_left_seconds(
-            (_missing_amount(waiting) + on_lost + on_leaving).shards, repair.repairs_per_second, rebalance_seconds
-        ),
+        left_seconds=None if repair.unreadable else _left_seconds(shards, repair.repairs_per_second, rebalance_seconds),
     )
 
 

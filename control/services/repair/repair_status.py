@@ -144,10 +144,12 @@ class RepairStatus:
 
     @property
     def left_seconds(self) -> float | None:
-        """The estimated time to finish all queued repairs at the recent rate."""
+        """The estimated time to finish all queued repairs at the recent rate, or None if it is unknown."""
         if not self.repairs_waiting:
             return 0.0
-        return self.repairs_waiting / self.repairs_per_second if self.repairs_per_second else None
+        if self.unreadable or not self.repairs_per_second:
+            return None
+        return self.repairs_waiting / self.repairs_per_second
 
     @property
     def repairs_waiting(self) -> int:

@@ -179,6 +179,17 @@ def test_the_rate_counts_what_was_done_not_what_came(stores: list[Store]) -> Non
     assert repair_rate.per_second(began + timedelta(seconds=500)) is None, "nobody looks any more"
 
 
+def test_no_time_is_estimated_while_an_object_cannot_be_repaired(stores: list[Store]) -> None:
+    finished, waiting = add_repair(), add_repair()
+    began = now() - timedelta(seconds=15)
+    repair_rate.sample(began)
+    finished.delete()
+    repair_rate.sample(began + timedelta(seconds=15))
+    assert status_of("here").left_seconds == pytest.approx(15)
+    TaskRow.objects.filter(pk=waiting.pk).update(last_error="shard 0 on store 1 is missing: too_few_good")
+    assert status_of("here").left_seconds is None
+
+
 def test_pass_names_are_those_of_the_stores(stores: list[Store]) -> None:
     Store.objects.filter(number=3).update(state="removed")
     assert repair.pass_names("here") == ["scrub/1", "scrub/2", "losses", "orphans/1", "orphans/2"]
