@@ -236,6 +236,18 @@ def test_no_two_stored_objects_have_the_same_body(program: Path, tmp_path: Path,
     assert len(set(received)) == len(received) == 8
 
 
+@pytest.mark.parametrize(("total_seconds", "rounds"), [(1e-9, 1), (3600, 3)])
+def test_total_seconds_limits_the_rounds_of_each_size(
+    program: Path, tmp_path: Path, total_seconds: float, rounds: int
+) -> None:
+    with canned_server([]) as port:
+        target = Target("canned", "127.0.0.1", port, Signer("key", "secret", "us-east-1"), "b", disposable=True)
+        limits = Limits(30, 2, 1 << 20, total_seconds)
+        bench = Bench([target], Driver(program, tmp_path), Body(tmp_path / "body", 20), limits, 3)
+        cells = list(bench.run(["put"], [10, 20], [1]))
+    assert [len(cell.samples["canned"]) for cell in cells] == [rounds, rounds]
+
+
 def test_before_must_name_a_checkout(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         command.parsed(["--before", str(tmp_path)])
