@@ -19,6 +19,7 @@ from dataplane.native.interceptors.errors import abort_with_error
 from dataplane.native.interceptors.metrics import count_call, status_name
 from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, choose_request_id, request_id
 from dataplane.native.zero_copy import wrap_deserializer, wrap_serializer
+from dataplane.runtime.tracebacks import drop_tracebacks
 
 Handler = Any
 """An alias for `grpc.RpcMethodHandler`, which has no usable type annotations."""
@@ -113,6 +114,7 @@ async def _fail(method: str, context: Any, began: float, error: BaseException) -
         if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
             await abort_with_error(error, method, context)
     finally:
+        drop_tracebacks(error)
         if isinstance(error, asyncio.CancelledError):
             code = grpc.StatusCode.CANCELLED.name
         else:

@@ -12,7 +12,6 @@ from dataplane.errors import DomainError
 from dataplane.native.error_map import ERROR_NAME_KEY, status_of
 from dataplane.native.interceptors.metrics import status_name
 from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, request_id
-from dataplane.runtime.tracebacks import drop_tracebacks
 
 logger = logging.getLogger(__name__)
 
@@ -25,7 +24,6 @@ async def abort_with_error(error: Exception, method: str, context: Any) -> None:
     """Abort the call with the status for `error`. This always raises `AbortError`."""
     call_id = request_id.get()
     if isinstance(error, DomainError):
-        drop_tracebacks(error)
         trailers = ((REQUEST_ID_KEY, call_id), (ERROR_NAME_KEY, type(error).__name__))
         await context.abort(status_of(error), str(error)[:MAX_DETAIL_CHARACTERS], trailers)
     elif status_name(context.code()) == _UNIMPLEMENTED.name:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from anvil.client import Client
 from benchmarks.bench.signing import Signer
 from benchmarks.bench.target import Target
 from benchmarks.limits.crowd import crowd
@@ -62,6 +63,28 @@ def test_large_transfers_keep_every_process_small(start_node: StartNode, tmp_pat
     peaks = memory.peaks_mib()
     assert {"supervisor", "anvil-worker-1", "anvil-steward"} <= peaks.keys()
     assert max(peaks.values()) < MAX_MIB, peaks
+
+
+def test_cancelled_native_uploads_do_not_accumulate_memory(
+    start_node: StartNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def cancel(done: int, _total: int | None) -> None:
+        if done > 6 * MIB:
+            raise ValueError("cancelled")
+
+    node = start_node(environ={"WORKERS": "1"})
+    node.wait_ready()
+    for name, value in node.credentials.items():
+        monkeypatch.setenv(name, value)
+    memory = NodeMemory(node.process.pid)
+    with Client() as client:
+        bucket = client.create_bucket("cancelled")
+        bucket.put("complete", bytes(16 * MIB))
+        before = memory.peaks_mib()["anvil-worker-1"]
+        for _ in range(60):
+            with pytest.raises(ValueError, match="cancelled"):
+                bucket.put("partial", bytes(16 * MIB), progress=cancel)
+    assert memory.peaks_mib()["anvil-worker-1"] < before + 60
 
 
 def test_idle_and_stalled_connections_are_not_in_the_way(start_node: StartNode) -> None:
