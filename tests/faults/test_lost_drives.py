@@ -89,7 +89,9 @@ def test_a_removed_drive_is_named_until_it_is_replaced_and_refilled(node: Damage
     assert [(row["path"], row["health"]) for row in listed if row["health"] != "ok"] == [(str(path), "missing")]
     assert [lost["path"] for lost in node.verified("--quick")["lost_stores"]] == [str(path)]
     path.mkdir()
-    assert node.command("admin", "stores", "replace", "--path", str(path)).returncode == 0
+    replaced = node.command("admin", "stores", "replace", "--path", str(path))
+    assert replaced.returncode == 0
+    assert "The drive was replaced" in replaced.stderr
     wait_until(lambda: all(file.exists() for file in files), "the new drive is filled")
     until_healthy(node)
 
