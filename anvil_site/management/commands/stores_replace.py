@@ -47,4 +47,4 @@ class Command(ControlCommand):
         stores.record_replacement(store_id, origin=self.origin(options), path=str(path))
         for store in Store.objects.select_related("region", "node").filter(store_id=store_id):
             self.show(store_row(store))
-        self.stderr.write("The drive was replaced. The store is shown as lost until the node next checks its drives.")
+        self.stderr.write("The drive was replaced. The store may appear lost until the node next checks its drives.")
