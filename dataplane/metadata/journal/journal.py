@@ -34,6 +34,9 @@ RETENTION = timedelta(days=7)
 MAX_BYTES = 8 << 30
 MAX_EVERY_SECONDS = 3600.0
 
+_ATTACH_MARGIN = timedelta(minutes=10)
+"""A period that begins within this time may receive rows from statements that overlap the creation of its partition."""
+
 DEFAULT_PARTITION = f"{JOURNAL}_rest"
 """The default partition, which holds the rows of periods for which no partition was created in time."""
 
@@ -90,7 +93,7 @@ class Journal:
             await self._change(lease, partial(_drop_if_empty, period=period), period)
         existing = await self._partitions()
         for period in missing_periods(now, self._width, [each.period for each in existing]):
-            await self._change(lease, partial(_add, period=period), period)
+            await self._change(lease, partial(_add, period=period, now=now), period)
         old = expired_periods(now, self._retention, [each.period for each in existing])
         for period in old:
             await self._change(lease, partial(_drop, period=period), period)
@@ -126,8 +129,17 @@ async def _lock_partitions(connection: Connection) -> None:
     await connection.execute(ADVISORY_LOCK)
 
 
-async def _add(connection: Connection, period: Period) -> None:
-    """Create a table and attach it as a partition. Unlike CREATE ... PARTITION OF, this does not block writers."""
+async def _lock_journal(connection: Connection) -> None:
+    """Keep readers and writers out of the journal until the transaction ends."""
+    await connection.execute(sql.SQL("LOCK TABLE ONLY {} IN ACCESS EXCLUSIVE MODE").format(sql.Identifier(JOURNAL)))
+
+
+async def _add(connection: Connection, period: Period, now: datetime) -> None:
+    """Create a table and attach it as a partition. This blocks writers only if the period is current or imminent.
+
+    A statement that overlaps ATTACH PARTITION keeps the old list of partitions. It would route a row of the new period
+    to the default partition, which no longer accepts it.
+    """
     name, journal = sql.Identifier(period.name), sql.Identifier(JOURNAL)
     await _lock_partitions(connection)
     cursor = await connection.execute(EXISTS, {"name": period.name})
@@ -136,6 +148,8 @@ async def _add(connection: Connection, period: Period) -> None:
     await connection.execute(
         sql.SQL("CREATE TABLE {} (LIKE {} INCLUDING DEFAULTS INCLUDING CONSTRAINTS)").format(name, journal)
     )
+    if period.begin < now + _ATTACH_MARGIN:
+        await _lock_journal(connection)
     try:
         async with connection.transaction():
             await connection.execute(
@@ -159,7 +173,7 @@ async def _drop_if_empty(connection: Connection, period: Period) -> None:
     cursor = await connection.execute(EXISTS, {"name": period.name})
     if await cursor.fetchone() == (None,):
         return
-    await connection.execute(sql.SQL("LOCK TABLE ONLY {} IN ACCESS EXCLUSIVE MODE").format(sql.Identifier(JOURNAL)))
+    await _lock_journal(connection)
     name = sql.Identifier(period.name)
     cursor = await connection.execute(sql.SQL("SELECT EXISTS (SELECT FROM {})").format(name))
     if await cursor.fetchone() == (False,):

@@ -22,6 +22,7 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
 from dataplane.telemetry import metrics
 from tests.support.metadata import make_bucket, make_inline, make_joined, make_part, make_sharded, rows, take_lease
+from tests.support.waiting import until
 
 
 def partitions(regional_url: str) -> set[str]:
@@ -43,6 +44,7 @@ def insert_event(regional_url: str, created: datetime) -> None:
 
 
 HOUR = timedelta(hours=1)
+BLOCKED = "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
 
 
 def hour_of(moment: datetime) -> Period:
@@ -61,6 +63,7 @@ def drop_partitions(regional_url: str) -> None:
     with psycopg.connect(regional_url, autocommit=True) as connection:
         for name in partitions(regional_url) - {"journal_rest"}:
             connection.execute(f"DROP TABLE {name}")
+        connection.execute("TRUNCATE journal_rest")  # Rows of earlier tests would prevent new partitions.
 
 
 async def test_partitions_are_made_ahead_and_dropped_past_retention(
@@ -107,6 +110,32 @@ async def test_rows_in_the_way_stay_in_the_rest(store: MetadataStore, regional_u
     assert hour_of(now + 3 * HOUR).name not in partitions(regional_url)
     assert hour_of(now + 4 * HOUR).name in partitions(regional_url)
     assert rows(regional_url, "SELECT created FROM journal_rest WHERE bucket_id = 1") == [(now + 3 * HOUR,)]
+
+
+async def test_a_put_succeeds_while_the_current_partition_is_attached(store: MetadataStore, regional_url: str) -> None:
+    bucket = make_bucket(regional_url)
+    drop_partitions(regional_url)
+    with psycopg.connect(regional_url) as reader:
+        reader.execute("SELECT FROM journal_rest")
+        maintenance = asyncio.create_task(Journal(store.pool).maintain(take_lease(regional_url, "journal")))
+        await until(lambda: rows(regional_url, BLOCKED), "the new partition waits for the reader")
+        put = asyncio.create_task(store.put(bucket, make_inline(bucket, "k")))
+        await until(lambda: len(rows(regional_url, BLOCKED)) == 2 or put.done(), "the put waits as well")
+    await asyncio.gather(maintenance, put)
+    assert rows(regional_url, "SELECT key FROM journal WHERE bucket_id = %s", [bucket.id]) == [("k",)]
+
+
+async def test_attaching_a_later_partition_does_not_block_writers(store: MetadataStore, regional_url: str) -> None:
+    journal, lease = Journal(store.pool), take_lease(regional_url, "journal")
+    later = hour_of(datetime.now(UTC) + 3 * HOUR)
+    drop_partitions(regional_url)
+    await journal.maintain(lease)
+    with psycopg.connect(regional_url, autocommit=True) as writer:
+        writer.execute(f"DROP TABLE {later.name}")
+        with writer.transaction():
+            writer.execute("LOCK TABLE ONLY journal IN ROW EXCLUSIVE MODE")  # An INSERT takes this lock.
+            await journal.maintain(lease)
+    assert later.name in partitions(regional_url)
 
 
 async def test_a_journal_that_is_too_large_loses_its_oldest_parts(store: MetadataStore, regional_url: str) -> None:
