@@ -6,7 +6,7 @@ import os
 import signal
 import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import psycopg
@@ -166,7 +166,11 @@ def test_a_damaged_primary_is_rebuilt_from_a_mirror(damage: str, tmp_path: Path)
             destroy(data)
             (tmp_path / "older").rename(data)
         node.start()
-        wait_until(lambda: has_mark(node), "the object can be read", pause_seconds=0.5)
+        with suppress(ConnectionError):  # Reading reveals a damaged table, and the rebuild ends requests in progress.
+            has_mark(node)
+        wait_until(lambda: node.logged(REBUILT), "the database is rebuilt", pause_seconds=0.1)
+        node.wait_ready()
+        assert has_mark(node)
         load.check()
         assert [line["path"] for line in node.logged(REBUILT)] == [str(node.paths[0])]
 
