@@ -158,6 +158,8 @@ REMARKS: dict[str, str] = {
     "test_sse_kms_default_post_object_authenticated_request": _ABSENT_FIELD,
     "test_encryption_sse_c_other_key": _WRONG_KEY,
     "test_encryption_sse_c_multipart_bad_download": _WRONG_KEY,
+    "test_sse_kms_no_key": "SSE-KMS without a key id is refused. AWS: a default key is used.",
+    "test_copy_part_enc": "Completing an SSE-C upload always needs its key. AWS: only if the upload has a checksum.",
     "test_multipart_sse_c_get_part": _PART_BEYOND,
     "test_non_multipart_sse_c_get_part": _PART_BEYOND,
     "test_count_json_operation": _BARE_JSON,
