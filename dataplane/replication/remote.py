@@ -15,8 +15,10 @@ from yarl import URL
 
 from anvil.s3.protocol import build_request, is_error_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, Credential, encoded_path, encoded_query
+from dataplane.errors import DomainError
 from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session, read_body
+from dataplane.runtime.tracebacks import drop_tracebacks
 
 CONNECT_SECONDS: Final = 5.0
 READ_TIMEOUT_SECONDS: Final = 120.0
@@ -121,9 +123,9 @@ class RemoteS3Client:
             ):
                 response = RemoteResponse(reply.headers, await read_body(reply, _MAX_RESPONSE_BYTES))
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
-            if (
-                isinstance(sent, _RequestBody) and sent.failure is not None
-            ):  # Reading the body failed, not the endpoint.
+            if isinstance(sent, _RequestBody) and sent.failure is not None:  # The source failed, not the endpoint.
+                if isinstance(sent.failure, DomainError):  # Other errors are bugs, whose tracebacks are needed.
+                    drop_tracebacks(sent.failure)
                 raise sent.failure from error
             raise RemoteUnreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
         if reply.status >= 300 or is_error_document(response.body):

@@ -10,9 +10,12 @@ from pathlib import Path
 
 import pytest
 
+from anvil.s3.request_signing import Credential
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import ObjectDamaged, QuorumNotReached
+from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client
 from dataplane.runtime.failpoints import armed, failing, on_hit
+from dataplane.shards.reader import ShardReader
 from dataplane.shards.writer import ShardWriter
 from tests.integration.engine.test_peer_batches import DATA, Stored, write
 from tests.integration.engine.test_peers import MIB
@@ -57,6 +60,29 @@ async def test_a_read_of_damaged_shards(stored: Stored, damage: str, shards: int
     for index in range(shards):
         DAMAGE.get(damage, lambda file, _: file.unlink())(stored.file(index), stored.blob)
     await assert_no_buffers_in_cycles(read)
+
+
+async def test_replication_of_a_damaged_object(stored: Stored) -> None:
+    async def discard_request(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while await reader.read(MIB):
+            pass
+        writer.close()
+
+    async def replicate() -> None:
+        body = ShardReader(stored.region.transport, Envelope(RING)).read(stored.blob, 0, len(DATA))
+        with pytest.raises(ObjectDamaged):
+            await client.request(endpoint, "PUT", "/bucket/key", body=body, size=len(DATA))
+
+    for index in range(3):
+        DAMAGE["zeros in the middle"](stored.file(index), stored.blob)
+    client = RemoteS3Client()
+    try:
+        async with await asyncio.start_server(discard_request, "127.0.0.1", 0) as remote:
+            url = f"http://127.0.0.1:{remote.sockets[0].getsockname()[1]}"
+            endpoint = RemoteEndpoint(url, "us-east-1", Credential("key", "secret"))
+            await assert_no_buffers_in_cycles(replicate)
+    finally:
+        await client.close()
 
 
 async def upload(stored: Stored, halfway: Callable[[], Awaitable[None]] | None = None) -> None:
