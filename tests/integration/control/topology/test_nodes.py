@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import uuid4
 
@@ -20,7 +21,7 @@ from control.models import AuditEntry, Node, Region, Store
 from control.services import cluster_status
 from control.services.origin import AuditOrigin
 from control.services.repair import redundancy as redundancy_service
-from control.services.repair import repair_pause, repair_totals
+from control.services.repair import repair_pause, repair_rate, repair_totals
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_totals import RepairTotals
 from control.services.topology import node_lifecycle, shard_counts, stateful_sets, stores
@@ -257,6 +258,20 @@ def test_a_pause_is_shown_until_it_ends(make_nodes: MakeNodes, region: Region, o
     assert cluster_status.status().troubles == []
     actions = AuditEntry.objects.filter(action__startswith="healing.").order_by("pk").values_list("action", flat=True)
     assert list(actions) == ["healing.pause", "healing.resume"]
+
+
+def test_status_estimates_no_time_while_an_object_cannot_be_repaired(make_nodes: MakeNodes) -> None:
+    make_nodes(3)
+    write_blob(1, 3, 5)
+    payload = {"blob_id": str(BlobRow.objects.get().id), "shards": {"1": "missing"}}
+    finished, _ = (TaskRow.objects.create(kind="RepairBlob", key=key, payload=payload) for key in "ab")
+    now = datetime.now(UTC)
+    repair_rate.sample(now - timedelta(seconds=15))
+    finished.delete()
+    repair_rate.sample(now)
+    assert cluster_status.status().healing.left_seconds == pytest.approx(15)
+    TaskRow.objects.update(last_error="shard 1 on store 3 is missing: too_few_good")
+    assert cluster_status.status().healing.left_seconds is None
 
 
 def test_status_says_what_is_short_what_moves_and_who_is_gone(
