@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.listings import Entry
-from control.object_access.port import StoreResponse
+from control.object_access.port import StoreResponse, StoreTimeout
 from control.object_access.zip_format import EntryNames, ZipWriter, read_spool
 from dataplane.runtime.backoff import Backoff
 
@@ -38,6 +38,9 @@ _REASONS: Final[Mapping[int, str]] = {
 
 class ArchiveAborted(Exception):
     """An archive cannot be completed, so its download must fail."""
+
+    def __init__(self, bucket: str, key: str, reason: Exception) -> None:
+        super().__init__(f"Cannot read {key!r} in {bucket}: {reason}")
 
 
 class _Content(NamedTuple):
@@ -71,9 +74,11 @@ def stream_archive(
             try:
                 content = _open(objects, entry, RANGE_BYTES)
                 yield from writer.entry(names.name(entry.key[len(base) :], is_directory=_is_directory(entry)), *content)
+            except StoreTimeout as error:
+                raise ArchiveAborted(objects.bucket, entry.key, error) from error
             except GatewayError as error:
                 if content is not None or not skip_unreadable or error.status not in _REASONS:
-                    raise ArchiveAborted(f"Cannot read {entry.key!r} in {objects.bucket}: {error}") from error
+                    raise ArchiveAborted(objects.bucket, entry.key, error) from error
                 report.write(f"{json.dumps(entry.key, ensure_ascii=False)}: {_reason(error)}\n".encode())
                 yield b""  # This lets the caller notice a cancelled download.
         if report.tell():

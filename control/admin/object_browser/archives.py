@@ -20,12 +20,14 @@ from django.views.decorators.csrf import csrf_protect
 
 from control.admin.object_browser.pages import BrowserPage, past_time
 from control.admin.object_browser.views import BucketJsonView, may_write
-from control.object_access.archives import stream_archive, unreadable_reason
+from control.object_access.archives import ArchiveAborted, stream_archive, unreadable_reason
 from control.object_access.client import GatewayError
 from control.object_access.file_names import attachment
 from control.object_access.listings import SCAN_LIMIT, Cursor, Scanner, take
+from control.object_access.port import StoreTimeout
 from control.object_access.previews import download_name
 from control.object_access.selections import parse_selection
+from dataplane.runtime.tracebacks import drop_tracebacks
 
 CHECKS_PER_STEP: Final = 200
 STEP_SECONDS: Final = 2
@@ -33,6 +35,8 @@ ARCHIVE_SECONDS: Final = 7 * 24 * 3600
 """The lifetime of the key that reads the objects of an archive. The key never leaves the node."""
 MAX_DOWNLOADS_PER_USER: Final = 4
 """The limit in each worker process. A download occupies a thread and a few buffers."""
+_PIECE_BYTES: Final = 64 * 1024
+"""The size of the pieces passed to Django, which holds the last piece of a failed response until garbage collection."""
 
 Chunks = Generator[bytes, None, None]
 _downloads: Final[weakref.WeakKeyDictionary[Chunks, object]] = weakref.WeakKeyDictionary()
@@ -107,8 +111,12 @@ async def _stream(chunks: Chunks) -> AsyncIterator[bytes]:
     try:
         await sync_to_async(connections.close_all)()  # A long download must not hold a pooled connection.
         while (chunk := await read()) is not None:
-            if chunk:
-                yield chunk
+            for start in range(0, len(chunk), _PIECE_BYTES):
+                yield chunk[start : start + _PIECE_BYTES]
+    except (ArchiveAborted, GatewayError, StoreTimeout) as error:
+        chunk = None
+        drop_tracebacks(error)
+        raise
     finally:
         # The generator may still be running in its thread. It closes its files when the last reference is dropped.
         with _downloads_lock:
