@@ -63,6 +63,12 @@ async def _local_destination(call: Call, requested: ReplicationConfig, name: str
     target = await call.directory.bucket(name)
     if target is None or target.region != call.bucket.region or target.id == call.bucket.id:
         raise S3Error("InvalidRequest", f"Destination bucket must exist in this region, and be another one: '{name}'.")
+    if target.tenant_id != call.tenant_id:
+        raise S3Error(
+            "AccessDenied",
+            f"The destination '{name}' belongs to another tenant. To replicate to it, ask an administrator to register "
+            "an access key of that tenant as a remote ('anvil admin remotes create').",
+        )
     await call.authorization.load_rules(target)
     for rule in requested.rules:
         if rule.destination == name:

@@ -7,6 +7,7 @@ from typing import Any
 
 import psycopg
 import pytest
+from botocore.exceptions import ClientError
 
 from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from dataplane.metadata.database.tables import TASK
@@ -48,6 +49,18 @@ def test_a_reused_name_is_not_the_destination(
     replicate(s3, locked, with_markers(remote.arn(far)))
     wait_for(s3, locked, "COMPLETED", "secret")
     assert keys(s3, far) == ["secret"]
+
+
+def test_a_bucket_of_another_tenant_needs_a_remote(s3_node: S3Node, s3: Any, versioned: str) -> None:
+    other, theirs = s3_node.other.s3(), f"their-{versioned}"
+    other.create_bucket(Bucket=theirs)
+    other.put_bucket_versioning(Bucket=theirs, VersioningConfiguration=ENABLED)
+    with pytest.raises(ClientError, match=r"AccessDenied.*belongs to another tenant.*remotes create"):
+        replicate(s3, versioned, rule(theirs))
+    replicate(s3, versioned, with_markers(Remote(s3_node, s3_node.other).arn(theirs)))
+    s3.put_object(Bucket=versioned, Key="shared", Body=b"text")
+    wait_for(s3, versioned, "COMPLETED", "shared")
+    assert other.get_object(Bucket=theirs, Key="shared")["Body"].read() == b"text"
 
 
 def test_rights_are_checked_for_each_copy(s3_node: S3Node, s3: Any, versioned: str, target: str) -> None:
