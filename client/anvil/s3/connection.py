@@ -250,6 +250,9 @@ class S3Connection:
         if isinstance(error, ssl.SSLError) and error.reason == "WRONG_VERSION_NUMBER" and not route.proxy:
             return FatalError(f"{url} does not answer with TLS: turn TLS on there, or use http://{route.host}")
         through = f" through the proxy {route.proxy.address.hostname}" if route.proxy else ""
+        if isinstance(error, http.client.IncompleteRead):
+            advice = "the connection was lost, or the store cannot read the rest; check the store's log"
+            return FatalError(f"the response from {url}{through} ended early: {advice}")
         return FatalError(f"{url} does not answer{through}: {str(error) or type(error).__name__}")
 
     def _connection_for(self, route: BucketRoute) -> http.client.HTTPConnection:

@@ -79,6 +79,12 @@ def test_what_may_pass_is_asked_again_with_the_whole_body() -> None:
     assert seen == [b"abc", b"abc"]
 
 
+def test_a_truncated_response_is_reported_as_such(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("AWS_MAX_ATTEMPTS", "1")
+    with store(lambda target, body: (200, "abcdef", 3)) as host, pytest.raises(FatalError, match="ended early"):
+        connection(host).request("GET", "/b/k")
+
+
 def test_a_key_that_is_refused_is_named_with_its_source() -> None:
     text = "<Error><Code>InvalidAccessKeyId</Code><Message>unknown</Message></Error>"
     with store(lambda target, body: (403, text)) as host:
