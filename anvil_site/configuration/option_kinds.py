@@ -76,7 +76,7 @@ def seconds(minimum: float, maximum: float) -> OptionKind:
             value = float(text)
         except ValueError:
             raise ValueError("is not a number of seconds") from None
-        return _check_range(value, minimum, maximum, "{:g}".format)
+        return _check_range(value, minimum, maximum, "{:.15g}".format)
 
     return OptionKind("seconds", parse)
 

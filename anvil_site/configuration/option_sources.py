@@ -133,7 +133,7 @@ def format_option_value(value: Any) -> str:
     if isinstance(value, bytes):
         return value.hex()
     if isinstance(value, float):
-        return f"{value:g}"
+        return f"{value:.15g}"
     if isinstance(value, tuple):
         if len(value) == 2 and isinstance(value[0], str) and isinstance(value[1], bytes):
             return f"{value[0]}:{value[1].hex()}"

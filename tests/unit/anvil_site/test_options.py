@@ -260,6 +260,13 @@ def test_a_value_as_text_is_that_value_again(name: str) -> None:
     assert option.kind.parse(format_option_value(value)) == value
 
 
+def test_long_durations_are_shown_in_full() -> None:
+    options = load_options({"JOURNAL_RETENTION_SECONDS": "1234567"})
+    assert format_option_value(options.journal_retention_seconds) == "1234567"
+    [problem] = problems_of({"JOURNAL_RETENTION_SECONDS": "10"})
+    assert "between 60 and 31622400" in problem
+
+
 def test_settings_of_the_embedded_database_are_sizes_and_intervals_only() -> None:
     options = load_options({"EMBEDDED_DATABASE_SETTINGS": "shared_buffers=1GB, checkpoint_timeout = 30s"})
     assert options.embedded_database_settings == ("shared_buffers=1GB", "checkpoint_timeout=30s")
