@@ -36,6 +36,8 @@ _MALFORMED = (
     "AWS: 400 `MalformedPolicy`."
 )
 _LOG_RECORDS = "The suite's check of the log records. Not analysed."
+_MALFORMED_CHECKSUM = "400 `BadDigest` for a checksum that is not valid base64. Here 400 `InvalidRequest`."
+_BUFFERED_RECORDS = "A recreated log bucket gets no earlier records. Here it gets those of the last 0.2 seconds."
 _CEPH_WORDS = "The text of Ceph's error message."
 
 REMARKS: dict[str, str] = {
@@ -110,6 +112,8 @@ REMARKS: dict[str, str] = {
     "test_bucket_logging_object_acl_required": _LOG_RECORDS,
     "test_bucket_logging_cleanup_bucket_concurrent_deletion_j": _LOG_RECORDS,
     "test_bucket_logging_cleanup_bucket_concurrent_deletion_s": _LOG_RECORDS,
+    "test_bucket_logging_target_cleanup_s": _BUFFERED_RECORDS,
+    "test_bucket_logging_target_cleanup_s_single": _BUFFERED_RECORDS,
     "test_put_bucket_logging_tenant_s": _TENANT_IN_NAME,
     "test_put_bucket_logging_tenant_j": _TENANT_IN_NAME,
     "test_bucket_policy_put_obj_request_obj_tag": (
@@ -143,6 +147,9 @@ REMARKS: dict[str, str] = {
     "test_get_multipart_checksum_object_attributes": _PART_COUNT_IN_CHECKSUM,
     "test_multipart_use_cksum_helper_sha1": _PART_COUNT_IN_CHECKSUM,
     "test_multipart_use_cksum_helper_sha256": _PART_COUNT_IN_CHECKSUM,
+    "test_object_checksum_sha256": _MALFORMED_CHECKSUM,
+    "test_object_checksum_crc64nvme": _MALFORMED_CHECKSUM,
+    "test_multipart_checksum_sha256": _MALFORMED_CHECKSUM,
     "test_delete_object_if_match": _IF_MATCH_OF_NOTHING,
     "test_delete_object_current_if_match": _IF_MATCH_OF_NOTHING,
     "test_delete_object_current_if_match_last_modified_time": _MARKER_IS_NOTHING,
