@@ -6,6 +6,7 @@ import asyncio
 import errno
 import gc
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -22,6 +23,7 @@ from tests.integration.engine.test_peers import MIB
 from tests.support.crashes.damage import DAMAGE
 from tests.support.engine import RING
 from tests.support.peers import PeerNode, running_region
+from tests.support.waiting import PATIENCE_SECONDS
 
 LAYOUTS = {"local": [[1, 2, 3, 4, 5, 6]], "peers": [[], [1], [2], [3], [4], [5], [6]]}
 
@@ -64,18 +66,22 @@ async def test_a_read_of_damaged_shards(stored: Stored, damage: str, shards: int
 
 async def test_replication_of_a_damaged_object(stored: Stored) -> None:
     async def discard_request(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while await reader.read(MIB):
-            pass
-        writer.close()
+        with suppress(ConnectionError):
+            while await reader.read(MIB):
+                pass
+            writer.close()
+            await writer.wait_closed()
+        closed.release()
 
     async def replicate() -> None:
         body = ShardReader(stored.region.transport, Envelope(RING)).read(stored.blob, 0, len(DATA))
         with pytest.raises(ObjectDamaged):
             await client.request(endpoint, "PUT", "/bucket/key", body=body, size=len(DATA))
+        await asyncio.wait_for(closed.acquire(), PATIENCE_SECONDS)
 
     for index in range(3):
         DAMAGE["zeros in the middle"](stored.file(index), stored.blob)
-    client = RemoteS3Client()
+    client, closed = RemoteS3Client(), asyncio.Semaphore(0)
     try:
         async with await asyncio.start_server(discard_request, "127.0.0.1", 0) as remote:
             url = f"http://127.0.0.1:{remote.sockets[0].getsockname()[1]}"
