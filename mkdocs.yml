@@ -77,13 +77,13 @@ nav:
       - deploy/configure.md
       - deploy/run.md
       - deploy/production-cluster.md
-      - deploy/cluster.md
-      - deploy/kubernetes.md
       - deploy/debian.md
       - deploy/compose.md
-      - deploy/postgresql.md
+      - deploy/kubernetes.md
       - deploy/tls.md
       - deploy/reverse-proxy.md
+      - deploy/cluster.md
+      - deploy/postgresql.md
       - deploy/regions.md
   - Operate:
       - operate/monitor.md

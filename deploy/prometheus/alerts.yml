@@ -8,7 +8,7 @@ groups:
         expr: max by (store, node, path, reason) (anvil_store_lost) > 0
         annotations:
           summary: "Store {{ $labels.store }} at {{ $labels.path }} on {{ $labels.node }} is lost ({{ $labels.reason }}): anvil cluster status says what to do."
-          runbook: docs/operate/troubleshoot.md#a-store-is-lost
+          runbook: docs/operate/drives.md#lost-stores
       - alert: AnvilScrubFoundDamage
         expr: max by (store) (anvil_scrub_damaged_shards) > 0
         annotations:

@@ -96,7 +96,7 @@ def _frame() -> list[tuple[str, str]]:
             "re-encoded objects",
             "the encrypted segments are coded with the new k and m. Header, seeds and names have a new id, "
             "`coded_as` in the blob's row; the encryption stays bound to the row's own id. The last 64 bits of both "
-            "ids are equal, except for objects that an earlier release re-encoded",
+            "ids are normally equal, which `anvil recover` needs to match the shards with their row",
         ),
     ]
 
@@ -148,11 +148,10 @@ def _backup() -> list[tuple[str, str]]:
     return [
         (
             f"`{ownership.OWNER_FILE}`",
-            "the `deployment` and `region` that may write here, and the backups that it has `adopted`. Older versions "
-            "neither write nor read it",
+            "the `deployment` and `region` that may write here, and the backups that it has `adopted`",
         ),
         (f"`{one}/manifest.json`", "written last: without it the backup is incomplete. `ID` is its time in UTC"),
-        (f"`{one}/deployment`", "the id of the deployment that made it; backups of older versions have none"),
+        (f"`{one}/deployment`", "the id of the deployment that made it; a backup without this file is valid too"),
         (f"`{one}/manifest.sha256`", "checksums of the two files above, for `sha256sum -c`"),
         (
             f"`{one}/global/TABLE`, `.../regional/TABLE`",

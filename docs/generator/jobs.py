@@ -77,7 +77,7 @@ LEASES: Final = (
         (TEXT_INDEXES, VECTORS),
         "[text indexes](../extensions/search.md#words); graphs of large [vector indexes](../extensions/vectors.md)",
     ),
-    ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, so that older versions do not index"),
+    ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, the lease for indexes of format 1"),
     (("personaldb-projections",), "[projections](../extensions/personaldb.md) of shared files"),
     ((SERVER_KEY,), "warns well before the server key reaches its usage limit"),
     (

@@ -1,4 +1,4 @@
-"""Documents point at things that exist, and their tables have column headings."""
+"""Documents point at things that exist, have column headings in their tables, and tell no version history."""
 
 from __future__ import annotations
 
@@ -14,6 +14,12 @@ MAKE_TARGET = re.compile(r"^([a-z][a-z-]*):", re.MULTILINE)
 DOCUMENTED_TARGET = re.compile(r"^([a-z][a-z-]*):.*## \S", re.MULTILINE)
 TABLE_HEADER = re.compile(r"^ *(\|.*\|)\n *\|[-:| ]+\|$", re.MULTILINE)
 INTERNAL_TARGETS = {"system-packages"}
+VERSION_HISTORY = re.compile(
+    r"\b(?:earlier|older)\s+(?:version|release|node|device|chart)s?\b|\bprevious\s+(?:release|chart)s?\b"
+    r"|\b(?:old|previous)\s+versions?\s+of\s+Anvil\b|\bAnvil\s+\d+\.\d+\.\d+",
+    re.IGNORECASE,
+)
+PAGES_ABOUT_VERSIONS = re.compile(r"release|operate/upgrade\.md|develop/testing\.md")
 
 
 def documents() -> list[Path]:
@@ -77,3 +83,14 @@ def test_every_table_column_has_a_heading() -> None:
         if re.search(r"\| *\|", header)
     ]
     assert not unnamed, "\n".join(unnamed)
+
+
+def test_the_manual_describes_only_the_current_version() -> None:
+    found = [
+        f"{path}: {' '.join(phrase.split())}"
+        for path in documents()
+        if (path.parts[0] == "docs" or path == Path("README.md")) and not PAGES_ABOUT_VERSIONS.search(str(path))
+        for phrase in VERSION_HISTORY.findall(repository.text(path))
+    ]
+    advice = 'Move version history to the release notes. For versions of objects, write "noncurrent".'
+    assert not found, "\n".join([advice, *found])

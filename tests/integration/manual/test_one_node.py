@@ -135,6 +135,8 @@ def test_repair(node: Machine) -> None:
 def test_troubleshoot(node: Machine) -> None:
     create_user = inline_command("operate/troubleshoot.md", "anvil admin users create --username ops --role SuperAdmin")
     assert "password" in node.run(create_user)
+    reset = inline_command("operate/troubleshoot.md", "anvil admin users reset-password --username admin")
+    assert "password" in node.run(reset.replace("--username admin", "--username ops"))
     node.run(inline_command("operate/troubleshoot.md", "anvil debug bundle"))
     database = f"postgresql://anvil@/anvil_regional?host={node.root / PRIMARY_STORE}/postgres/run"
     insert = """

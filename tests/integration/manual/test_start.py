@@ -38,8 +38,8 @@ def test_quickstart(checkout: Machine) -> None:
     banner = shell_block("start/quickstart.md", "is ready, node", substitutions)
     readme = Path(shutil.copy(ROOT / "README.md", checkout.root)).read_bytes()
     with checkout.serve(shell_block("start/quickstart.md", "make serve")) as node:
-        for line in banner.splitlines():
-            assert line.removesuffix("...").strip() in node.output
+        for fragment in banner.replace("...", "\n").splitlines():
+            assert fragment.strip() in node.output
         upload = shell_block("start/quickstart.md", "aws s3 mb")
         download = inline_command("start/quickstart.md", "aws s3 cp s3://photos/README.md copy.md")
         assert f"{len(readme)} README.md" in checkout.run(upload + download)
