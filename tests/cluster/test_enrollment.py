@@ -20,7 +20,9 @@ from tests.support.node_process import (
 )
 from tests.support.programs.local_cluster import PORTS_APART, free_port_block
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import releases, software_or_skip
+from tests.upgrade.checkout import software_or_skip
+
+WITHOUT_CLUSTERS = "5d7618d7"
 
 pytestmark = [
     pytest.mark.long,
@@ -76,7 +78,7 @@ def test_a_single_node_becomes_a_cluster_and_a_member_survives_its_primary_store
 
 
 def test_a_member_restores_damaged_files_and_never_starts_as_a_single_node(machines: list[Machine]) -> None:
-    released, machine = software_or_skip(releases()[-1]), machines[1]
+    released, machine = software_or_skip(WITHOUT_CLUSTERS), machines[1]
     files = ClusterFiles(find_layout(machine.stores))
     for damaged in ((), (files.record, files.key, files.ca_key, files.ca_certificate)):
         for path in damaged:

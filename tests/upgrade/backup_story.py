@@ -9,6 +9,7 @@ from typing import Any
 from tests.integration.node.conftest import Node
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
+from tests.upgrade.checkout import has_feature
 from tests.upgrade.stories import story
 from tests.upgrade.world import START_SECONDS, World
 
@@ -24,7 +25,7 @@ def _etags(s3: Any) -> dict[tuple[str, str, str], str]:
 
 @story
 def backups_are_verified_extended_and_restored(world: World) -> Iterator[None]:
-    if not (world.node.software.root / "anvil_site" / "backup").exists():
+    if not has_feature(world.node.software, "anvil backup create"):
         yield  # This release made no backups.
         return
     place = str(world.storage[0].with_name("backups"))

@@ -1,6 +1,6 @@
-"""A released version from the history of this repository, as an operator had it installed: its files and its packages.
+"""Installs a released version from the history of this repository, with its own pinned dependencies.
 
-Both are kept under `.cache/releases`. Must not know what the version does.
+Its files and its environment are kept under `.cache/releases`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from tests.support.node_process import ROOT, Software
 RELEASES = ROOT / "tests" / "upgrade" / "releases.txt"
 CACHE = ROOT / ".cache" / "releases"
 _REQUIREMENTS = ("build", "base", "embedded", "select", "personaldb", "cluster")
-"""What `make install` takes."""
+"""The requirements files that a release needs for these tests."""
 
 
 class NotInHistory(Exception):
@@ -78,6 +78,20 @@ def software_or_skip(version: str) -> Software:
         raise
 
 
+def release_with_or_skip(feature: str) -> Software:
+    """Return the release under test, or skip the test if it lacks the option or command `feature`."""
+    released = software_or_skip(from_version())
+    if not has_feature(released, feature):
+        pytest.skip(f"The release has no `{feature}`.")
+    return released
+
+
+def has_feature(release: Software, feature: str) -> bool:
+    """Return whether the reference lists an option or command. Unlike the paths of modules, these names are stable."""
+    pages = (release.root / "docs" / "reference" / name for name in ("options.md", "commands.md"))
+    return any(f"`{feature}`" in page.read_text() for page in pages)
+
+
 def released_file_or_skip(version: str, path: str) -> str:
     try:
         return released_file(version, path)
@@ -121,11 +135,12 @@ def _git(*arguments: str) -> bytes:
 
 
 def _python(root: Path) -> Path:
-    """An interpreter with what the version requires: this one, where that is the same."""
+    """Return an interpreter with the version's pinned dependencies. It is this one only if no pin has changed."""
     files = [Path("requirements") / f"{name}.txt" for name in _REQUIREMENTS]
     files = [file for file in files if (root / file).exists()]
     wanted = [(root / file).read_bytes() for file in files]
-    if wanted == [(ROOT / file).read_bytes() for file in files]:
+    pins = [file.relative_to(root) for file in (root / "requirements").glob("*.txt")]
+    if all((ROOT / file).exists() and (ROOT / file).read_bytes() == (root / file).read_bytes() for file in pins):
         return Path(sys.executable)
     environment = CACHE / f"packages-{hashlib.sha256(b''.join(wanted)).hexdigest()[:16]}"
     if not environment.exists():

@@ -1,4 +1,4 @@
-"""Replication rules and replicas of a released version, which recorded neither an author nor where replicas are."""
+"""Replication rules and replicas of a release. The first two recorded neither an author nor where replicas are."""
 
 from __future__ import annotations
 
@@ -32,6 +32,12 @@ def _replicates(world: World, bucket: str) -> bool:
     return True
 
 
+def _rules_status(world: World) -> str | None:
+    """Return whose permissions the rules run with, or None if the version does not report it."""
+    rules: str | None = world.manage("replication_status", "--bucket", "originals").get("rules")
+    return rules
+
+
 @story
 def stored_replication_rules_go_on_and_stay_in_their_tenant(world: World) -> Iterator[None]:
     s3 = world.s3
@@ -39,6 +45,7 @@ def stored_replication_rules_go_on_and_stay_in_their_tenant(world: World) -> Ite
     replicate(s3, "originals", rule("replicas"))
     replicate(s3, "abandoning", rule("abandoned"))
     was_applied = _replicates(world, "originals")
+    author = _rules_status(world) if was_applied else None
     s3.delete_bucket(Bucket="abandoned")
     world.rest("POST", "/api/v1/tenants/", {"name": "squatter"})
     issued = world.rest("POST", "/api/v1/apps/", {"tenant": "squatter", "name": "root"})
@@ -49,7 +56,7 @@ def stored_replication_rules_go_on_and_stay_in_their_tenant(world: World) -> Ite
     _create(squatter, "abandoned")
     squatter.put_bucket_acl(Bucket="abandoned", ACL="public-read-write")
     yield
-    assert "put them again" in world.manage("replication_status", "--bucket", "originals")["rules"]
+    assert (author or "put them again") in (_rules_status(world) or "")
     if not was_applied:
         replicate(s3, "originals", rule("replicas", ExistingObjectReplication=ENABLED))
     s3.put_object(Bucket="abandoning", Key="secret")

@@ -289,7 +289,7 @@ def old_objects_take_part_in_new_work(world: World) -> Iterator[None]:
 
 
 @story
-def projections_without_an_author_keep_following_their_group(world: World) -> Iterator[None]:
+def projections_keep_their_author_and_follow_their_group(world: World) -> Iterator[None]:
     app, group = world.main, "/projected/notes"
     world.s3.create_bucket(Bucket="projected")
     created = app.raw("PUT", group, "personaldb", body=way.SCHEMA)
@@ -305,6 +305,7 @@ def projections_without_an_author_keep_following_their_group(world: World) -> It
         del wanted["_anvil/reserved.db"]  # Only some releases accept it.
         assert app.raw("PUT", group, "personaldb-projections", body=json.dumps(wanted).encode()).status == 200
     wait_until(lambda: told()["index"] == 1, "the released version writes the files")
+    author = told().get("author")  # The second release recorded none.
     yield
     query = f"personaldb&index=2&previous={json.loads(created.body)['hash']}"
     assert app.raw("POST", group, query, body=way.CHANGESET).status == 200
@@ -312,7 +313,7 @@ def projections_without_an_author_keep_following_their_group(world: World) -> It
     with closing(sqlite3.connect(":memory:")) as database:
         database.deserialize(app.raw("GET", "/projected/all.db").body)
         assert database.execute("SELECT id FROM notes").fetchall() == [(1,)]
-    assert told()["author"] is None
+    assert told()["author"] == author
     assert ("_anvil/" in (told()["fault"] or "")) == (len(wanted) == 2)
 
 

@@ -33,7 +33,7 @@ from tests.support.programs.vault_server import VaultServer
 from tests.support.requests import replication
 from tests.support.s3_node import App, refusal
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import from_version, software_or_skip
+from tests.upgrade.checkout import software_or_skip
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -335,10 +335,8 @@ def test_a_key_moves_while_a_store_is_absent_and_the_database_is_recovered(vault
 
 
 @pytest.mark.long
-def test_a_released_version_refuses_keys_in_vault(vault: VaultServer, databases: Databases, tmp_path: Path) -> None:
-    released, stores = software_or_skip(from_version()), [tmp_path / "d1"]
-    if (released.root / "dataplane/crypto/vault.py").exists():
-        pytest.skip("the released version supports Vault")
+def test_a_release_without_vault_refuses_its_keys(vault: VaultServer, databases: Databases, tmp_path: Path) -> None:
+    released, stores = software_or_skip("5d7618d7"), [tmp_path / "d1"]
     environ = vault.options() | snapshots.snapshot_options() | snapshots.database_options(databases)
     environ |= {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "0", "ACCESS_LOG": "true"}
     with started(stores, environ) as node:

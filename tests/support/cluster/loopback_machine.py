@@ -37,9 +37,11 @@ class Machine:
             command, env=environment, capture_output=True, text=True, check=False, timeout=READY_SECONDS
         )
 
-    def start(self, *arguments: str) -> None:
+    def start(self, *arguments: str, software: Software = PRESENT) -> None:
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen(PRESENT.command(*arguments), env=self.environment, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                software.command(*arguments), cwd="/", env=self.environment, stdout=log, stderr=log
+            )
 
     def wait_until_ready(self) -> None:
         assert self.process is not None
