@@ -1,13 +1,40 @@
-"""Puts Anvil's packages inside one that no other distribution has; all else about the build is in pyproject.toml."""
+"""Nests Anvil's packages in `anvil_store` and records the commit. The rest of the build is in pyproject.toml."""
 
 from __future__ import annotations
 
+import runpy
+from pathlib import Path
+
 from setuptools import Extension, find_namespace_packages, find_packages, setup
+from setuptools.command.build_py import build_py
+from setuptools.command.sdist import sdist
 
 OWN = ("anvil", "anvil_cli", "anvil_http", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
 LAUNCHER = "anvil_site.launcher"
 SHARED = ("anvil.personaldb", "anvil.s3")
 """The parts of the client's distribution that the server uses too."""
+
+
+def record_commit(root: Path) -> None:
+    """Write the commit of the source tree into the copy of the packages at `root`."""
+    module = runpy.run_path(str(Path(__file__).resolve().with_name("anvil_site") / "source_commit.py"))
+    commit, target = module["source_commit"](), root / module["COMMIT_FILE"]
+    target.unlink(missing_ok=True)  # It may be a hard link to the source file.
+    target.write_text(f"{commit}\n", encoding="ascii")
+
+
+class BuildWithCommit(build_py):
+    def run(self) -> None:
+        super().run()
+        if not self.editable_mode:
+            record_commit(Path(self.build_lib, "anvil_store"))
+
+
+class SdistWithCommit(sdist):
+    def make_release_tree(self, base_dir: str, files: list[str]) -> None:
+        super().make_release_tree(base_dir, files)
+        record_commit(Path(base_dir))
+
 
 found = find_packages(include=[pattern for name in OWN for pattern in (name, f"{name}.*")], exclude=[LAUNCHER])
 found += find_namespace_packages("client", include=[f"{name}*" for name in SHARED], exclude=["*.__pycache__"])
@@ -25,6 +52,7 @@ native = [
     for package, name in (("shards", "spans"), ("shards", "publish"), ("hashing", "lanes"))
 ]
 setup(
+    cmdclass={"build_py": BuildWithCommit, "sdist": SdistWithCommit},
     ext_modules=native,
     options={"bdist_wheel": {"py_limited_api": "cp311"}},
     packages=["anvil_store", *(f"anvil_store.{name}" for name in found)],
@@ -33,5 +61,5 @@ setup(
         **{f"anvil_store.{name}": "client/" + name.replace(".", "/") for name in SHARED},
         **{f"anvil_store.{name}": name for name in OWN},
     },
-    package_data={"": ["py.typed", "*.proto", "*.c", "*.sql", "templates/**/*", "static/**/*"]},
+    package_data={"": ["py.typed", "commit.txt", "*.proto", "*.c", "*.sql", "templates/**/*", "static/**/*"]},
 )

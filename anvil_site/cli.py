@@ -109,7 +109,9 @@ def main(argv: Sequence[str] | None = None) -> None:
             sys.stdout.write(_OVERVIEW.format(users=own) + _verbs("admin") + _HINTS)
             return
         case ["version"] | ["--version"] | [_, "--version"]:
-            sys.stdout.write(f"anvil {__version__}\n")
+            from anvil_site.source_commit import source_commit  # noqa: PLC0415 - other commands do not need it
+
+            sys.stdout.write(f"anvil {__version__} (commit {source_commit()})\n")
             return
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.

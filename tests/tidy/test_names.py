@@ -11,8 +11,8 @@ BANNED_STEMS = {"utils", "util", "helpers", "helper", "common", "manager", "mana
 """Names that say nothing of what is inside, so that everything ends up inside."""
 
 TOP_LEVEL = {
-    ".ci", ".dockerignore", ".gitignore", "CONTRIBUTING.md", "Dockerfile", "LICENSE", "Makefile",
-    "README.md", "SECURITY.md", "anvil", "anvil_cli", "anvil_http", "anvil_site", "benchmarks",
+    ".ci", ".dockerignore", ".gitattributes", ".github", ".gitignore", "CONTRIBUTING.md", "Dockerfile", "LICENSE",
+    "Makefile", "README.md", "SECURITY.md", "anvil", "anvil_cli", "anvil_http", "anvil_site", "benchmarks",
     "client", "control", "dataplane", "deploy", "docs", "gossip",
     "manage.py", "mkdocs.yml", "pyproject.toml", "requirements", "s3gateway", "setup.py", "tests",
 }  # fmt: skip

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.git_repository import create_repository
+
 ROOT = Path(__file__).resolve().parents[3]
 IN_WHEEL = (
     "anvil",
@@ -32,19 +34,7 @@ def sources(tmp_path_factory: pytest.TempPathFactory) -> Path:
         shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, copy)
-    git = [
-        "git",
-        "-C",
-        str(copy),
-        "-c",
-        "user.name=a",
-        "-c",
-        "user.email=a@example.com",
-        "-c",
-        "init.defaultBranch=main",
-    ]
-    for arguments in (["init", "-q"], ["add", "."], ["commit", "-q", "-m", "All"]):
-        subprocess.run([*git, *arguments], check=True)
+    create_repository(copy)
     return copy
 
 

@@ -17,7 +17,9 @@ from pathlib import Path
 
 import pytest
 
+from anvil_site import __version__
 from tests.integration.installed.conftest import Installed
+from tests.support.git_repository import git
 from tests.support.node_process import free_ports, give_database, read_credentials
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
@@ -34,6 +36,8 @@ ROW = re.compile(r"/[^/]*[0-9][^/]*/(?=[a-z_-]+/$)")
 def test_an_installed_node_serves(sources: Path, tmp_path: Path) -> None:
     installed = Installed(tmp_path / "of-wheel", str(_wheel(sources, tmp_path / "wheels")))
     assert Installed(tmp_path / "of-git", f"git+file://{sources}").files() == installed.files()
+    commit = git(sources, "rev-parse", "HEAD")
+    assert installed.run("-m", "anvil_store", "--version") == f"anvil {__version__} (commit {commit})\n"
     for name in OF_OTHERS:
         (installed.packages / name).mkdir()
         (installed.packages / name / "__init__.py").write_text("OWNER = 'another'\n")

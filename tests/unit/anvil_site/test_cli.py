@@ -14,6 +14,7 @@ from django.core.management import get_commands
 
 from anvil_site import __version__
 from anvil_site.cli import main, needs_database, translate
+from anvil_site.source_commit import source_commit
 from control.management.command_names import expand_positional_name
 from control.management.command_table import COMMAND_TABLE
 from control.management.commands import tasks_list, tenants_create, users_create
@@ -172,6 +173,6 @@ def test_half_a_command_is_explained(
     assert said in (captured.err if status else captured.out)
 
 
-def test_version_is_our_own(capsys: pytest.CaptureFixture[str]) -> None:
+def test_version_shows_the_number_and_the_commit(capsys: pytest.CaptureFixture[str]) -> None:
     main(["--version"])
-    assert capsys.readouterr().out == f"anvil {__version__}\n"
+    assert capsys.readouterr().out == f"anvil {__version__} (commit {source_commit()})\n"
