@@ -1,7 +1,8 @@
 # One node. Data lives in /data: mount a volume there, or several and name them in STORAGE_PATH.
 #
-#     docker build -t anvil . && docker run -p 50051:50051 -v anvil-data:/data anvil
+#     git archive HEAD | docker build -t anvil - && docker run -p 50051:50051 -v anvil-data:/data anvil
 #
+# `git archive` records the commit for `anvil --version`. `docker build .` works too, but reports the commit as unknown.
 # To replace MinIO's image, build with `--target minio`: see docs/start/in-place-of-minio.md.
 
 FROM python:3.11-slim-bookworm AS build

@@ -113,7 +113,7 @@ cluster: $(SERVE_STAMP) ## Start three nodes with one database on this machine, 
 check: $(DEV_STAMP) ## Style, types, import rules, migrations, system checks, the manual, tidy tests
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
-	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator benchmarks/bench
+	$(BIN)/mypy $(PACKAGES) client/anvil docs/generator benchmarks/bench deploy/release
 	$(BIN)/lint-imports --no-cache
 	cd client && ../$(BIN)/lint-imports --no-cache
 	$(BIN)/python -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run
@@ -342,6 +342,10 @@ soak: $(DEV_STAMP) ## Load a node for long and see that nothing grows: make soak
 
 # --- Packages -----------------------------------------------------------------------------------------------------
 
+.PHONY: release
+release: $(DEV_STAMP) ## Build all artifacts into dist/ with checksums, and try each (as root): ARGS="--help"
+	@$(BIN)/python -m deploy.release $(ARGS)
+
 .PHONY: deb
 deb: ## Build a Debian package of the node in dist/, for the Debian or Ubuntu that this runs on
 	deploy/debian/build
@@ -355,6 +359,10 @@ try-image: $(DEV_STAMP) ## Run the Dockerfile's steps in chroots and use its nod
 	@$(BIN)/python -m tests.image_steps $(ARGS)
 
 # --- Generating ---------------------------------------------------------------------------------------------------
+
+.PHONY: version
+version: $(DEV_STAMP) ## Copy the version in anvil_site/__init__.py to the client and the Helm chart
+	$(BIN)/python -m deploy.release.versions
 
 .PHONY: docs
 docs: $(DEV_STAMP) ## Write the reference pages anew from the tables in the code

@@ -96,6 +96,7 @@ nav:
       - operate/cluster-database.md
       - operate/recover.md
       - operate/upgrade.md
+      - operate/release-notes.md
       - operate/troubleshoot.md
   - Security:
       - security/give-access.md
@@ -163,4 +164,5 @@ nav:
   - Develop:
       - develop/layout.md
       - develop/testing.md
+      - develop/releasing.md
       - develop/adding-an-operation.md

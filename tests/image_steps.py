@@ -22,6 +22,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from anvil_site import __version__
+from deploy.release.source import export
 from tests.support.node_process import ROOT
 from tests.support.waiting import wait_until
 
@@ -125,14 +127,13 @@ def as_command(arguments: str) -> tuple[str, ...]:
 class Builder:
     """`build()` returns the stages by name. The default image is named `final`."""
 
-    def __init__(self, work: Path, base: Path) -> None:
+    def __init__(self, work: Path, base: Path, context: Path) -> None:
         self._work = work
         self._base = base
         self._stages: dict[str, Image] = {}
-        self._context = work / "context"
+        self._context = context
 
     def build(self, dockerfile: str) -> Mapping[str, Image]:
-        copy_context(self._context)
         image = None
         for instruction, arguments in steps(dockerfile):
             print(f"== {instruction} {arguments}", flush=True)
@@ -214,6 +215,20 @@ def copy_context(target: Path) -> None:
         if name and Path(name).parts[0] in allowed and (ROOT / name).exists():
             (target / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(ROOT / name, target / name)
+
+
+def build_checkout(work: Path, base: Path) -> Mapping[str, Image]:
+    copy_context(work / "context")
+    return Builder(work, base, work / "context").build((ROOT / "Dockerfile").read_text())
+
+
+def build_archive(work: Path, base: Path) -> Mapping[str, Image]:
+    """Build from the same context as a release, and check that the image reports its version and commit."""
+    source = export(ROOT, __version__, work)
+    images = Builder(work, base, source.directory).build((source.directory / "Dockerfile").read_text())
+    script = f'[ "$(anvil --version)" = "anvil {source.version} (commit {source.commit})" ]'
+    _isolated(images["final"], "sh", "-xc", script, environment={"PATH": PATH}, network=False).check_returncode()
+    return images
 
 
 def make_base() -> Path:
@@ -316,6 +331,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--base", type=Path, help="an unpacked python:3.11-slim, or another Debian with Python 3.11")
     parser.add_argument("--keep", type=Path, help="build in this folder and leave the files there")
+    parser.add_argument("--archive", action="store_true", help="build from `git archive HEAD`, and check the commit")
     options = parser.parse_args()
     if os.geteuid() != 0:
         parser.error("needs root: it mounts file systems and makes network namespaces")
@@ -324,7 +340,7 @@ def main() -> int:
     try:
         base = options.base or make_base()
         give_python(base)
-        images = Builder(work, base).build((ROOT / "Dockerfile").read_text())
+        images = build_archive(work, base) if options.archive else build_checkout(work, base)
         check_default_image(images["final"])
         check_minio_image(images["minio"])
     except (Unsuitable, subprocess.CalledProcessError) as error:

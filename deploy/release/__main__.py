@@ -1,0 +1,97 @@
+"""Builds the artifacts of a release, tries each of them, and writes them to dist/ with their checksums."""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from anvil_site import __version__
+from deploy.release.deployment_packages import release_chart, release_deb, release_image
+from deploy.release.processes import succeeds
+from deploy.release.python_packages import release_python
+from deploy.release.source import ReleaseError, check_checkout, export
+from deploy.release.versions import ROOT, outdated_copies
+
+STEPS = {"chart": release_chart, "python": release_python, "deb": release_deb, "image": release_image}
+"""Each step writes its artifacts to the output directory, and returns a description of how it tried them."""
+DIST = ROOT / "dist"
+
+
+def missing_requirement(step: str) -> str | None:
+    if step == "chart" and not shutil.which("helm"):
+        return "helm"
+    if step == "deb" and not (shutil.which("dpkg-deb") and os.geteuid() == 0):
+        return "root on Debian or Ubuntu"
+    if step == "image" and not (shutil.which("docker") and succeeds("docker", "info")):
+        return "a running Docker engine"
+    return None
+
+
+def check_preconditions(steps: Sequence[str], tag: str | None) -> None:
+    check_checkout(ROOT, __version__, tag)
+    if outdated := outdated_copies():
+        raise ReleaseError(f"The version in {', '.join(outdated)} is not {__version__}. Run `make version`.")
+    if f"## {__version__}" not in (ROOT / "docs/operate/release-notes.md").read_text().splitlines():
+        raise ReleaseError(f"docs/operate/release-notes.md has no section for {__version__}. Add it.")
+    if DIST.exists() and any(DIST.iterdir()):
+        raise ReleaseError(f"{DIST} is not empty. Move or remove its files.")
+    if not steps:
+        raise ReleaseError("--without excludes every artifact. Keep at least one.")
+    problems = [
+        f'The step "{step}" needs {requirement}. Provide that, or omit the step with ARGS="--without {step}".'
+        for step in steps
+        if (requirement := missing_requirement(step))
+    ]
+    if problems:
+        raise ReleaseError("\n".join(problems))
+
+
+def write_checksums(directory: Path) -> None:
+    lines = []
+    for path in sorted(directory.iterdir()):
+        with path.open("rb") as file:
+            lines.append(f"{hashlib.file_digest(file, 'sha256').hexdigest()}  {path.name}\n")
+    (directory / "SHA256SUMS").write_text("".join(lines))
+
+
+def release(steps: Sequence[str]) -> None:
+    """Run the steps. dist/ gets its files only after all of them have passed."""
+    results = dict.fromkeys(STEPS, "NOT BUILT, because of --without")
+    os.umask(0o022)
+    with tempfile.TemporaryDirectory(prefix="anvil-release-") as name:
+        work, output = Path(name), Path(name, "dist")
+        work.chmod(0o755)  # A node that runs as root starts PostgreSQL under another account.
+        output.mkdir()
+        source = export(ROOT, __version__, work)
+        for step in steps:
+            print(f"== Building and trying: {step}", flush=True)
+            results[step] = STEPS[step](source, work, output)
+        write_checksums(output)
+        shutil.copytree(output, DIST, dirs_exist_ok=True)
+    print(f"\nAnvil {source.version} (commit {source.commit}) is in {DIST}:\n{(DIST / 'SHA256SUMS').read_text()}")
+    for step, result in results.items():
+        print(f"{step:<8}{result}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="make release", description=__doc__)
+    parser.add_argument("--tag", help="the tag to release; it must be v<version> and point to the current commit")
+    parser.add_argument("--without", nargs="+", action="extend", choices=STEPS, default=[], help="steps to omit")
+    options = parser.parse_args()
+    steps = [step for step in STEPS if step not in options.without]
+    try:
+        check_preconditions(steps, options.tag)
+        release(steps)
+    except (ReleaseError, subprocess.SubprocessError) as error:
+        sys.exit(f"make release: {error}")
+
+
+if __name__ == "__main__":
+    main()
