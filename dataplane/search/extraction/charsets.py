@@ -18,8 +18,6 @@ _BYTE_ORDER_MARKS: Final = (
 )
 _HEAD_BYTES: Final = 4 << 10
 _SAMPLE_BYTES: Final = 32 << 10
-_WESTERN_PREFERENCE: Final = 1.25
-"""The confidence factor that lets Windows-1252, the most common legacy encoding, win a close decision."""
 _CONTROLS: Final = bytes([*range(7), *range(14, 26), *range(28, 32)])
 """Control characters other than white space and those that terminals and DOS leave in text."""
 _PARAMETER: Final = re.compile(r"""charset\s*=\s*["']?([\w.:-]{1,40})""", re.IGNORECASE | re.ASCII)
@@ -118,7 +116,7 @@ def _declared(head: bytes, content_type: str) -> Iterator[str]:
 
 def _detect(data: bytes, content_type: str) -> str:
     """Return the most likely encoding of data that is valid neither in UTF-8 nor in a declared encoding."""
-    import chardet  # noqa: PLC0415  Most processes never need its models.
+    from dataplane.search.extraction.charset_detection import detect_encoding  # noqa: PLC0415 - rarely needed
 
     first = _NON_ASCII.search(data)
     start = max(0, first.start() - 256) if first else 0
@@ -128,11 +126,4 @@ def _detect(data: bytes, content_type: str) -> str:
         errors = text.count("\ufffd")
         if len(text) - len(text.encode("ascii", "ignore")) - errors >= valid_per_error * errors:
             return encoding
-    eras = chardet.EncodingEra.MODERN_WEB | chardet.EncodingEra.LEGACY_ISO
-    guesses = chardet.detect_all(sample.translate(None, _CONTROLS), ignore_threshold=True, encoding_era=eras)
-    scores = [
-        (encoding, guess["confidence"] * (_WESTERN_PREFERENCE if encoding == "cp1252" else 1))
-        for guess in guesses
-        for encoding in _declared_legacy(b"", f"charset={guess['encoding']}")
-    ]
-    return max(scores, key=lambda each: each[1], default=("cp1252", 0))[0]
+    return detect_encoding(sample.translate(None, _CONTROLS))
