@@ -24,6 +24,7 @@ COPY requirements requirements
 COPY pyproject.toml README.md LICENSE setup.py ./
 COPY anvil anvil
 COPY anvil_cli anvil_cli
+COPY anvil_durability anvil_durability
 COPY anvil_http anvil_http
 COPY anvil_site anvil_site
 COPY client/anvil client/anvil

@@ -39,7 +39,7 @@ INTEROP_STAMP := $(INTEROP_VENV)/.interop-$(call checksum,requirements/interop.t
 LDAP_STAMP := $(VENV)/.ldap-$(call checksum,requirements/ldap.txt)
 NPM_STAMP := tests/interop/node_modules/.made-$(call checksum,$(addprefix tests/interop/,package.json package-lock.json))
 
-PACKAGES := anvil_cli anvil_http anvil_site control dataplane gossip s3gateway
+PACKAGES := anvil_cli anvil_durability anvil_http anvil_site control dataplane gossip s3gateway
 PROTOS := $(wildcard dataplane/native/v1/*.proto)
 CLIENT_PROTOS := auth.proto buckets.proto leases.proto links.proto objects.proto search.proto streams.proto uploads.proto watch.proto
 CLIENT_PROTOCOL := client/anvil/client/protocol
@@ -382,7 +382,7 @@ openapi: $(DEV_STAMP) ## Write docs/reference/openapi.yaml anew from the REST vi
 
 .PHONY: schema
 schema: $(DEV_STAMP) ## Regenerate the SQL that a first start loads instead of running every migration
-	$(BIN)/python -m anvil_site.databases.initial_schema.generate
+	$(BIN)/python -m anvil_durability.databases.initial_schema.generate
 
 .PHONY: blocking-client
 blocking-client: $(DEV_STAMP) ## Generate the blocking Python client from the asyncio client

@@ -9,7 +9,17 @@ from setuptools import Extension, find_namespace_packages, find_packages, setup
 from setuptools.command.build_py import build_py
 from setuptools.command.sdist import sdist
 
-OWN = ("anvil", "anvil_cli", "anvil_http", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
+OWN = (
+    "anvil",
+    "anvil_cli",
+    "anvil_durability",
+    "anvil_http",
+    "anvil_site",
+    "control",
+    "dataplane",
+    "gossip",
+    "s3gateway",
+)
 LAUNCHER = "anvil_site.launcher"
 SHARED = ("anvil.personaldb", "anvil.s3")
 """The parts of the client's distribution that the server uses too."""

@@ -10,8 +10,8 @@ class AnvilSiteConfig(AppConfig):
     verbose_name = "Anvil node"
 
     def ready(self) -> None:
+        from anvil_durability.databases import database_sessions  # noqa: PLC0415 - models are loaded by now, not before
         from anvil_site import checks  # noqa: PLC0415 - models are loaded by now, not before
-        from anvil_site.databases import database_sessions  # noqa: PLC0415 - models are loaded by now, not before
 
         checks.register()
         database_sessions.register()

@@ -20,14 +20,14 @@ from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db.models import ForeignKey, ManyToManyField, Model
 
+from anvil_durability.databases.database_urls import ENGINE
+from anvil_durability.databases.db_router import ALIAS_BY_APP_LABEL, alias_of
+from anvil_durability.drive_calls import TIMEOUT_SECONDS, call_on_drives
+from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.container_image import volume_advice
-from anvil_site.databases.database_urls import ENGINE
-from anvil_site.databases.db_router import ALIAS_BY_APP_LABEL, alias_of
-from anvil_site.drive_calls import TIMEOUT_SECONDS, call_on_drives
-from anvil_site.storage_layout import StorageError
 
 TAG = "anvil"
 _POSTGRESQL = (ENGINE, "django.db.backends.postgresql")
@@ -92,7 +92,7 @@ def check_storage_paths(**_: Any) -> list[checks.CheckMessage]:
         if found and isinstance(found, str)
     }
     if reasons and len(reasons) < len(paths):
-        from anvil_site.node.state.survey import survey_storage  # noqa: PLC0415 - needed in this case only
+        from anvil_durability.node_state.survey import survey_storage  # noqa: PLC0415 - needed in this case only
 
         with contextlib.suppress(StorageError):
             record = survey_storage(paths, TIMEOUT_SECONDS).record

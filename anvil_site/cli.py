@@ -29,7 +29,7 @@ from control.management.command_names import cli_name, expand_positional_name
 from control.management.command_table import COMMAND_TABLE
 
 if TYPE_CHECKING:
-    from anvil_site.storage_layout import StorageLayout
+    from anvil_durability.storage_layout import StorageLayout
 
 USAGE = 2
 FAILED = 1
@@ -147,9 +147,9 @@ def _drop_container_root(arguments: Sequence[str], storage_path: str = "") -> No
         return
     import argparse  # noqa: PLC0415
 
+    from anvil_durability.storage_layout import StorageError  # noqa: PLC0415
     from anvil_site.configuration.option_sources import environment_with_flags, option_text  # noqa: PLC0415
     from anvil_site.node.start.container_account import drop_container_root  # noqa: PLC0415
-    from anvil_site.storage_layout import StorageError  # noqa: PLC0415
 
     parser = argparse.ArgumentParser(prog="anvil", add_help=False, allow_abbrev=False)
     parser.add_argument("--storage-path", dest="storage_paths", default=storage_path or None)
@@ -310,18 +310,18 @@ def needs_database(arguments: Sequence[str]) -> bool:
 
 
 def _connect(command: str) -> None:
+    from anvil_durability.databases.database_urls import READ_ONLY_VARIABLE  # noqa: PLC0415
+    from anvil_durability.databases.postgres import EmbeddedPostgresError, is_initialized  # noqa: PLC0415
+    from anvil_durability.node_state.primary_store import find_layout  # noqa: PLC0415
+    from anvil_durability.storage_layout import StorageError  # noqa: PLC0415
     from anvil_site.configuration.option_definition import InvalidOptions  # noqa: PLC0415
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
-    from anvil_site.databases.database_urls import READ_ONLY_VARIABLE  # noqa: PLC0415
-    from anvil_site.databases.postgres import EmbeddedPostgresError, is_initialized  # noqa: PLC0415
     from anvil_site.node.database_access import (  # noqa: PLC0415
         StorageNotInitialized,
         install_deployment,
         open_databases,
         urls_by_alias,
     )
-    from anvil_site.node.state.primary_store import find_layout  # noqa: PLC0415
-    from anvil_site.storage_layout import StorageError  # noqa: PLC0415
 
     try:
         given = load_options(os.environ)

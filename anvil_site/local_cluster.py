@@ -22,24 +22,24 @@ from dataclasses import dataclass
 from pathlib import Path
 from types import FrameType
 
-from anvil_site import __version__
-from anvil_site.child_process import make_preexec_fn
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.database.status import read_cluster_database_status
-from anvil_site.cluster.membership import ClusterFiles
-from anvil_site.configuration.option_definition import InvalidOptions
-from anvil_site.configuration.option_sources import load_options
-from anvil_site.configuration.options import OPTIONS
-from anvil_site.databases.postgres import (
+from anvil_durability.child_process import make_preexec_fn
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.status import read_cluster_database_status
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
     EmbeddedPostgres,
     EmbeddedPostgresError,
     create_databases,
 )
-from anvil_site.durable_files import create_private, make_private_directory, write_private
+from anvil_durability.durable_files import create_private, make_private_directory, write_private
+from anvil_durability.storage_layout import StorageLayout
+from anvil_site import __version__
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.options import OPTIONS
 from anvil_site.node.database_access import install_deployment, urls_by_alias, use_embedded
-from anvil_site.storage_layout import StorageLayout
 
 HOST = "127.0.0.1"
 MAX_NODES = 12

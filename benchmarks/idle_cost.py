@@ -22,7 +22,7 @@ import boto3
 import psycopg
 from botocore.config import Config
 
-from anvil_site.databases.postgres import running_socket_dir, socket_url
+from anvil_durability.databases.postgres import running_socket_dir, socket_url
 from benchmarks.bench.process_cost import TICKS_PER_SECOND
 from benchmarks.node_memory import memory_by_process
 from tests.support.node_process import RunningNode, running_node

@@ -22,7 +22,7 @@ from statistics import median
 import psycopg
 from psycopg import sql
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from benchmarks.bench.loadgen import Driver, Outcome, Request, binary
 from benchmarks.bench.process_cost import Cost
 from benchmarks.bench.started import target_of

@@ -1,1 +1,1 @@
-"""A self-managed cluster: its membership, certificates, enrollment and replicated database."""
+"""Connects a self-managed cluster to the node's options, and starts its database agent."""

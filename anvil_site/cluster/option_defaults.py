@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from anvil_site.cluster.addresses import cluster_address
-from anvil_site.cluster.membership import MembershipRecord
+from anvil_durability.cluster.addresses import cluster_address
+from anvil_durability.cluster.membership import MembershipRecord
+from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, is_option_set, load_options
 from anvil_site.configuration.options import OPTIONS, Options
-from anvil_site.storage_layout import StorageError
 from dataplane.contracts.storage import ErasureProfile
 
 CLUSTER_MIN_PROFILE = ErasureProfile(1, 1)

@@ -10,11 +10,11 @@ import hashlib
 import json
 from collections.abc import Mapping
 
-from anvil_site.cluster.membership import ClusterError, ClusterFiles
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles
+from anvil_durability.durable_files import make_private_directory, write_private
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import format_option_value
 from anvil_site.configuration.options import OPTIONS, Options
-from anvil_site.durable_files import make_private_directory, write_private
-from anvil_site.storage_layout import StorageLayout
 
 SharedOptions = Mapping[str, str | None]
 """Option values by variable. None stands for a value that the operator must configure on every node."""

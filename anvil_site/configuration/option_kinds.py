@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
+from anvil_durability.databases.database_urls import django_database
+from anvil_durability.databases.postgres import TUNABLE_SETTINGS
 from anvil_site.configuration.env_file import has_comment
 from anvil_site.configuration.storage_paths import split_storage_paths
-from anvil_site.databases.database_urls import django_database
-from anvil_site.databases.postgres import TUNABLE_SETTINGS
 from control.sizes import parse_size
 from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.contracts.storage import ErasureProfile

@@ -12,8 +12,8 @@ from typing import Any, TypeVar
 
 from django.core.management.base import CommandError
 
-from anvil_site.backup.progress import BackupProgress
-from anvil_site.backup.targets.base import BackupFailed, BackupTarget
+from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from control.backup_destination import BackupDestination
 from control.management.output import EXIT_FAILURE, ControlCommand
 from dataplane.runtime.sizes import format_size
@@ -31,7 +31,7 @@ class BackupCommand(ControlCommand):
 
     def report_vault_keys(self, target: BackupTarget, backup_id: str) -> dict[str, Any]:
         """Explain a backup's dependency on Vault, if it has one, and return the field that adds it to the output."""
-        from anvil_site.backup.manifest import read_vault_dependencies
+        from anvil_durability.backup.manifest import read_vault_dependencies
 
         try:
             keys = read_vault_dependencies(target, backup_id)
@@ -68,7 +68,7 @@ def add_adopt_argument(parser: ArgumentParser) -> None:
 
 def target_from_argument(text: str) -> BackupTarget:
     """Open the backup target named by a PLACE argument. Raise `CommandError` if the argument is invalid."""
-    from anvil_site.backup.targets.locations import open_target
+    from anvil_durability.backup.targets.locations import open_target
 
     return open_target(location_from_argument(text))
 
@@ -76,7 +76,7 @@ def target_from_argument(text: str) -> BackupTarget:
 def location_from_argument(text: str) -> BackupDestination:
     """Parse a PLACE argument. Raise `CommandError` if it is invalid."""
     from anvil.s3.errors import CommandFailed
-    from anvil_site.backup.targets.locations import parse_backup_location
+    from anvil_durability.backup.targets.locations import parse_backup_location
 
     try:
         return parse_backup_location(text, os.environ)

@@ -11,12 +11,12 @@ from pathlib import Path
 
 from django.core.management.base import CommandError
 
+from anvil_durability.node_state.primary_store import find_layout, survey_for_command
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.drives.storage_lock import is_claimed
 from anvil_site.node.processes.running_node import RunningNode, read_running_node
-from anvil_site.node.state.primary_store import find_layout, survey_for_command
-from anvil_site.storage_layout import StorageError, StorageLayout
 from control.management.output import EXIT_FAILURE, EXIT_USAGE
 
 

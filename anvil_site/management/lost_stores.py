@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
-from anvil_site.node.state.primary_store import find_layout
 from control.models import Store
 from control.services.topology.lost_stores import LostStore, down_nodes, loss_of, lost_store, recorded_loss
 from control.services.topology.store_faults import escape_text

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 from django.core.management.base import CommandError
 
-from anvil_site.cluster import addresses
-from anvil_site.cluster.membership import (
+from anvil_durability.cluster import addresses
+from anvil_durability.cluster.membership import (
     PORT_COUNT,
     ClusterError,
     Member,
@@ -24,19 +24,19 @@ from anvil_site.cluster.membership import (
     load_membership,
     save_membership,
 )
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.cluster.option_defaults import remembered_flags
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import environment_with_flags, is_option_set, load_options
 from anvil_site.configuration.options import OPTIONS, Options
 from anvil_site.management.commands import anvil_serve
-from anvil_site.storage_layout import StorageError, StorageLayout
 from control.management.output import EXIT_FAILURE, EXIT_USAGE
 from dataplane.errors import DomainError
 
 if TYPE_CHECKING:
-    from anvil_site.cluster.enrollment import Candidate
-    from anvil_site.node.state.survey import StorageSurvey
+    from anvil_durability.cluster.enrollment import Candidate
+    from anvil_durability.node_state.survey import StorageSurvey
 
 Flags = Mapping[str, Any]
 
@@ -115,8 +115,8 @@ class MemberCommand(anvil_serve.Command, ABC):
         self, layout: StorageLayout, options: Options, flags: Flags, peers: Sequence[addresses.Endpoint] = ()
     ) -> Candidate:
         """Describe this machine, after checking that a node can start on it."""
-        from anvil_site.cluster.database.requirements import missing_programs
-        from anvil_site.cluster.enrollment import Candidate
+        from anvil_durability.cluster.database.requirements import missing_programs
+        from anvil_durability.cluster.enrollment import Candidate
         from anvil_site.cluster.shared_options import option_digests
 
         environ = environment_with_flags(os.environ, flags)
@@ -139,10 +139,10 @@ class MemberCommand(anvil_serve.Command, ABC):
         return Candidate(layout, member, listen_host, remembered, digests, " ".join(missing_programs()), lacks_tls)
 
     def _prepare(self, flags: Flags) -> None:
-        from anvil_site.drive_calls import START_TIMEOUT_SECONDS
+        from anvil_durability.drive_calls import START_TIMEOUT_SECONDS
+        from anvil_durability.node_state.survey import survey_storage
         from anvil_site.node.cluster.member_stores import find_member
         from anvil_site.node.drives.storage_lock import StorageLock
-        from anvil_site.node.state.survey import survey_storage
 
         for option in (each for each in OPTIONS if each.secret and flags[each.name]):
             message = f"A secret in {option.flag} would be lost at the next start. Use {option.flag}-file or ENV_FILE."

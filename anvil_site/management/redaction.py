@@ -21,7 +21,16 @@ from typing import Any, Final
 
 REMOVED: Final = "[removed]"
 
-_PACKAGES: Final = ("anvil_cli", "anvil_http", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
+_PACKAGES: Final = (
+    "anvil_cli",
+    "anvil_durability",
+    "anvil_http",
+    "anvil_site",
+    "control",
+    "dataplane",
+    "gossip",
+    "s3gateway",
+)
 _IDENTIFIER_FIELDS: Final = frozenset(
     """address addresses app backup blob bucket child client database job kind lease level logger method node_id
     operation partition pass peer process profile region request_id snapshot state status store store_id tenant

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 from django.core.management.base import CommandError
 from django.db import connections
 
-from anvil_site.cluster.membership import ClusterError, Member, require_membership
+from anvil_durability.cluster.membership import ClusterError, Member, require_membership
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.storage_layout import StorageLayout
 from control.management.output import EXIT_FAILURE, ControlCommand
 
 if TYPE_CHECKING:
-    from anvil_site.cluster.database.report import AgentReport
+    from anvil_durability.cluster.database.report import AgentReport
     from control.models import ClusterMember
 
 _POLL_SECONDS = 1.0
@@ -37,7 +37,7 @@ class RoleCommand(ControlCommand):
 
     def find_member(self, given: dict[str, Any]) -> ClusterMember:
         """Return the named member. Call this before the other methods."""
-        from anvil_site.node.state.primary_store import find_layout  # noqa: PLC0415
+        from anvil_durability.node_state.primary_store import find_layout  # noqa: PLC0415
         from control.services.topology import cluster_members, database_roles  # noqa: PLC0415 - needs the models
 
         self._layout = find_layout(load_options(os.environ).storage_paths)
@@ -51,7 +51,7 @@ class RoleCommand(ControlCommand):
 
     def reports(self) -> dict[str, AgentReport]:
         """Return the reports of the members that respond, by name."""
-        from anvil_site.cluster.database.command_access import collect_reports  # noqa: PLC0415 - slow to import
+        from anvil_durability.cluster.database.command_access import collect_reports  # noqa: PLC0415 - slow to import
 
         return {member.name: report for member, report in collect_reports(self._layout, self._members).items()}
 

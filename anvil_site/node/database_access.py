@@ -13,23 +13,23 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from anvil_site.cluster.membership import ClusterFiles
-from anvil_site.configuration.option_sources import load_options
-from anvil_site.configuration.options import Options
-from anvil_site.configuration.sign_in_options import sign_in_config
-from anvil_site.databases.database_urls import django_database, to_writable
-from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
-from anvil_site.databases.mirrors.status import read_database_status
-from anvil_site.databases.postgres import (
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.databases.database_urls import django_database, to_writable
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
+from anvil_durability.databases.mirrors.status import read_database_status
+from anvil_durability.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
     running_socket_dir,
     socket_url,
 )
+from anvil_durability.node_state.primary_store import find_layout, survey_for_command
+from anvil_durability.node_state.startup_checks import refuse_lost_membership
+from anvil_durability.storage_layout import StorageLayout
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.options import Options
+from anvil_site.configuration.sign_in_options import sign_in_config
 from anvil_site.node.cluster.member_stores import export_member_options, is_replicated
-from anvil_site.node.state.primary_store import find_layout, survey_for_command
-from anvil_site.node.state.startup_checks import refuse_lost_membership
-from anvil_site.storage_layout import StorageLayout
 
 if TYPE_CHECKING:
     from control.deployment import Deployment
@@ -67,8 +67,8 @@ def open_databases(options: Options, *, may_create: bool = False) -> Options:
 
 
 def _use_cluster_database(layout: StorageLayout) -> Options:
-    from anvil_site.cluster.database.command_access import find_router  # noqa: PLC0415 - only for cluster members
-    from anvil_site.cluster.database.state import primary_url  # noqa: PLC0415
+    from anvil_durability.cluster.database.command_access import find_router  # noqa: PLC0415 - only for cluster members
+    from anvil_durability.cluster.database.state import primary_url  # noqa: PLC0415
 
     router = find_router(layout)
     return use_embedded(layout, primary_url(router, GLOBAL_DATABASE), primary_url(router, REGIONAL_DATABASE))
@@ -92,7 +92,7 @@ def _run_database(options: Options, *, may_create: bool) -> tuple[StorageLayout,
 
 def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> Options:
     """Export the embedded databases' URLs and the generated secrets to the environment, and reload the options."""
-    from anvil_site.node.start.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
+    from anvil_site.node.state.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
 
     seeds = export_member_options(layout)
     given = load_options(os.environ)

@@ -16,8 +16,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
+from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorState
 from anvil_site import __version__
-from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorState
 from anvil_site.observability.process_statistics import age_seconds, node_processes
 from anvil_site.observability.usage_table import MAX_BUCKETS, MAX_TENANTS, OTHERS, read_table
 

@@ -10,23 +10,23 @@ from collections.abc import Callable
 import psycopg
 from django import db
 
-from anvil_site.backup.snapshot import open_connection
-from anvil_site.backup.targets.base import BackupFailed
-from anvil_site.cluster.agent import MemberAgent
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep
-from anvil_site.cluster.database.status import read_cluster_database_status
+from anvil_durability.backup.snapshot import open_connection
+from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.cluster.agent import MemberAgent
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep
+from anvil_durability.cluster.database.status import read_cluster_database_status
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
+from anvil_durability.drive_calls import call_on_drive, call_on_drives, describe_os_error
+from anvil_durability.node_state.record import NodeRecord
+from anvil_durability.snapshots.introspection import tables_with_rows
+from anvil_durability.snapshots.recovery.staging import is_in_progress
+from anvil_durability.snapshots.start_check import hold_unknown_shards
+from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.options import Options
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
-from anvil_site.drive_calls import call_on_drive, call_on_drives, describe_os_error
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.member_storage import MemberStorage
 from anvil_site.node.state.node_storage import StorageFailure
-from anvil_site.node.state.record import NodeRecord
-from anvil_site.snapshots.introspection import tables_with_rows
-from anvil_site.snapshots.recovery.staging import is_in_progress
-from anvil_site.snapshots.start_check import hold_unknown_shards
-from anvil_site.storage_layout import StorageError
 from control.services.origin import AuditOrigin
 from control.services.topology import database_roles, nodes
 from dataplane.metadata.database.timeout_connection import is_connection_lost

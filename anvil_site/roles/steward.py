@@ -19,20 +19,20 @@ from pathlib import Path
 
 from django.db import Error, close_old_connections
 
-from anvil_site.backup.scheduler import ScheduledBackups
+from anvil_durability.backup.scheduler import ScheduledBackups
+from anvil_durability.databases.change_token import DatabaseChangeToken
+from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_durability.databases.wal_activity import WalActivity
+from anvil_durability.node_state.primary_store import find_layout
+from anvil_durability.snapshots.job import snapshot_jobs
 from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.databases.change_token import DatabaseChangeToken
-from anvil_site.databases.db_router import REGIONAL_ALIAS
-from anvil_site.databases.wal_activity import WalActivity
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_delegation
 from anvil_site.node.drives.repair_pause import RepairProgressReporter
-from anvil_site.node.drives.repairs import open_repairs
-from anvil_site.node.drives.store_passes import open_store_passes
 from anvil_site.node.drives.store_states import StoreHeartbeat
 from anvil_site.node.engine import Engine, open_engine
 from anvil_site.node.features.access_logs import access_log_job
@@ -43,17 +43,17 @@ from anvil_site.node.features.notifications import open_notification_jobs
 from anvil_site.node.features.personaldb import projections_job
 from anvil_site.node.features.relations import relation_writers_job
 from anvil_site.node.features.remote_copies import RemoteDestinations
+from anvil_site.node.features.repairs import open_repairs
 from anvil_site.node.features.replication import replication_jobs
 from anvil_site.node.features.search_backend import open_search_backend
 from anvil_site.node.features.statistics import StatisticsJob
+from anvil_site.node.features.store_passes import open_store_passes
 from anvil_site.node.features.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.usage_report import UsageReport
 from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.process_setup import notify_ready, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.state.primary_store import find_layout
 from anvil_site.observability import logs
-from anvil_site.snapshots.job import snapshot_jobs
 from control.deployment import get_deployment
 from control.services.buckets import outbox
 from dataplane.jobs.key_usage import KeyUsageJob

@@ -24,19 +24,24 @@ import psycopg
 from django.core.checks import run_checks
 from django.db import DatabaseError, connections
 
+from anvil_durability.child_process import python_environment
+from anvil_durability.cluster.membership import ClusterError
+from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
+from anvil_durability.databases.mirrors.primary import reports_damage
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError
+from anvil_durability.drive_calls import call_on_drive
+from anvil_durability.durable_files import make_private_directory
+from anvil_durability.node_state.mirrored_server import MirroredServer
+from anvil_durability.node_state.primary_store import PRIMARY_STORE_VARIABLE
+from anvil_durability.node_state.record import NodeRecord
+from anvil_durability.snapshots.start_check import hold_unknown_shards, refuse_lost_databases
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import checks
-from anvil_site.child_process import python_environment
-from anvil_site.cluster.membership import ClusterError
 from anvil_site.configuration.option_checks import variables_with_comments
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options, option_text
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
-from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
-from anvil_site.databases.mirrors.primary import reports_damage
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError
-from anvil_site.drive_calls import call_on_drive
-from anvil_site.durable_files import make_private_directory
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.cluster.member_stores import is_member
 from anvil_site.node.database_access import configure_django_databases, install_deployment, urls_by_alias, use_embedded
@@ -49,13 +54,8 @@ from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bin
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.banner import format_banner
 from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
-from anvil_site.node.state.mirrored_server import MirroredServer
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
-from anvil_site.node.state.primary_store import PRIMARY_STORE_VARIABLE
-from anvil_site.node.state.record import NodeRecord
 from anvil_site.observability import logs, metrics_endpoint
-from anvil_site.snapshots.start_check import hold_unknown_shards, refuse_lost_databases
-from anvil_site.storage_layout import StorageError, StorageLayout
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin

@@ -19,6 +19,11 @@ from typing import Any
 
 from starlette.types import ASGIApp
 
+from anvil_durability.databases.database_urls import to_writable
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.migration_state import expected_migrations
+from anvil_durability.databases.mirrors.status import read_database_status
+from anvil_durability.node_state.primary_store import find_layout
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for
 from anvil_http.multiplexer import mux_protocol
@@ -27,10 +32,6 @@ from anvil_site.asgi import ConsoleApplication, api_application
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.databases.database_urls import to_writable
-from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.databases.migration_state import expected_migrations
-from anvil_site.databases.mirrors.status import read_database_status
 from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
@@ -51,7 +52,6 @@ from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.load_table import LoadTable
 from anvil_site.node.processes.process_setup import notify_ready, open_files_limit, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.state.primary_store import find_layout
 from anvil_site.observability import logs
 from anvil_site.observability.metrics_endpoint import MetricsRenderer
 from anvil_site.tls.reloading import CertificateReloader, SharedCertificate

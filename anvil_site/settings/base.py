@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from anvil_site.databases.database_urls import READ_ONLY_VARIABLE
+from anvil_durability.databases.database_urls import READ_ONLY_VARIABLE
 
 BASE_DIR = Path(__file__).resolve().parents[2]
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from anvil_durability.databases.database_urls import POOL_VARIABLE, DatabaseUrlError, django_database
 from anvil_site.configuration.option_sources import option_text
-from anvil_site.databases.database_urls import POOL_VARIABLE, DatabaseUrlError, django_database
 
-DATABASE_ROUTERS = ["anvil_site.databases.db_router.DatabaseRouter"]
+DATABASE_ROUTERS = ["anvil_durability.databases.db_router.DatabaseRouter"]
 
 
 def _database(variable: str, name: str) -> dict[str, Any]:

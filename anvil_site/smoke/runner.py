@@ -13,7 +13,7 @@ from typing import Any, Final
 from django.core.management.base import CommandError
 
 from anvil.s3.errors import CommandFailed
-from anvil_site.backup.targets.base import BackupFailed
+from anvil_durability.backup.targets.base import BackupFailed
 from dataplane.errors import DomainError
 
 CHECK_SECONDS: Final = 60.0

@@ -19,8 +19,8 @@ from starlette.responses import Response
 from starlette.routing import Route, Router
 from starlette.types import Receive, Scope, Send
 
+from anvil_durability.databases.migration_state import APPLIED_QUERY, Migration, missing_migrations
 from anvil_site import __version__
-from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, missing_migrations
 from anvil_site.observability.logs import redact_secrets
 from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRenderer
 from anvil_site.observability.process_statistics import age_seconds

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.web.health import CACHE_SECONDS, HealthCheckFailed, Readiness, readiness_response
 from control.services.topology import shard_counts
 from control.services.topology.lost_stores import NODE_DOWN, find_lost, lost_stores

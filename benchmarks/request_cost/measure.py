@@ -32,7 +32,7 @@ from tests.support.node_process import ROOT
 from tests.support.requests.asgi_client import exchange
 from tests.support.requests.signing import ACCESS_KEY, SECRET_KEY, signed
 
-PACKAGES = ("anvil_cli", "anvil_http", "anvil_site", "control", "s3gateway", "dataplane", "gossip")
+PACKAGES = ("anvil_cli", "anvil_durability", "anvil_http", "anvil_site", "control", "s3gateway", "dataplane", "gossip")
 WARM_UP = 2
 REPEATS = 6
 """The cheapest repetition is reported, because background work sometimes overlaps a request."""

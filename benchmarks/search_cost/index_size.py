@@ -6,7 +6,7 @@ from typing import Final
 
 import psycopg
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import RunningNode
 
 SIZE: Final = """

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import psycopg
 
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 
 Sample = dict[str, float]
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import struct
 
-from anvil_site.backup import blob_files, manifest, ownership, stored_blobs
-from anvil_site.backup.targets import packed_files
-from anvil_site.databases.mirrors.directory import MIRROR_DIRECTORY
-from anvil_site.node.state import record
-from anvil_site.snapshots import descriptor, layout
+from anvil_durability.backup import blob_files, manifest, ownership, stored_blobs
+from anvil_durability.backup.targets import packed_files
+from anvil_durability.databases.mirrors.directory import MIRROR_DIRECTORY
+from anvil_durability.node_state import record
+from anvil_durability.snapshots import descriptor, layout
 from dataplane.crypto.envelope import TAG_BYTES
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
 from dataplane.objects.settings import ObjectSettings

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from anvil_site.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
-from anvil_site.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
+from anvil_durability.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
+from anvil_durability.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
 from control.services.topology.shard_counts import NAME as HELD_SHARDS

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.requirements import missing_programs
 from tests.support.cluster.network import Network, why_not_isolated
 from tests.support.cluster.production import ClusterMachine, ProductionCluster
 from tests.support.cluster.production_load import retry, under_load

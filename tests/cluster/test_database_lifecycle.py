@@ -17,14 +17,14 @@ import psutil
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
-from anvil_site.cluster.certificates import CertificateAuthority, load_key
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
-from anvil_site.cluster.database.tunnel import TlsContexts
-from anvil_site.cluster.membership import ClusterFiles, require_membership
-from anvil_site.databases.mirrors.status import read_database_status
-from anvil_site.durable_files import write_private
-from anvil_site.node.state.primary_store import find_layout
+from anvil_durability.cluster.certificates import CertificateAuthority, load_key
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
+from anvil_durability.cluster.database.tunnel import TlsContexts
+from anvil_durability.cluster.membership import ClusterFiles, require_membership
+from anvil_durability.databases.mirrors.status import read_database_status
+from anvil_durability.durable_files import write_private
+from anvil_durability.node_state.primary_store import find_layout
 from tests.faults.kill_cases import REPLICATION_POINTS
 from tests.support.cluster.enrollment import s3_client
 from tests.support.cluster.loopback_machine import Machine

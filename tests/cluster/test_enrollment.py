@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.membership import ClusterFiles
-from anvil_site.node.state.primary_store import find_layout
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.node_state.primary_store import find_layout
 from tests.support.cluster.enrollment import s3_client
 from tests.support.cluster.loopback_machine import Machine
 from tests.support.node_process import (

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.cluster.certificates import remaining_validity
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.membership import ClusterFiles
+from anvil_durability.cluster.certificates import remaining_validity
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.local_cluster import SharedDatabaseCluster, choose_cluster
-from anvil_site.storage_layout import StorageLayout
 from tests.support.cluster.enrollment import EXPIRED, app_at, reissue, s3_client
 from tests.support.node_process import PRESENT, is_alive, node_environment
 from tests.support.programs.local_cluster import free_port_block, local_cluster

@@ -9,7 +9,7 @@ import psycopg
 import pytest
 from botocore.exceptions import ClientError
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from dataplane.metadata.database.tables import TASK
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.identities import allow, document, new_user, settles

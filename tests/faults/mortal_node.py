@@ -6,7 +6,7 @@ import random
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.faults.crash_targets import TARGETS, Target, kill
 from tests.integration.node.conftest import Node
 from tests.support.crashes.crash_judgement import RECOVERY_SECONDS

@@ -14,7 +14,7 @@ import pytest
 from django.db.utils import ConnectionHandler
 from pytest_django import DjangoDbBlocker
 
-from anvil_site.databases.database_urls import django_database
+from anvil_durability.databases.database_urls import django_database
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database import failover_connection, primary_monitor
 from dataplane.metadata.database.commit_warnings import UnconfirmedCommit

@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
-from anvil_site.node.state.primary_store import find_layout
+from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
+from anvil_durability.node_state.primary_store import find_layout
 from tests.support.crashes.crashable_drive import CrashableDrive, why_not
 from tests.support.crashes.damaged_node import OPTIONS, DamagedNode
 from tests.support.lost_drives import frozen

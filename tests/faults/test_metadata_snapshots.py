@@ -13,8 +13,8 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from anvil_site.snapshots.catalog import LEASE_NAME
-from anvil_site.snapshots.layout import SnapshotLayout
+from anvil_durability.snapshots.catalog import LEASE_NAME
+from anvil_durability.snapshots.layout import SnapshotLayout
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.shards.blob_ids import recoded_id
 from dataplane.shards.files import StoreDirectory

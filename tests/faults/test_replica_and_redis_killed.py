@@ -19,7 +19,7 @@ import httpx
 import psycopg
 import pytest
 
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from tests.integration.node.conftest import Node
 from tests.support.first_app import app_of, first_app
 from tests.support.node_process import free_ports

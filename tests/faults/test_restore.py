@@ -10,7 +10,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_site.databases.postgres import EmbeddedPostgres, create_databases
+from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases
 from tests.integration.node.conftest import Node
 from tests.support.bucket_logs import flush, let_logs_in, lines_of, log_into
 from tests.support.first_app import TENANT, app_of, first_app

@@ -11,7 +11,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from dataplane.jobs.scans.passes import PassState
 from tests.support.crashes.damage import flip
 from tests.support.crashes.damaged_node import DamagedNode, damaged_node

@@ -21,7 +21,7 @@ import atheris
 if TYPE_CHECKING:
     from tests.fuzz.target import Target
 
-INSTRUMENTED = ["s3gateway", "anvil_cli", "anvil_http", "anvil_site", "dataplane"]
+INSTRUMENTED = ["s3gateway", "anvil_cli", "anvil_durability", "anvil_http", "anvil_site", "dataplane"]
 INPUT_SECONDS = 20
 """A hang, for libFuzzer; what is merely slow is measured by `target.check_time`."""
 MEMORY_MEGABYTES = 2048

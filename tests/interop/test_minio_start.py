@@ -14,7 +14,7 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from anvil_site.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
 from anvil_site.node.start.minio_directories import OWN_DIRECTORIES
 from tests.support.node_process import PRESENT, READY_SECONDS, STOP_SECONDS, free_ports, node_environment
 from tests.support.postgres import Cluster

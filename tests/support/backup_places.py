@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from uuid import UUID
 
-from anvil_site.backup.manifest import Manifest, backup_folder, blob_file, write_manifest
-from anvil_site.backup.targets.base import BackupTarget, read_file, write_file
-from anvil_site.backup.targets.packed_files import PackedFile
+from anvil_durability.backup.manifest import Manifest, backup_folder, blob_file, write_manifest
+from anvil_durability.backup.targets.base import BackupTarget, read_file, write_file
+from anvil_durability.backup.targets.packed_files import PackedFile
 
 
 def blob_id(number: int) -> str:

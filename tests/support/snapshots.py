@@ -12,7 +12,7 @@ from typing import Any
 import psycopg
 from prometheus_client.parser import text_string_to_metric_families
 
-from anvil_site.snapshots.catalog import LEASE_NAME, SnapshotCatalog
+from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from dataplane.shards.snapshot_ids import LEAF, MARKER
 from tests.integration.node.conftest import Node
 from tests.support.metadata import rows

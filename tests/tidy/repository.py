@@ -11,7 +11,7 @@ import subprocess
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("anvil_cli", "anvil_http", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
+PACKAGES = ("anvil_cli", "anvil_durability", "anvil_http", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
 GENERATED_SUFFIXES = ("_pb2.py", "_pb2_grpc.py", "_pb2.pyi")
 
 

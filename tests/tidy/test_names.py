@@ -12,8 +12,8 @@ BANNED_STEMS = {"utils", "util", "helpers", "helper", "common", "manager", "mana
 
 TOP_LEVEL = {
     ".ci", ".dockerignore", ".gitattributes", ".github", ".gitignore", "CONTRIBUTING.md", "Dockerfile", "LICENSE",
-    "Makefile", "README.md", "SECURITY.md", "anvil", "anvil_cli", "anvil_http", "anvil_site", "benchmarks",
-    "client", "control", "dataplane", "deploy", "docs", "gossip",
+    "Makefile", "README.md", "SECURITY.md", "anvil", "anvil_cli", "anvil_durability", "anvil_http", "anvil_site",
+    "benchmarks", "client", "control", "dataplane", "deploy", "docs", "gossip",
     "manage.py", "mkdocs.yml", "pyproject.toml", "requirements", "s3gateway", "setup.py", "tests",
 }  # fmt: skip
 TEST_TIERS = {

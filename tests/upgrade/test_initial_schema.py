@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 import psycopg
 import pytest
 
-from anvil_site.databases.initial_schema import dump_path, load_initial_schema
-from anvil_site.databases.initial_schema.generate import dump, run_migrations
+from anvil_durability.databases.initial_schema import dump_path, load_initial_schema
+from anvil_durability.databases.initial_schema.generate import dump, run_migrations
 from tests.support.postgres import test_cluster
 
 RELATIONS = """

@@ -15,7 +15,7 @@ from django.db import connections, migrations, models
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.operations.base import Operation
 
-from anvil_site.databases import lock_waits
+from anvil_durability.databases import lock_waits
 from anvil_site.node.start import provisioning
 from tests.support.postgres import Databases, django_connected_to
 from tests.support.waiting import wait_until

@@ -9,7 +9,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from dataplane.search.postgres.format_fence import FORMAT_1_LEASE
 from tests.support.node_process import RunningNode, running_node
 from tests.support.s3_node import App

@@ -7,9 +7,9 @@ import sys
 from argparse import ArgumentParser
 from typing import Any
 
+from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, load_options
-from anvil_site.storage_layout import StorageError
 from control.management.command import AnvilCommand
 
 USAGE = 2

@@ -33,8 +33,8 @@ class Command(BackupCommand):
         add_adopt_argument(parser)
 
     def run(self, **given: Any) -> None:
-        from anvil_site.backup.create import create
-        from anvil_site.backup.progress import BackupProgress
+        from anvil_durability.backup.create import create
+        from anvil_durability.backup.progress import BackupProgress
         from anvil_site.configuration.option_sources import load_options
 
         target, progress = target_from_argument(given["target"]), BackupProgress()

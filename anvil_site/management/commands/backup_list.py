@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-from anvil_site.backup.targets.base import BackupFailed, BackupTarget
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_site.management.backup_command import BackupCommand, location_from_argument, target_from_argument
 from control.management.output import EXIT_FAILURE
 
@@ -17,7 +17,7 @@ class Command(BackupCommand):
     help = "Show the complete backups in PLACE, oldest first. Exit 1 if the manifest of one cannot be read."
 
     def run(self, **given: Any) -> None:
-        from anvil_site.backup.manifest import complete_backups
+        from anvil_durability.backup.manifest import complete_backups
 
         place, target = location_from_argument(given["target"]), target_from_argument(given["target"])
         if place.is_local and not Path(place.text).is_dir():
@@ -34,7 +34,7 @@ class Command(BackupCommand):
 
 
 def _row(target: BackupTarget, backup_id: str) -> dict[str, Any]:
-    from anvil_site.backup.manifest import read_deployment, read_manifest
+    from anvil_durability.backup.manifest import read_deployment, read_manifest
 
     manifest = read_manifest(target, backup_id)
     return {

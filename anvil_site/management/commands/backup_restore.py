@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.backup.manifest import Manifest, select_manifest
-from anvil_site.backup.progress import BackupProgress
-from anvil_site.backup.targets.base import BackupTarget
+from anvil_durability.backup.manifest import Manifest, select_manifest
+from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.targets.base import BackupTarget
 from anvil_site.management.backup_command import (
     BackupCommand,
     add_backup_argument,
@@ -86,9 +86,9 @@ class Command(BackupCommand):
     def _restore_bucket(
         self, options: Options, target: BackupTarget, manifest: Manifest, given: dict[str, Any]
     ) -> bool:
-        from anvil_site.backup.bucket.objects import BucketRestoreReport
-        from anvil_site.backup.bucket.restore import BucketRestore
-        from anvil_site.backup.bucket.rows import BucketRestoreRequest
+        from anvil_durability.backup.bucket.objects import BucketRestoreReport
+        from anvil_durability.backup.bucket.restore import BucketRestore
+        from anvil_durability.backup.bucket.rows import BucketRestoreRequest
         from anvil_site.management.local_node import require_local_node
 
         progress, report = BackupProgress(), BucketRestoreReport(self.stderr.write)
@@ -122,8 +122,8 @@ class Command(BackupCommand):
         return not report.left_out
 
     def _restore_all(self, options: Options, target: BackupTarget, manifest: Manifest, given: dict[str, Any]) -> bool:
-        from anvil_site.backup.paused_work import paused_work, resume_instructions
-        from anvil_site.backup.restore import BackupRestoreRequest, restore
+        from anvil_durability.backup.paused_work import paused_work, resume_instructions
+        from anvil_durability.backup.restore import BackupRestoreRequest, restore
         from anvil_site.management.local_node import require_local_node
 
         progress, request = (

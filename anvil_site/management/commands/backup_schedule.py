@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_site.backup.targets.base import BackupFailed
+from anvil_durability.backup.targets.base import BackupFailed
 from anvil_site.management.backup_command import BackupCommand, add_adopt_argument, location_from_argument
 from control.backup_destination import BackupDestination
 from control.management.arguments import limit
@@ -90,9 +90,9 @@ class Command(BackupCommand):
             self.stderr.write("The schedule is paused. Run the command with --resume to start it.")
 
     def _check_owner(self, options: Options, place: BackupDestination, *, adopt: bool) -> None:
-        from anvil_site.backup.deployment import DeploymentIdentity
-        from anvil_site.backup.ownership import ForeignTargetError, claim, require_usable
-        from anvil_site.backup.targets.locations import open_target
+        from anvil_durability.backup.deployment import DeploymentIdentity
+        from anvil_durability.backup.ownership import ForeignTargetError, claim, require_usable
+        from anvil_durability.backup.targets.locations import open_target
 
         target, deployment = open_target(place), DeploymentIdentity.of(options)
         if adopt:

@@ -31,16 +31,16 @@ class Command(BackupCommand):
         )
 
     def run(self, **given: Any) -> None:
-        from anvil_site.backup.manifest import select_manifest
-        from anvil_site.backup.progress import BackupProgress
-        from anvil_site.backup.verify import verify
+        from anvil_durability.backup.manifest import select_manifest
+        from anvil_durability.backup.progress import BackupProgress
+        from anvil_durability.backup.verify import verify
 
         target, progress = target_from_argument(given["target"]), BackupProgress()
         manifest = select_manifest(target, given["backup"])
         findings: Iterable[str] = verify(target, manifest, progress)
         damaged = repaired = 0
         if given["repair"]:
-            from anvil_site.backup.repair import repair
+            from anvil_durability.backup.repair import repair
             from anvil_site.configuration.option_sources import load_options
 
             outcome = run_with_progress(repair(load_options(os.environ), target, manifest, progress), progress)

@@ -8,14 +8,14 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from anvil_site.cluster.addresses import is_loopback
-from anvil_site.cluster.membership import ClusterError, MembershipRecord
+from anvil_durability.cluster.addresses import is_loopback
+from anvil_durability.cluster.membership import ClusterError, MembershipRecord
 from anvil_site.management.member_command import Flags, MemberCommand, add_ttl_argument
 
 if TYPE_CHECKING:
+    from anvil_durability.node_state.survey import StorageSurvey
+    from anvil_durability.storage_layout import StorageLayout
     from anvil_site.configuration.options import Options
-    from anvil_site.node.state.survey import StorageSurvey
-    from anvil_site.storage_layout import StorageLayout
 
 
 class Command(MemberCommand):
@@ -50,7 +50,7 @@ class Command(MemberCommand):
         return layout_for_new_cluster(survey)
 
     def enroll(self, layout: StorageLayout, options: Options, flags: Flags) -> None:
-        from anvil_site.cluster.enrollment import create_cluster
+        from anvil_durability.cluster.enrollment import create_cluster
 
         candidate = self.candidate(layout, options, flags)
         if candidate.missing_programs:

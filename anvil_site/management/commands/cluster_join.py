@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING
 
 from django.core.management.base import CommandError
 
-from anvil_site.cluster.membership import ClusterError, MembershipRecord
+from anvil_durability.cluster.membership import ClusterError, MembershipRecord
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.management.member_command import Flags, MemberCommand, argument_type
 from control.management.output import EXIT_USAGE
 
 if TYPE_CHECKING:
-    from anvil_site.cluster.tokens import JoinToken
+    from anvil_durability.cluster.tokens import JoinToken
+    from anvil_durability.node_state.survey import StorageSurvey
+    from anvil_durability.storage_layout import StorageLayout
     from anvil_site.configuration.options import Options
-    from anvil_site.node.state.survey import StorageSurvey
-    from anvil_site.storage_layout import StorageLayout
 
 _POLL_SECONDS = 0.2
 
@@ -58,7 +58,7 @@ class Command(MemberCommand):
         return layout_for_joining(survey)
 
     def enroll(self, layout: StorageLayout, options: Options, flags: Flags) -> None:
-        from anvil_site.cluster.enrollment import join_cluster
+        from anvil_durability.cluster.enrollment import join_cluster
 
         token = _given_token(flags) or self._wait_for_token(flags)
         candidate = self.candidate(layout, options, flags, token.endpoints)
@@ -85,7 +85,7 @@ class Command(MemberCommand):
 
 
 def _given_token(flags: Flags) -> JoinToken | None:
-    from anvil_site.cluster.tokens import parse_token, read_token_file
+    from anvil_durability.cluster.tokens import parse_token, read_token_file
 
     if flags["token_file"] is not None:
         return read_token_file(flags["token_file"])

@@ -28,13 +28,13 @@ class Command(ControlCommand):
         )
 
     def run(self, **given: Any) -> None:
-        from anvil_site.cluster.membership import ClusterError
+        from anvil_durability.cluster.membership import ClusterError
+        from anvil_durability.snapshots.local_files import find_stores
+        from anvil_durability.snapshots.reader import LocalShardFiles, finished_prefixes
+        from anvil_durability.storage_layout import StorageError
         from anvil_site.configuration.option_definition import InvalidOptions
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.node.state.majority_loss import prepare_takeover
-        from anvil_site.snapshots.local_files import find_stores
-        from anvil_site.snapshots.reader import LocalShardFiles, finished_prefixes
-        from anvil_site.storage_layout import StorageError
 
         from_snapshot = given["from_snapshot"]
         try:

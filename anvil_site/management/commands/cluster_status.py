@@ -13,9 +13,10 @@ from urllib.parse import urlsplit
 from django.core.management.base import CommandError
 from django.db import DatabaseError, InterfaceError
 
+from anvil_durability.databases.mirrors.status import read_database_status
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.databases.mirrors.status import read_database_status
 from anvil_site.management.local_node import local_layout, local_url, require_local_node
 from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
@@ -27,7 +28,6 @@ from anvil_site.node.database_access import (
 )
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability.process_statistics import age_seconds
-from anvil_site.storage_layout import StorageLayout
 from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.sizes import in_units
 from gossip.view import MembershipView, MemberView

@@ -10,7 +10,7 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
-from anvil_site.cluster.membership import ClusterError, ClusterFiles, require_membership
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, require_membership
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.management.member_command import add_ttl_argument
 from control.management.output import EXIT_FAILURE, ControlCommand
@@ -27,8 +27,8 @@ class Command(ControlCommand):
         )
 
     def run(self, **given: Any) -> None:
-        from anvil_site.cluster.tokens import new_token, replaceable_token, secret_digest, write_token_file
-        from anvil_site.node.state.primary_store import find_layout
+        from anvil_durability.cluster.tokens import new_token, replaceable_token, secret_digest, write_token_file
+        from anvil_durability.node_state.primary_store import find_layout
         from control.services.topology.cluster_members import add_token
 
         layout, path = find_layout(load_options(os.environ).storage_paths), given["token_file"]

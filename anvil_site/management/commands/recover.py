@@ -13,9 +13,9 @@ from django.core.management.base import CommandError
 from control.management.output import EXIT_FAILURE, EXIT_USAGE, MAX_LIST_LIMIT, ControlCommand
 
 if TYPE_CHECKING:
+    from anvil_durability.snapshots.local_files import StorePath
+    from anvil_durability.snapshots.recovery.restoration import RecoveryResult
     from anvil_site.configuration.options import Options
-    from anvil_site.snapshots.local_files import StorePath
-    from anvil_site.snapshots.recovery.restoration import RecoveryResult
 
 WAITING = 3
 INCOMPLETE = 4
@@ -47,14 +47,14 @@ class Command(ControlCommand):
     def run(self, **given: Any) -> None:
         import psycopg
 
-        from anvil_site.backup.targets.base import BackupFailed
+        from anvil_durability.backup.targets.base import BackupFailed
+        from anvil_durability.databases.external_checks import UnsuitableDatabase
+        from anvil_durability.databases.postgres import EmbeddedPostgresError
+        from anvil_durability.snapshots.local_files import find_stores
+        from anvil_durability.storage_layout import StorageError
         from anvil_site.configuration.option_definition import InvalidOptions
         from anvil_site.configuration.option_sources import load_options
-        from anvil_site.databases.external_checks import UnsuitableDatabase
-        from anvil_site.databases.postgres import EmbeddedPostgresError
         from anvil_site.node.database_access import StorageNotInitialized
-        from anvil_site.snapshots.local_files import find_stores
-        from anvil_site.storage_layout import StorageError
 
         try:
             options = load_options(os.environ)
@@ -80,10 +80,10 @@ class Command(ControlCommand):
             raise CommandError(f"A store cannot be read: {error}. {advice}", returncode=EXIT_FAILURE) from error
 
     def _list_snapshots(self, stores: Sequence[StorePath]) -> None:
-        from anvil_site.snapshots.descriptor import SnapshotDescriptor
-        from anvil_site.snapshots.layout import snapshot_name
-        from anvil_site.snapshots.reader import LocalShardFiles
-        from anvil_site.snapshots.recovery.selection import read_descriptors
+        from anvil_durability.snapshots.descriptor import SnapshotDescriptor
+        from anvil_durability.snapshots.layout import snapshot_name
+        from anvil_durability.snapshots.reader import LocalShardFiles
+        from anvil_durability.snapshots.recovery.selection import read_descriptors
 
         files = LocalShardFiles(stores)
         found, rows = read_descriptors(files), []
@@ -97,8 +97,8 @@ class Command(ControlCommand):
         self.list(rows, columns=("snapshot", "state", "region", "database", "files"))
 
     def _recover(self, options: Options, stores: Sequence[StorePath], given: dict[str, Any]) -> None:
-        from anvil_site.snapshots.recovery.procedure import PendingNodes, RecoveryRequest
-        from anvil_site.snapshots.recovery.session import open_recovery
+        from anvil_durability.snapshots.recovery.procedure import PendingNodes, RecoveryRequest
+        from anvil_site.node.recovery_session import open_recovery
         from control.services.accounts.encryption_keys import find_vault_problems
 
         request = RecoveryRequest(

@@ -10,12 +10,12 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
+from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.management import verification
 from anvil_site.node.inspection import unavailable_stores
 from anvil_site.node.processes.running_node import read_running_node
-from anvil_site.node.state.primary_store import find_layout
 from control.management.arguments import add_limit
 from control.management.output import EXIT_FAILURE, ControlCommand
 from control.services.repair import repair, repair_pause, repair_wait

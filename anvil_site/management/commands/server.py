@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from django.core.management.base import CommandError
 
+from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.minio_command_line import add_minio_flags, translate_command_line
 from anvil_site.configuration.minio_variables import EQUIVALENTS, SERVER_MODE_VARIABLE
 from anvil_site.configuration.option_definition import InvalidOptions
@@ -15,7 +16,6 @@ from anvil_site.configuration.option_sources import format_option_value, load_op
 from anvil_site.configuration.options import Options
 from anvil_site.management.commands import anvil_serve
 from anvil_site.server_registry import register_server
-from anvil_site.storage_layout import StorageError
 
 _PUBLISHED: Final = (*EQUIVALENTS.values(), "TLS_REQUIRED", SERVER_MODE_VARIABLE)
 """The variables, apart from paths, that other commands take from a running server."""

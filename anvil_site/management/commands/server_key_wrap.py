@@ -65,11 +65,11 @@ class Command(ControlCommand):
 
 def _load_options() -> Options:
     """Load the options, with the node's generated server key if none is configured."""
+    from anvil_durability.node_state.primary_store import survey_for_command
+    from anvil_durability.storage_layout import StorageError
     from anvil_site.configuration.option_definition import InvalidOptions
     from anvil_site.configuration.option_sources import load_options, option_text
     from anvil_site.node.state.disaster_recovery import with_server_key
-    from anvil_site.node.state.primary_store import survey_for_command
-    from anvil_site.storage_layout import StorageError
 
     variable = "ANVIL_SECRET_ENCRYPTION_KEY"
     try:

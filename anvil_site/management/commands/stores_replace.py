@@ -9,9 +9,9 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
+from anvil_durability.node_state.primary_store import find_layout
+from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.node.state.primary_store import find_layout
-from anvil_site.storage_layout import StorageError
 from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
 
 
@@ -26,8 +26,8 @@ class Command(ControlCommand):
         parser.add_argument("--path", type=Path, required=True, help="one of the paths in STORAGE_PATH")
 
     def run(self, **options: Any) -> None:
-        from anvil_site.node.drives.drive_replacement import DriveReplacementFailed, replace_drive
-        from anvil_site.node.drives.stores import store_id_at
+        from anvil_durability.node_state.drive_replacement import DriveReplacementFailed, replace_drive
+        from anvil_durability.node_state.stores import store_id_at
         from control.management.rows import store_row
         from control.models import Store
         from control.services.topology import stores

@@ -5,9 +5,9 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from anvil_site.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
-from anvil_site.cluster.membership import ClusterFiles
-from anvil_site.storage_layout import StorageLayout
+from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.storage_layout import StorageLayout
 from control.embedded_database import ClusterDatabase
 
 EXPIRY_WARNING = timedelta(days=14)

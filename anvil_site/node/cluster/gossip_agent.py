@@ -19,17 +19,17 @@ from functools import partial
 
 from django.db import Error
 
+from anvil_durability.durable_files import write_private
+from anvil_durability.node_state.primary_store import find_layout
+from anvil_durability.node_state.stores import load_identity
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
-from anvil_site.durable_files import write_private
 from anvil_site.node.cluster.invalidation_broadcast import InvalidationBroadcast, unpack_notices
 from anvil_site.node.cluster.membership import Membership, join_wait_reason
 from anvil_site.node.cluster.membership_feed import MembershipFeed, feed_path
 from anvil_site.node.cluster.registered_nodes import POLL_INTERVAL_SECONDS, RegisteredNodes
-from anvil_site.node.drives.stores import load_identity
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.state.primary_store import find_layout
-from anvil_site.storage_layout import StorageLayout
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import known_spaces

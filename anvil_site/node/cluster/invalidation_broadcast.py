@@ -13,8 +13,8 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.processes.running_node import read_running_node
-from anvil_site.storage_layout import StorageLayout
 
 MAX_NOTICE_BYTES = 256
 MAX_PENDING = 256

@@ -8,7 +8,13 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from anvil_site.cluster.membership import ClusterError, ClusterFiles, decode_membership
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, decode_membership
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
+from anvil_durability.node_state import startup_checks
+from anvil_durability.node_state.primary_store import survey_for_command
+from anvil_durability.node_state.record import REPLICATED
+from anvil_durability.node_state.survey import StorageSurvey, survey_storage
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.cluster.option_defaults import (
     MemberConfiguration,
     decode_shared_options,
@@ -18,12 +24,6 @@ from anvil_site.cluster.option_defaults import (
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
-from anvil_site.node.state import startup_checks
-from anvil_site.node.state.primary_store import survey_for_command
-from anvil_site.node.state.record import REPLICATED
-from anvil_site.node.state.survey import StorageSurvey, survey_storage
-from anvil_site.storage_layout import StorageError, StorageLayout
 
 _RELATIVE = ClusterFiles(StorageLayout(Path()))
 _RECORD, _SECRETS = str(_RELATIVE.record), str(_RELATIVE.secrets)
@@ -79,7 +79,7 @@ def find_member(survey: StorageSurvey) -> MemberConfiguration | None:
                 f"{path} belongs to a cluster member that has not started yet. List it first in STORAGE_PATH."
             )
     elif survey.record.cluster and intact.keys() != {_RECORD, _SECRETS}:
-        from anvil_site.node.state.recovery import reconstruct_node_files  # noqa: PLC0415 - slow, and commands do without
+        from anvil_durability.node_state.recovery import reconstruct_node_files  # noqa: PLC0415 - slow, and commands do without
 
         files = {**files, **(reconstruct_node_files(survey) or {}), **intact}
     return _decode(files, primary)

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping
 
+from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
-from anvil_site.node.state.primary_store import find_layout
 from dataplane.contracts.storage import Peer
 from gossip.addresses import known_addresses
 from gossip.view import MembershipView, MemberView

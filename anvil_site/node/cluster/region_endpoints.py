@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 
 from django.db import Error
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from control.services.topology import regions
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import run_periodically

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from control.services.topology import nodes
 from control.services.topology.nodes import NodeLastSeen
 from gossip.addresses import ClusterAddress, known_addresses

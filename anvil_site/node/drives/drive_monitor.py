@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
-from anvil_site.node.drives.drive_replacement import adopt_empty_drive, record_mounts
-from anvil_site.storage_layout import StorageLayout
+from anvil_durability.node_state.drive_replacement import adopt_empty_drive, record_mounts
+from anvil_durability.storage_layout import StorageLayout
 from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.durable_directory import sync_directory
 from dataplane.shards.identity import NotAStore, read_identity

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Mapping, Sequence
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.services.origin import AuditOrigin

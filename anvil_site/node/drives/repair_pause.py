@@ -6,7 +6,7 @@ import logging
 
 from django.db import Error
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from control.services.repair import redundancy, repair_pause, repair_rate, repair_totals
 from control.services.repair.repair_totals import RepairTotals
 from dataplane.jobs.redundancy.rebalance import RebalanceJob

@@ -11,7 +11,7 @@ import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
-from anvil_site.drive_calls import call_on_drives
+from anvil_durability.drive_calls import call_on_drives
 from dataplane.errors import StorageFull
 from dataplane.shards.files import RESERVE_BYTES
 from dataplane.transport.base import ShardFailure, StoreSpace

@@ -9,11 +9,11 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.cluster.membership import ClusterFiles
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.drive_calls import call_on_drives
+from anvil_durability.durable_files import make_private_directory
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.container_image import volume_advice
-from anvil_site.drive_calls import call_on_drives
-from anvil_site.durable_files import make_private_directory
-from anvil_site.storage_layout import StorageError, StorageLayout
 
 _LOCK_FILE = "node.lock"
 _LOCK_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW

@@ -13,8 +13,8 @@ from typing import Protocol
 
 from django.db import Error
 
-from anvil_site.databases.in_thread import in_thread
-from anvil_site.node.drives.stores import boot_id
+from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.node_state.stores import boot_id
 from control.services.topology import stores
 from dataplane.contracts.storage import StoreCondition
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock

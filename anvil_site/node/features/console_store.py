@@ -7,9 +7,9 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 
 from starlette.types import ASGIApp, Message
 
+from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.state.primary_store import find_layout
 from control.object_access.port import StoreAccess, StoreRequest, StoreResponse, StoreTimeout, user_tls
 from dataplane.contracts.connection import TLS_VERSION
 

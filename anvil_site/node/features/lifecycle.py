@@ -7,8 +7,8 @@ from datetime import datetime
 
 from django.db import close_old_connections
 
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.configuration.options import Options
-from anvil_site.databases.in_thread import in_thread
 from control.directory.lookups import bucket_records_with, first_with_document
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.jobs.cleanup.lifecycle import LifecycleDependencies, LifecycleJob

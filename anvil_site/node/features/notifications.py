@@ -10,8 +10,8 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from datetime import datetime
 
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.configuration.options import Options
-from anvil_site.databases.in_thread import in_thread
 from control.deployment import get_deployment
 from control.directory.subscriptions import (
     bucket_ids_with,

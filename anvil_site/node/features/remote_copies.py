@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from anvil.s3.request_signing import Credential
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.features.remote_bucket import RemoteS3Bucket
 from control.deployment import get_deployment
 from control.directory.subscriptions import load_remote

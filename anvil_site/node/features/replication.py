@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.configuration.options import Options
-from anvil_site.databases.in_thread import in_thread
 from anvil_site.node.engine import Engine
 from anvil_site.node.features.remote_copies import RemoteDestinations
 from control.directory.lookups import bucket_records_with, load_bucket

@@ -10,7 +10,7 @@ import logging
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.features.trace import TraceCollector
 from control.statistics import sources
 from control.statistics.sources import DriveUsage

@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 
-from anvil_site.child_process import make_preexec_fn
+from anvil_durability.child_process import make_preexec_fn
 from anvil_site.observability.process_statistics import zombie_status
 from dataplane.runtime.backoff import Backoff
 

@@ -16,10 +16,10 @@ from collections.abc import Sequence
 from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
-from anvil_site.databases.database_urls import POOL_VARIABLE
+from anvil_durability.databases.database_urls import POOL_VARIABLE
+from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.node.processes.prefork import PREFORK_FLAG, fork_children
 from anvil_site.node.processes.process_setup import lower_priority, name_process, parse_arguments, prepare_process
-from anvil_site.node.state.primary_store import find_layout
 
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options

@@ -18,7 +18,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
 
-from anvil_site.child_process import adopting_orphans, die_with_parent, make_preexec_fn
+from anvil_durability.child_process import adopting_orphans, die_with_parent, make_preexec_fn
 from anvil_site.node.processes.child import ChildProcess
 
 PREFORK_FLAG = "--prefork"

@@ -7,8 +7,8 @@ import json
 from pathlib import Path
 from typing import Any
 
-from anvil_site.durable_files import make_private_directory, write_private
-from anvil_site.storage_layout import StorageLayout
+from anvil_durability.durable_files import make_private_directory, write_private
+from anvil_durability.storage_layout import StorageLayout
 from dataplane.contracts.storage import StoreRecord
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from anvil_durability.databases.mirrors.status import DatabaseStatus, read_database_status
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
-from anvil_site.databases.mirrors.status import DatabaseStatus, read_database_status
 from anvil_site.node.cluster.membership import join_wait_reason
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.python_build import is_optimized
-from anvil_site.storage_layout import StorageLayout
 from anvil_site.tls.reloading import SharedCertificate
 from dataplane.shards.native_read import native_read
 

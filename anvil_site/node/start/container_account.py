@@ -8,10 +8,10 @@ import stat
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.child_process import UnixAccount, switch_account, unprivileged_account
+from anvil_durability.child_process import UnixAccount, switch_account, unprivileged_account
+from anvil_durability.drive_calls import call_on_drives
+from anvil_durability.storage_layout import StorageError
 from anvil_site.container_image import IMAGE_DROPS_ROOT, IMAGE_STORAGE_PATH
-from anvil_site.drive_calls import call_on_drives
-from anvil_site.storage_layout import StorageError
 from dataplane.shards.identity import IDENTITY_FILE
 
 

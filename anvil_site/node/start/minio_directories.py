@@ -8,8 +8,8 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final
 
-from anvil_site.drive_calls import call_on_drives
-from anvil_site.storage_layout import StorageError
+from anvil_durability.drive_calls import call_on_drives
+from anvil_durability.storage_layout import StorageError
 from control.naming import validate_new_bucket_name
 from dataplane.errors import InvalidBucketName
 from dataplane.shards.identity import IDENTITY_FILE

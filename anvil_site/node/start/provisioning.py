@@ -21,16 +21,17 @@ import psycopg
 from django.core.management import call_command
 
 from anvil.s3.text_files import UnreadableText, decode_text, unquote_shell_value
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.initial_schema import load_initial_schema
+from anvil_durability.databases.lock_waits import retry_on_lock_timeout
+from anvil_durability.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
+from anvil_durability.drive_calls import call_on_drives
+from anvil_durability.durable_files import write_private
+from anvil_durability.node_state.stores import LocalStore, boot_id
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import DefaultBucket
-from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.databases.initial_schema import load_initial_schema
-from anvil_site.databases.lock_waits import retry_on_lock_timeout
-from anvil_site.databases.migration_state import APPLIED_QUERY, Migration, expected_migrations, missing_migrations
-from anvil_site.drive_calls import call_on_drives
-from anvil_site.durable_files import write_private
-from anvil_site.node.drives.stores import LocalStore, boot_id
 from anvil_site.node.features.minio_targets import provision_targets
 from anvil_site.node.start.default_buckets import create_default_bucket
 from anvil_site.node.start.minio_directories import (
@@ -38,7 +39,6 @@ from anvil_site.node.start.minio_directories import (
     OWN_DIRECTORIES,
     remove_bucket_directories,
 )
-from anvil_site.storage_layout import StorageError, StorageLayout
 from control.models import AdminUser, Credential, Tenant
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_TENANT, InitialSecrets, new_initial_secrets, provision_defaults

@@ -1,1 +1,1 @@
-"""The state of a node that must survive the loss of any drive, and how the node finds it at the start."""
+"""Opens a node's stores, secrets and embedded database from its options, for the supervisor and for commands."""

@@ -6,14 +6,14 @@ import atexit
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_site.databases.postgres import PostgresStartFailed, create_databases, running_socket_dir
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
+from anvil_durability.databases.postgres import PostgresStartFailed, create_databases, running_socket_dir
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
+from anvil_durability.node_state import startup_checks
+from anvil_durability.node_state.mirrored_server import MirroredServer
+from anvil_durability.node_state.primary_store import survey_for_command
+from anvil_durability.node_state.survey import StorageSurvey
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.node.drives.storage_lock import StorageInUse, StorageLock
-from anvil_site.node.state import startup_checks
-from anvil_site.node.state.mirrored_server import MirroredServer
-from anvil_site.node.state.primary_store import survey_for_command
-from anvil_site.node.state.survey import StorageSurvey
-from anvil_site.storage_layout import StorageError, StorageLayout
 
 _START_THE_NODE = "Start the node with `anvil serve`: it recovers the database or says what is needed."
 
@@ -55,7 +55,7 @@ def start_database(layout: StorageLayout, survey: StorageSurvey) -> Path:
         raise StorageError(f"{error} {_START_THE_NODE}" if wants_mirrors else str(error)) from error
     atexit.register(database.stop)
     if record is not None and wants_mirrors:
-        from anvil_site.node.state.replicas import NodeStateReplicas  # noqa: PLC0415 - loads the cryptography libraries
+        from anvil_durability.node_state.replicas import NodeStateReplicas  # noqa: PLC0415 - loads the cryptography libraries
 
         replicas = NodeStateReplicas(survey.record_at_present_paths(), survey.paths, is_command=True)
         try:

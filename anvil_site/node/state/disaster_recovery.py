@@ -7,18 +7,18 @@ import dataclasses
 from collections.abc import Callable
 from pathlib import Path
 
+from anvil_durability.databases.mirrors.directory import MirrorDamaged
+from anvil_durability.databases.mirrors.placement import MirrorPlacement
+from anvil_durability.databases.mirrors.restore import restore_points
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS
+from anvil_durability.node_state import startup_checks
+from anvil_durability.node_state.node_files import read_all_files, repair_files
+from anvil_durability.node_state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, reconstruct_node_files
+from anvil_durability.node_state.replicas import NodeStateReplicas
+from anvil_durability.node_state.survey import StorageSurvey, survey_storage
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import parse_server_key
-from anvil_site.databases.mirrors.directory import MirrorDamaged
-from anvil_site.databases.mirrors.placement import MirrorPlacement
-from anvil_site.databases.mirrors.restore import restore_points
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS
-from anvil_site.node.state import startup_checks
-from anvil_site.node.state.node_files import read_all_files, repair_files
-from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, reconstruct_node_files
-from anvil_site.node.state.replicas import NodeStateReplicas
-from anvil_site.node.state.survey import StorageSurvey, survey_storage
-from anvil_site.storage_layout import StorageError, StorageLayout
 
 
 def abandon_lost_database(options: Options, require_snapshot: Callable[[Options], object]) -> StorageLayout:

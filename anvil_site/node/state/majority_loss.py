@@ -7,16 +7,16 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from anvil_site.cluster.database.command_access import collect_reports, known_hosts
-from anvil_site.cluster.database.report import AgentReport
-from anvil_site.cluster.database.state import MANUAL, DatabaseState, PendingStep
-from anvil_site.cluster.membership import ClusterError, ClusterFiles, Member, require_membership, save_membership
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS
+from anvil_durability.cluster.database.command_access import collect_reports, known_hosts
+from anvil_durability.cluster.database.report import AgentReport
+from anvil_durability.cluster.database.state import MANUAL, DatabaseState, PendingStep
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, require_membership, save_membership
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS
+from anvil_durability.node_state.primary_store import survey_for_command
+from anvil_durability.node_state.startup_checks import ACCEPT_FLAG
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.member_stores import is_replicated
 from anvil_site.node.drives.storage_lock import StorageLock, is_claimed
-from anvil_site.node.state.primary_store import survey_for_command
-from anvil_site.node.state.startup_checks import ACCEPT_FLAG
-from anvil_site.storage_layout import StorageLayout
 
 
 def prepare_takeover(paths: Sequence[Path], *, from_snapshot: bool, is_confirmed: bool) -> str:

@@ -12,26 +12,26 @@ import socket
 import threading
 from pathlib import Path
 
-from anvil_site.cluster.addresses import format_endpoint
-from anvil_site.cluster.database.agent_process import AgentProcess
-from anvil_site.cluster.database.detach import detach_database
-from anvil_site.cluster.database.etcd import prepare_first_member
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep, primary_url
-from anvil_site.cluster.database.status import read_cluster_database_status, status_path
-from anvil_site.cluster.membership import ClusterError, MembershipRecord, Role, require_membership
-from anvil_site.cluster.renewal import refresh_before_start
-from anvil_site.databases.mirrors.directory import MirrorDirectory
-from anvil_site.databases.postgres import EmbeddedPostgres
-from anvil_site.drive_calls import call_on_drives
-from anvil_site.durable_files import make_private_directory
+from anvil_durability.cluster.addresses import format_endpoint
+from anvil_durability.cluster.database.agent_process import AgentProcess
+from anvil_durability.cluster.database.detach import detach_database
+from anvil_durability.cluster.database.etcd import prepare_first_member
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep, primary_url
+from anvil_durability.cluster.database.status import read_cluster_database_status, status_path
+from anvil_durability.cluster.membership import ClusterError, MembershipRecord, Role, require_membership
+from anvil_durability.cluster.renewal import refresh_before_start
+from anvil_durability.databases.mirrors.directory import MirrorDirectory
+from anvil_durability.databases.postgres import EmbeddedPostgres
+from anvil_durability.drive_calls import call_on_drives
+from anvil_durability.durable_files import make_private_directory
+from anvil_durability.node_state.node_files import set_aside
+from anvil_durability.node_state.record import REPLICATED, STANDALONE, NodeRecord
+from anvil_durability.node_state.survey import StorageSurvey
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.member_stores import is_replicated
 from anvil_site.node.drives.reserved_space import max_wal_size
-from anvil_site.node.state.node_files import set_aside
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
-from anvil_site.node.state.record import REPLICATED, STANDALONE, NodeRecord
-from anvil_site.node.state.survey import StorageSurvey
-from anvil_site.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger(__name__)

@@ -7,27 +7,27 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from anvil_durability.databases.ballast import free_ballast_if_needed
+from anvil_durability.databases.mirrors.mirror_set import MirrorMaintenance
+from anvil_durability.databases.mirrors.placement import MirrorPlacement
+from anvil_durability.databases.postgres import PostgresStartFailed, create_databases, is_initialized
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
+from anvil_durability.node_state import startup_checks
+from anvil_durability.node_state.mirrored_server import MirroredServer
+from anvil_durability.node_state.monitor import NodeStateMonitor
+from anvil_durability.node_state.node_files import repair_files
+from anvil_durability.node_state.record import NodeRecord
+from anvil_durability.node_state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, reconstruct_node_files
+from anvil_durability.node_state.replicas import NodeStateReplicas
+from anvil_durability.node_state.stores import LocalStore, NodeIdentity, load_identity, prepare_stores
+from anvil_durability.node_state.survey import StorageSurvey, survey_storage
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.options import Options
-from anvil_site.databases.ballast import free_ballast_if_needed
-from anvil_site.databases.mirrors.mirror_set import MirrorMaintenance
-from anvil_site.databases.mirrors.placement import MirrorPlacement
-from anvil_site.databases.postgres import PostgresStartFailed, create_databases, is_initialized
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
 from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.drives.storage_lock import StorageLock
-from anvil_site.node.drives.stores import LocalStore, NodeIdentity, load_identity, prepare_stores
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.node.start.secret_files import ensure_secrets
-from anvil_site.node.state import startup_checks
-from anvil_site.node.state.mirrored_server import MirroredServer
-from anvil_site.node.state.monitor import NodeStateMonitor
-from anvil_site.node.state.node_files import repair_files
 from anvil_site.node.state.plaintext_keys import PlaintextKeyRemoval
-from anvil_site.node.state.record import NodeRecord
-from anvil_site.node.state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, reconstruct_node_files
-from anvil_site.node.state.replicas import NodeStateReplicas
-from anvil_site.node.state.survey import StorageSurvey, survey_storage
-from anvil_site.storage_layout import StorageError, StorageLayout
+from anvil_site.node.state.secret_files import ensure_secrets
 from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger(__name__)

@@ -10,13 +10,13 @@ import logging
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives
+from anvil_durability.durable_files import write_private
+from anvil_durability.node_state.secret_shares import combine_shares, delete_shares, read_shares
+from anvil_durability.node_state.stores import LocalStore
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import ServerKey, parse_server_key
-from anvil_site.drive_calls import START_TIMEOUT_SECONDS, call_on_drives
-from anvil_site.durable_files import write_private
-from anvil_site.node.drives.stores import LocalStore
-from anvil_site.node.state.secret_shares import combine_shares, delete_shares, read_shares
-from anvil_site.storage_layout import StorageLayout
 from dataplane.errors import VaultUnavailable
 
 logger = logging.getLogger(__name__)

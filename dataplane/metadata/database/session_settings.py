@@ -1,7 +1,7 @@
 """The settings that every database session needs, regardless of server, database and role defaults.
 
 They are applied to each dedicated session. Behind a pooler, sessions are shared and the defaults themselves must be
-correct. `anvil_site/databases/external_checks.py` checks them before a node starts.
+correct. `anvil_durability/databases/external_checks.py` checks them before a node starts.
 """
 
 from __future__ import annotations

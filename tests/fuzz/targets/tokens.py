@@ -9,8 +9,8 @@ from datetime import UTC, datetime
 
 import jwt
 
-from anvil_site.cluster.membership import ClusterError
-from anvil_site.cluster.tokens import JoinToken, parse_token
+from anvil_durability.cluster.membership import ClusterError
+from anvil_durability.cluster.tokens import JoinToken, parse_token
 from dataplane.access.tokens import MAX_TOKEN_BYTES, issue_token, parse_scope, verify_token, write_scope
 from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import InvalidArgument, InvalidContinuationToken, InvalidToken

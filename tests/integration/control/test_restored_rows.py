@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 
-from anvil_site.backup.data_migrations import replay_data_migrations
-from anvil_site.backup.manifest import Manifest
-from anvil_site.backup.tables import DATABASES
-from anvil_site.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.databases.migration_state import expected_migrations
+from anvil_durability.backup.data_migrations import replay_data_migrations
+from anvil_durability.backup.manifest import Manifest
+from anvil_durability.backup.tables import DATABASES
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.migration_state import expected_migrations
 from control.models import Bucket, BucketDocument, Region, Tenant
 
 

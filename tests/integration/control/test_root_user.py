@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from django.db import connections
 
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.start import provisioning
-from anvil_site.storage_layout import StorageLayout
 from control.models import AdminUser, App, AuditEntry, Credential, Role
 from control.services.accounts import admin_users, credentials
 from control.services.accounts.external_users import member_for_access_key

@@ -12,7 +12,7 @@ import pytest
 from django.db import connections
 from psycopg.conninfo import conninfo_to_dict
 
-from anvil_site.databases.database_urls import django_database
+from anvil_durability.databases.database_urls import django_database
 from control.directory.lookups import DjangoDirectory
 from control.models import Region
 from control.services.accounts.credentials import IssuedCredential

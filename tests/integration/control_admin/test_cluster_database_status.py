@@ -21,11 +21,11 @@ from django.utils.html import strip_tags
 from prometheus_client import CollectorRegistry
 from rest_framework.test import APIClient
 
-from anvil_site.cluster.database.status import ClusterDatabaseStatus, DatabaseMemberStatus, status_path
-from anvil_site.cluster.membership import ClusterFiles
+from anvil_durability.cluster.database.status import ClusterDatabaseStatus, DatabaseMemberStatus, status_path
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.observability.metrics_endpoint import NodeCollector
-from anvil_site.storage_layout import StorageLayout
 from control import deployment
 from control.models import AdminUser
 

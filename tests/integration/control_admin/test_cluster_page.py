@@ -11,7 +11,7 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from anvil_site.node.drives.stores import LocalStore
+from anvil_durability.node_state.stores import LocalStore
 from anvil_site.node.start import provisioning
 from control.models import AuditEntry, Node, Region, Store
 from control.services import cluster_status

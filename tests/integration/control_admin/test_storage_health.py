@@ -14,8 +14,8 @@ from django.urls import reverse
 from django.utils.html import strip_tags
 from rest_framework.test import APIClient
 
-from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
-from anvil_site.storage_layout import StorageLayout
+from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
+from anvil_durability.storage_layout import StorageLayout
 from control import deployment
 from control.models import AdminUser
 from control.services.topology import store_faults, stores

@@ -19,15 +19,22 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from anvil_site.cluster.certificates import CertificateAuthority, ensure_key
-from anvil_site.cluster.database import router
-from anvil_site.cluster.database.report import AgentReport
-from anvil_site.cluster.database.router import Router
-from anvil_site.cluster.database.state import SERVER_PORT, primary_url, socket_path
-from anvil_site.cluster.database.tunnel import CONNECTION_ERRORS, Stream, TlsContexts, TunnelServer, open_tunnel, relay
-from anvil_site.cluster.membership import ClusterFiles, Member
-from anvil_site.databases.postgres import EmbeddedPostgres
-from anvil_site.storage_layout import StorageLayout
+from anvil_durability.cluster.certificates import CertificateAuthority, ensure_key
+from anvil_durability.cluster.database import router
+from anvil_durability.cluster.database.report import AgentReport
+from anvil_durability.cluster.database.router import Router
+from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, socket_path
+from anvil_durability.cluster.database.tunnel import (
+    CONNECTION_ERRORS,
+    Stream,
+    TlsContexts,
+    TunnelServer,
+    open_tunnel,
+    relay,
+)
+from anvil_durability.cluster.membership import ClusterFiles, Member
+from anvil_durability.databases.postgres import EmbeddedPostgres
+from anvil_durability.storage_layout import StorageLayout
 from dataplane.metadata.database.timeout_connection import SERVER_OPTIONS
 from tests.support.waiting import wait_until
 

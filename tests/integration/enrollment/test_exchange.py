@@ -14,21 +14,28 @@ from pathlib import Path
 import pytest
 from pytest_django import DjangoDbBlocker
 
-from anvil_site.cluster import protocol
-from anvil_site.cluster.agent import MemberAgent
-from anvil_site.cluster.certificates import encode_public_key, ensure_key, remaining_validity
-from anvil_site.cluster.enrollment import Candidate, create_cluster, join_cluster
-from anvil_site.cluster.membership import ClusterError, ClusterFiles, Member, MembershipRecord, Role, require_membership
-from anvil_site.cluster.protocol import EnrollmentServer, MemberRemoved, Message
-from anvil_site.cluster.renewal import refresh_before_start
+from anvil_durability.cluster import protocol
+from anvil_durability.cluster.agent import MemberAgent
+from anvil_durability.cluster.certificates import encode_public_key, ensure_key, remaining_validity
+from anvil_durability.cluster.enrollment import Candidate, create_cluster, join_cluster
+from anvil_durability.cluster.membership import (
+    ClusterError,
+    ClusterFiles,
+    Member,
+    MembershipRecord,
+    Role,
+    require_membership,
+)
+from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved, Message
+from anvil_durability.cluster.renewal import refresh_before_start
+from anvil_durability.cluster.tokens import JoinToken, new_token, secret_digest
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.cluster.shared_options import SERVER_KEY, option_digests
-from anvil_site.cluster.tokens import JoinToken, new_token, secret_digest
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.member_stores import member_environment
-from anvil_site.node.start.secret_files import ensure_secrets
-from anvil_site.storage_layout import StorageError, StorageLayout
+from anvil_site.node.state.secret_files import ensure_secrets
 from control.models import ClusterMember, Node, NodeState
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members, regions

@@ -12,14 +12,14 @@ from pathlib import Path
 import pytest
 from django.core.management import CommandError, call_command
 
-from anvil_site.cluster.addresses import only_address
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.membership import ClusterError, ClusterFiles
-from anvil_site.cluster.tokens import JoinToken, parse_token
+from anvil_durability.cluster.addresses import only_address
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles
+from anvil_durability.cluster.tokens import JoinToken, parse_token
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.cluster.member_stores import member_environment
-from anvil_site.storage_layout import StorageError, StorageLayout
 from dataplane.shards.identity import prepare_store
 from tests.support.programs.local_cluster import free_port_block
 

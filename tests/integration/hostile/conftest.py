@@ -18,7 +18,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import RunningNode, running_node
 from tests.support.requests.raw_http1 import RawHttp1, Reply
 from tests.support.s3_node import App, signed_headers

@@ -15,6 +15,7 @@ ROOT = Path(__file__).resolve().parents[3]
 IN_WHEEL = (
     "anvil",
     "anvil_cli",
+    "anvil_durability",
     "anvil_http",
     "anvil_site",
     "client/anvil",

@@ -14,7 +14,7 @@ import psycopg
 import pytest
 from prometheus_client import Histogram
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.metadata.database import direct_statements, pool, replica
 from dataplane.metadata.store import MetadataStore

@@ -17,7 +17,7 @@ import psycopg
 import pytest
 from botocore.config import Config
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import (
     PRESENT,
     Software,

@@ -18,7 +18,7 @@ import psycopg
 import pytest
 from botocore.exceptions import ClientError
 
-from anvil_site.databases.postgres import EmbeddedPostgres, create_databases
+from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.backup_places import flip
 from tests.support.first_app import app_of, first_app

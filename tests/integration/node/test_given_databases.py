@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from psycopg import sql
 
-from anvil_site.databases.external_checks import UnsuitableDatabase, check_external_databases
+from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_site.node.start import provisioning
 from tests.support.postgres import Cluster, Databases
 from tests.support.programs.pgbouncer import pgbouncer
@@ -68,7 +68,7 @@ def test_another_encoding_is_refused(postgres_cluster: Cluster) -> None:
 def test_an_old_server_is_refused_unless_it_is_in_use(
     postgres_cluster: Cluster, databases: Databases, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("anvil_site.databases.external_checks.MINIMUM_SERVER_VERSION", 990000)
+    monkeypatch.setattr("anvil_durability.databases.external_checks.MINIMUM_SERVER_VERSION", 990000)
     with pytest.raises(
         UnsuitableDatabase, match=r"GLOBAL_DATABASE_URL: the server runs PostgreSQL \d+. Use version 99 or"
     ):
@@ -92,7 +92,7 @@ def test_another_isolation_is_refused_behind_a_pooler_only(databases: Databases,
 
 def test_a_server_that_does_not_sync_is_warned_about(databases: Databases, caplog: pytest.LogCaptureFixture) -> None:
     """The tests' own server is one."""
-    with caplog.at_level(logging.WARNING, "anvil_site.databases.external_checks"):
+    with caplog.at_level(logging.WARNING, "anvil_durability.databases.external_checks"):
         check_external_databases({"default": databases.global_url})
     assert [(record.__dict__["database"], record.__dict__["setting"]) for record in caplog.records] == [
         ("default", "fsync"),

@@ -13,7 +13,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.waiting import wait_until
 

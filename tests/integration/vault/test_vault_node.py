@@ -21,9 +21,9 @@ from typing import Any
 import psycopg
 import pytest
 
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.node_state.secret_shares import combine_shares, read_shares
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
-from anvil_site.node.state.secret_shares import combine_shares, read_shares
 from tests.integration.node.conftest import Node
 from tests.support import snapshots
 from tests.support.bucket_logs import let_logs_in, log_into

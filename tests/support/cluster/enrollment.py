@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
 
-from anvil_site.cluster.certificates import CertificateAuthority, load_key
-from anvil_site.cluster.membership import ClusterFiles, require_membership
-from anvil_site.durable_files import write_private
+from anvil_durability.cluster.certificates import CertificateAuthority, load_key
+from anvil_durability.cluster.membership import ClusterFiles, require_membership
+from anvil_durability.durable_files import write_private
 from tests.support.s3_node import App
 
 EXPIRED = timedelta(minutes=-30)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from anvil_site.cluster.database.status import read_cluster_database_status
-from anvil_site.node.state.primary_store import find_layout
+from anvil_durability.cluster.database.status import read_cluster_database_status
+from anvil_durability.node_state.primary_store import find_layout
 from tests.support.node_process import (
     PRESENT,
     READY_SECONDS,

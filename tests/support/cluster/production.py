@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.cluster.database.requirements import missing_programs
-from anvil_site.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
-from anvil_site.cluster.membership import Member, load_membership
-from anvil_site.storage_layout import StorageLayout
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
+from anvil_durability.cluster.membership import Member, load_membership
+from anvil_durability.storage_layout import StorageLayout
 from tests.support.cluster.member import API_PORT
 from tests.support.cluster.network import Host, Network, why_not_isolated
 from tests.support.crashes.crashable_drive import CrashableDrive

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager
 
-from anvil_site.cluster.database.state import DatabaseState
-from anvil_site.cluster.membership import ClusterFiles
+from anvil_durability.cluster.database.state import DatabaseState
+from anvil_durability.cluster.membership import ClusterFiles
 from tests.support.cluster.production import ClusterMachine, ProductionCluster
 from tests.support.cluster.production_load import Load, request, retry
 from tests.support.node_process import READY_SECONDS

@@ -27,7 +27,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 from prometheus_client.parser import text_string_to_metric_families
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import ROOT, RunningNode, running_node
 from tests.support.waiting import wait_until
 

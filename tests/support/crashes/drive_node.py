@@ -11,10 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from anvil_site.databases.mirrors.status import DatabaseStatus, read_database_status
-from anvil_site.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
-from anvil_site.node.state.primary_store import find_layout
-from anvil_site.storage_layout import StorageLayout
+from anvil_durability.databases.mirrors.status import DatabaseStatus, read_database_status
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.node_state.primary_store import find_layout
+from anvil_durability.storage_layout import StorageLayout
 from tests.integration.node.conftest import Node
 from tests.support.node_process import PRESENT, Software, free_ports, is_alive, read_credentials
 from tests.support.postgres import Databases

@@ -17,8 +17,8 @@ from urllib.request import urlopen
 
 import psycopg
 
-from anvil_site.child_process import make_preexec_fn, unprivileged_account
-from anvil_site.databases.postgres import create_databases, find_binaries
+from anvil_durability.child_process import make_preexec_fn, unprivileged_account
+from anvil_durability.databases.postgres import create_databases, find_binaries
 from tests.support.node_process import free_ports
 from tests.support.waiting import wait_until
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import psycopg
 
-from anvil_site.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import PRESENT, Software, compile_once
 from tests.support.s3_node import App, S3Node
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import psycopg
 from psycopg import sql
 
-from anvil_site.databases.postgres import EmbeddedPostgres, create_databases, find_binaries
+from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases, find_binaries
 from tests.support.node_process import free_ports, give_database, is_alive
 from tests.support.postgres import TEST_SETTINGS
 from tests.support.waiting import wait_until

@@ -13,8 +13,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import models
 from django.test.utils import isolate_apps
 
+from anvil_durability.databases.db_router import DatabaseRouter, alias_of
 from anvil_site import checks
-from anvil_site.databases.db_router import DatabaseRouter, alias_of
 
 
 def ids(messages: list[Any]) -> list[str]:

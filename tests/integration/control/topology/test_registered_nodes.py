@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 from django.db.models import F
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.cluster.registered_nodes import RegisteredNodes
 from control.models import Region, Store
 from control.services.origin import AuditOrigin

@@ -10,7 +10,7 @@ import pytest
 from django.db import OperationalError
 from django.db.models import F
 
-from anvil_site.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
 from control.models import Region, Store
 from control.services.origin import AuditOrigin

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.start.banner import format_banner
-from anvil_site.storage_layout import StorageLayout
 
 SHARED = {
     "GLOBAL_DATABASE_URL": "postgresql://anvil:pw@db/global",

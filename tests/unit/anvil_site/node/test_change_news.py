@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster import invalidation_broadcast
 from anvil_site.node.cluster.invalidation_broadcast import InvalidationBroadcast, invalidation_sender, unpack_notices
 from anvil_site.node.processes.running_node import RunningNode
-from anvil_site.storage_layout import StorageLayout
 from tests.support.waiting import until
 
 LIMIT_BYTES = 300

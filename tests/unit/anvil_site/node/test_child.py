@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.child_process import UnixAccount, can_traverse, make_preexec_fn
+from anvil_durability.child_process import UnixAccount, can_traverse, make_preexec_fn
 from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.node.processes.child import ChildProcess
 from anvil_site.node.processes.sockets import BindFailed, bind

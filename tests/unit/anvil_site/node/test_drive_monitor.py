@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.node.drives import drive_replacement
+from anvil_durability.node_state import drive_replacement
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.drives.drive_monitor import DriveMonitor
-from anvil_site.storage_layout import StorageLayout
 from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.identity import read_identity
 from dataplane.shards.store_health import StoreFault

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from anvil_durability.node_state.node_files import read_all_files, repair_files
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.node.start.secret_files import ensure_secrets
-from anvil_site.node.state.node_files import read_all_files, repair_files
-from anvil_site.storage_layout import StorageLayout
+from anvil_site.node.state.secret_files import ensure_secrets
 
 
 @pytest.mark.parametrize("is_configured", [True, False])

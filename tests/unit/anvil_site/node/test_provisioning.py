@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.durable_files import create_private, write_private
-from anvil_site.node.drives.stores import LocalStore
+from anvil_durability.durable_files import create_private, write_private
+from anvil_durability.node_state.stores import LocalStore
+from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.provisioning import NodeEndpoints
-from anvil_site.node.start.secret_files import ensure_secrets
-from anvil_site.storage_layout import StorageLayout
+from anvil_site.node.state.secret_files import ensure_secrets
 from control.models import AdminUser, Store, Tenant
 from control.services.accounts.credentials import decrypt_secret
 from control.services.origin import AuditOrigin

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry
 
+from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorStatus
 from anvil_site import __version__
-from anvil_site.databases.mirrors.status import DatabaseStatus, MirrorStatus
 from anvil_site.observability.metrics_endpoint import (
     DIRECTORY_VARIABLE,
     NODE_METRICS,

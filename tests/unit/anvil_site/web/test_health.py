@@ -13,7 +13,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_site.databases.migration_state import expected_migrations
+from anvil_durability.databases.migration_state import expected_migrations
 from anvil_site.web.health import (
     HEALTH_PATHS,
     HealthApplication,

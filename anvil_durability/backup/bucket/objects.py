@@ -1,0 +1,282 @@
+"""Copies a bucket's backed-up objects from temporary tables to the live tables, one batch of keys per transaction."""
+
+# ruff: noqa: S608 - names of tables are ours
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+from uuid import UUID
+
+from psycopg import sql
+from psycopg.errors import UniqueViolation
+
+from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.tables import columns_of
+from anvil_durability.backup.targets.base import BackupFailed
+from dataplane.contracts.storage import BlobRecord
+from dataplane.metadata.database.tables import (
+    BLOB,
+    BUCKET_STATE,
+    JOURNAL,
+    JOURNAL_SEQUENCE,
+    OBJECT_VERSION,
+    VERSION_PART,
+    columns,
+)
+from dataplane.metadata.models import BlobRow
+from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
+from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
+
+_BATCH_KEYS: Final = 32
+VERSIONS: Final = "backup_version"
+PARTS: Final = "backup_part"
+BLOBS: Final = "backup_blob"
+
+_SKIP_EXISTING_KEYS: Final = f"""
+    DELETE FROM {VERSIONS} v
+    WHERE EXISTS (SELECT FROM {OBJECT_VERSION} o WHERE o.bucket_id = %(bucket_id)s AND o.key = v.key)
+    """
+
+# Another bucket has other replication rules, so nothing counts as copied to their destinations.
+_RESET_REPLICATION: Final = f"""
+    UPDATE {VERSIONS} SET replication_state = NULL, replication = CASE
+        WHEN replication IN ('{ReplicationStatus.REPLICA}', '{ReplicationStatus.EXCLUDED}') THEN replication END
+    WHERE bucket_id <> %(bucket_id)s AND (replication IS NOT NULL OR replication_state IS NOT NULL)
+    """
+
+PREPARE_TABLES: Final = (
+    f"CREATE INDEX ON {VERSIONS} (key COLLATE \"C\", id)",
+    _SKIP_EXISTING_KEYS,
+    _RESET_REPLICATION,
+    f"CREATE UNIQUE INDEX ON {VERSIONS} (id)",
+    f"DELETE FROM {PARTS} p WHERE NOT EXISTS (SELECT FROM {VERSIONS} v WHERE v.id = p.version_row_id)",
+    f"CREATE INDEX ON {PARTS} (version_row_id)",
+    f"CREATE UNIQUE INDEX ON {BLOBS} (id)",
+    f"ANALYZE {VERSIONS}",
+    f"ANALYZE {PARTS}",
+    f"ANALYZE {BLOBS}",
+)  # fmt: skip
+
+_NEXT_KEYS: Final = f"""
+    SELECT DISTINCT key COLLATE "C" AS key FROM {VERSIONS} WHERE key COLLATE "C" > %s ORDER BY 1 LIMIT {_BATCH_KEYS}
+    """
+
+_BLOB_REFERENCES: Final = f"""
+    SELECT blob_id, count(*) FROM (
+        SELECT blob_id FROM {VERSIONS} WHERE key = ANY (%(keys)s) AND blob_id IS NOT NULL
+        UNION ALL
+        SELECT p.blob_id FROM {PARTS} p JOIN {VERSIONS} v ON v.id = p.version_row_id WHERE v.key = ANY (%(keys)s)
+    ) used GROUP BY blob_id ORDER BY blob_id
+    """
+
+_LOCK_BUCKET: Final = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND NOT deleted FOR KEY SHARE"
+
+_ADD_REFERENCES: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND refs > 0"
+"""The statement that adds references to a blob if the cluster still has it."""
+
+
+@dataclass(slots=True)
+class BucketRestoreReport:
+    """Counts the results of a restore and reports each version that is omitted or changed."""
+
+    notify: Callable[[str], None]
+    keys: int = 0
+    left_out: int = 0
+    changed: int = 0
+    behind_marker: int = 0
+    """Keys of the backup that are skipped because they have a delete marker now."""
+
+    def omit(self, what: str, reason: str) -> None:
+        self.left_out += 1
+        self.notify(f"{what} is left out: {reason}.")
+
+    def record_acl_change(self, key: str, version_id: str, reason: str) -> None:
+        self.changed += 1
+        self.notify(f"{_version(key, version_id)} loses {reason}.")
+
+
+def _version(key: str, version_id: str) -> str:
+    return f"{key!r} (version {version_id})" if version_id else repr(key)
+
+
+def exclude_versions(
+    connection: Connection, condition: str, values: Mapping[str, Any], reason: str, report: BucketRestoreReport
+) -> None:
+    """Exclude the versions that match an SQL condition from the restore.
+
+    Excluding a current version also excludes the older versions of its key, because one of them would otherwise be
+    served in its place.
+    """
+    for selected in (f"key IN (SELECT key FROM {VERSIONS} WHERE is_current AND ({condition}))", condition):
+        query = f"DELETE FROM {VERSIONS} WHERE {selected} RETURNING key, version_id, coalesce({condition}, false)"
+        for key, version_id, is_affected in connection.cursor().stream(query, values):
+            report.omit(_version(key, version_id), reason if is_affected else "the current version is left out")
+    connection.commit()
+
+
+def exclude_blob(
+    connection: Connection, keys: Sequence[str], blob_id: UUID, reason: str, report: BucketRestoreReport
+) -> None:
+    """Exclude the versions of `keys` that refer to the blob from the restore."""
+    in_parts = f"EXISTS (SELECT FROM {PARTS} p WHERE p.version_row_id = {VERSIONS}.id AND p.blob_id = %(blob_id)s)"
+    condition = f"key = ANY (%(keys)s) AND (blob_id = %(blob_id)s OR {in_parts})"
+    exclude_versions(connection, condition, {"keys": list(keys), "blob_id": blob_id}, reason, report)
+
+
+def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[int, int, int]:
+    """Return the numbers of keys, versions and bytes that are to be restored: for these keys, or for all."""
+    query = f"SELECT count(*) FILTER (WHERE is_current), count(*), coalesce(sum(size), 0)::bigint FROM {VERSIONS}"
+    found = (
+        connection.execute(query) if keys is None else connection.execute(f"{query} WHERE key = ANY (%s)", [[*keys]])
+    )
+    [(key_count, versions, size)] = found.fetchall()
+    connection.rollback()
+    return key_count, versions, size
+
+
+def count_behind_marker(connection: Connection, bucket_id: int) -> int:
+    """Count the objects of the backup that have a delete marker now. Call it before `PREPARE_TABLES`."""
+    query = f"""
+        SELECT count(*) FROM {VERSIONS} v JOIN {OBJECT_VERSION} o ON o.bucket_id = %s AND o.key = v.key
+        WHERE v.is_current AND NOT v.delete_marker AND o.is_current AND o.delete_marker
+        """
+    [(count,)] = connection.execute(query, [bucket_id]).fetchall()
+    return int(count)
+
+
+def next_keys(connection: Connection, after: str) -> list[str]:
+    return [key for (key,) in connection.execute(_NEXT_KEYS, [after])]
+
+
+def blobs_of(connection: Connection, keys: Sequence[str]) -> tuple[dict[UUID, int], list[BlobRecord]]:
+    """Return the number of references from `keys` to each blob, and the blobs that the cluster lacks."""
+    needed = dict(connection.execute(_BLOB_REFERENCES, {"keys": list(keys)}).fetchall())
+    query = f"""
+        SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOBS} b
+        WHERE id = ANY (%s) AND NOT EXISTS (SELECT FROM {BLOB} o WHERE o.id = b.id AND o.refs > 0)
+        """
+    missing = [read_blob(row) for row in connection.execute(query, [list(needed)])]
+    connection.rollback()  # Do not leave a transaction open while content is written.
+    return needed, missing
+
+
+def commit(
+    connection: Connection,
+    keys: Sequence[str],
+    bucket_id: int,
+    needed: Mapping[UUID, int],
+    written: Sequence[BlobRecord],
+) -> bool:
+    """Insert the versions of `keys` and their blob references in one transaction.
+
+    Return False and leave the live tables unchanged if a blob was deleted or a client wrote one of the keys in the
+    meantime.
+    """
+    if not connection.execute(_LOCK_BUCKET, [bucket_id]).rowcount:
+        raise BackupFailed("the bucket was deleted while it was restored")
+    new = {blob.id: blob for blob in written}
+    for blob_id, ref_count in needed.items():
+        taken = (
+            _insert_blob(connection, new[blob_id], ref_count)
+            if blob_id in new
+            else connection.execute(_ADD_REFERENCES, [ref_count, blob_id]).rowcount
+        )
+        if not taken:
+            connection.rollback()
+            return False
+    try:
+        _insert_versions(connection, keys, bucket_id)
+    except UniqueViolation:
+        connection.rollback()
+        connection.execute(_SKIP_EXISTING_KEYS, {"bucket_id": bucket_id})
+        connection.commit()
+        return False
+    connection.commit()
+    return True
+
+
+def _insert_blob(connection: Connection, blob: BlobRecord, ref_count: int) -> int:
+    """Insert a blob row and return the row count, which is 0 if another process inserted it first.
+
+    A row that is awaiting deletion is overwritten, and the deleting process then skips it.
+    """
+    changed = {
+        "refs": ref_count,
+        "k": blob.profile.k,
+        "m": blob.profile.m,
+        "stores": list(blob.stores),
+        "coded_as": blob.coded_as,
+    }
+    kept = [name for name in columns_of(connection, BLOB) if name not in changed]
+    names = [*kept, *changed]
+    return connection.execute(
+        sql.SQL(
+            "INSERT INTO {blob} ({names}) SELECT {kept}, {new} FROM {source} WHERE id = %(id)s "
+            "ON CONFLICT (id) DO UPDATE SET {updates} WHERE {blob}.refs = 0"
+        ).format(
+            blob=sql.Identifier(BLOB),
+            source=sql.Identifier(BLOBS),
+            names=_names(names),
+            kept=_names(kept),
+            new=sql.SQL(", ").join(map(sql.Placeholder, changed)),
+            updates=sql.SQL(", ").join(
+                sql.SQL("{} = excluded.{}").format(sql.Identifier(name), sql.Identifier(name)) for name in names[1:]
+            ),
+        ),
+        {**changed, "id": blob.id},
+    ).rowcount
+
+
+def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int) -> None:
+    """Insert the versions and parts of `keys` with new row ids, preserving the order of each key's versions.
+
+    Each version gets a journal entry, which updates usage, indexes and watches.
+    """
+    own = ("id", "bucket_id", "change")
+    kept = [name for name in columns_of(connection, OBJECT_VERSION) if name not in own]
+    of_part = [name for name in columns_of(connection, VERSION_PART) if name != "version_row_id"]
+    connection.execute(
+        sql.SQL(
+            """
+            WITH chosen AS MATERIALIZED (
+                SELECT id AS old_id, nextval(pg_get_serial_sequence({table_name}, 'id')) AS new_id,
+                    nextval({journal_numbers}) AS change
+                FROM (SELECT id FROM {versions} WHERE key = ANY (%(keys)s) ORDER BY key, id) ordered
+            )
+            , parts AS (
+                INSERT INTO {part_table} (version_row_id, {of_part})
+                SELECT c.new_id, {selected_of_part} FROM chosen c JOIN {parts} p ON p.version_row_id = c.old_id
+            )
+            , events AS (
+                INSERT INTO {journal} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
+                SELECT c.change, %(bucket_id)s, v.size, v.size, 1,
+                    CASE WHEN v.delete_marker THEN {marker} ELSE {put} END, v.key, v.version_id, v.etag
+                FROM chosen c JOIN {versions} v ON v.id = c.old_id
+            )
+            INSERT INTO {table} (id, bucket_id, change, {kept})
+            SELECT c.new_id, %(bucket_id)s, c.change, {selected}
+            FROM chosen c JOIN {versions} v ON v.id = c.old_id
+            """
+        ).format(
+            table_name=sql.Literal(OBJECT_VERSION),
+            versions=sql.Identifier(VERSIONS),
+            part_table=sql.Identifier(VERSION_PART),
+            of_part=_names(of_part),
+            selected_of_part=_names(of_part, "p"),
+            parts=sql.Identifier(PARTS),
+            table=sql.Identifier(OBJECT_VERSION),
+            kept=_names(kept),
+            journal=sql.Identifier(JOURNAL),
+            journal_numbers=sql.Literal(JOURNAL_SEQUENCE),
+            marker=sql.Literal(JournalKind.DELETE_MARKER.value),
+            put=sql.Literal(JournalKind.PUT.value),
+            selected=_names(kept, "v"),
+        ),
+        {"keys": list(keys), "bucket_id": bucket_id},
+    )
+
+
+def _names(names: Sequence[str], of: str = "") -> sql.Composed:
+    return sql.SQL(", ").join(sql.Identifier(of, name) if of else sql.Identifier(name) for name in names)

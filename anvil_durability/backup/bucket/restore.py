@@ -1,0 +1,218 @@
+"""Restores a single bucket into a live cluster, with all versions of each key that is currently absent.
+
+The backup's rows are first loaded into temporary tables. Each batch of keys then becomes visible in one transaction, so
+an interrupted restore can be resumed by running the same command again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+from uuid import UUID
+
+from django.db import transaction
+
+from anvil_durability.backup.blob_files import read_blob
+from anvil_durability.backup.bucket import objects
+from anvil_durability.backup.bucket.access_entries import access_entry_notices
+from anvil_durability.backup.bucket.grantees import stale_grant_warnings
+from anvil_durability.backup.bucket.objects import BLOBS, PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
+from anvil_durability.backup.bucket.rows import (
+    BUCKET,
+    DOCUMENT,
+    TENANT,
+    BucketRestoreRequest,
+    SavedBucket,
+    resolve_destination,
+)
+from anvil_durability.backup.bucket.rules import BucketRules
+from anvil_durability.backup.deployment import DeploymentIdentity
+from anvil_durability.backup.manifest import Manifest
+from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.restore import open_cluster_engine, require_compatible, require_intact
+from anvil_durability.backup.saved_tables import SavedTables
+from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
+from anvil_durability.backup.tables import load
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
+from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_durability.databases.in_thread import in_thread
+from anvil_site.configuration.options import Options
+from anvil_site.node.database_access import urls_by_alias
+from anvil_site.node.engine import Engine, tenant_buckets_lookup, write_settings
+from anvil_site.node.processes.running_node import RunningNode
+from control.directory.lookups import load_bucket
+from control.services import audit
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.storage import BlobRecord
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
+from dataplane.errors import StorageQuotaExceeded
+from dataplane.metadata.database.tables import (
+    BLOB,
+    BUCKET_STATE,
+    OBJECT_VERSION,
+    PERSONALDB_GROUP,
+    TEXT_INDEX,
+    VERSION_PART,
+)
+from dataplane.metadata.journal.usage_rows import UsageRows
+from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
+from dataplane.shards.blob_ids import new_blob_id
+from dataplane.shards.coded_content import write_content
+from dataplane.usage.quotas import QuotaEnforcer
+
+_ATTEMPTS: Final = 5
+_REQUIRED_TABLES: Final = (
+    BUCKET,
+    DOCUMENT,
+    TENANT,
+    BUCKET_STATE,
+    OBJECT_VERSION,
+    VERSION_PART,
+    BLOB,
+    PERSONALDB_GROUP,
+    TEXT_INDEX,
+)
+
+
+class BucketRestore:
+    def __init__(
+        self,
+        options: Options,
+        node: RunningNode,
+        target: BackupTarget,
+        manifest: Manifest,
+        progress: BackupProgress,
+        *,
+        report: BucketRestoreReport,
+    ) -> None:
+        self._options = options
+        self._node = node
+        self._target = target
+        self._manifest = manifest
+        self._tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
+        self._progress = progress
+        self._report = report
+        self._settings = write_settings(options)
+
+    async def run(self, request: BucketRestoreRequest) -> None:
+        """Restore the keys that the destination lacks. May raise `BackupFailed`, `ShardFailure` or `DomainError`."""
+        with open_connection(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
+            await asyncio.to_thread(_require_session, connection)
+            saved, bucket, rules = await in_thread(self._prepare, request)
+            await asyncio.to_thread(self._load, connection, saved.id, bucket.id)
+            await asyncio.to_thread(rules.apply_to_all, connection, self._report)
+            for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
+                self._report.notify(notice)
+            async with open_cluster_engine(self._options, self._node) as engine:
+                quotas = QuotaEnforcer(UsageRows(engine.metadata.pool), tenant_buckets_lookup(self._options.region))
+                _, versions, size = await asyncio.to_thread(objects.totals, connection)
+                try:
+                    async with quotas.reserve_quota(bucket, objects=versions, size=size) as reservation:
+                        reservation.release()
+                    await in_thread(self._record, request, bucket, versions)
+                    await self._restore_keys(connection, bucket, rules, engine, quotas)
+                except StorageQuotaExceeded as error:
+                    raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
+        await in_thread(self._report_other_rows, saved, bucket)
+
+    def _prepare(self, request: BucketRestoreRequest) -> tuple[SavedBucket, BucketRecord, BucketRules]:
+        require_compatible(self._options, self._manifest)
+        needed = [table for table in self._manifest.tables if table["table"] in _REQUIRED_TABLES]
+        require_intact(self._target, self._manifest, needed)
+        is_own_backup = DeploymentIdentity.of(self._options).is_creator_of(self._target, self._manifest.id)
+        saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_own_backup)
+        was_deleted = request.into is None and load_bucket(request.bucket) is None
+        bucket = resolve_destination(self._options, saved, request, self._report.notify)
+        if was_deleted:
+            for notice in access_entry_notices(self._tables, saved.row):
+                self._report.notify(notice)
+        record = load_bucket(bucket.name)
+        if record is None or record.id != bucket.pk:
+            raise BackupFailed("the bucket was deleted while it was restored")
+        return saved, record, BucketRules(saved, bucket, ignore_new_defaults=request.ignore_new_defaults)
+
+    def _load(self, connection: Connection, old_id: int, bucket_id: int) -> None:
+        disable_timeouts(connection)
+        for name, table, text in (
+            (VERSIONS, OBJECT_VERSION, self._tables.lines(OBJECT_VERSION, bucket_id=str(old_id))),
+            (PARTS, VERSION_PART, self._tables.lines(VERSION_PART)),
+            (BLOBS, BLOB, self._tables.lines(BLOB)),
+        ):
+            connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
+            load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
+        self._report.behind_marker = objects.count_behind_marker(connection, bucket_id)
+        for change in PREPARE_TABLES:
+            connection.execute(change, {"bucket_id": bucket_id})
+        connection.commit()
+
+    def _record(self, request: BucketRestoreRequest, bucket: BucketRecord, versions: int) -> None:
+        """Write the audit entry before the first object, so that an interrupted restore has one too."""
+        details = {
+            "backup": self._manifest.id,
+            "place": str(self._target),
+            "bucket": request.bucket,
+            "versions": versions,
+            "allow_recreated_tenant": request.allow_recreated_tenant,
+            "ignore_new_defaults": request.ignore_new_defaults,
+        }
+        with transaction.atomic():
+            audit.record(request.origin, "backup.restore_bucket", bucket.name, tenant=bucket.tenant_name, after=details)
+
+    async def _restore_keys(
+        self, connection: Connection, bucket: BucketRecord, rules: BucketRules, engine: Engine, quotas: QuotaEnforcer
+    ) -> None:
+        after = ""
+        while keys := await asyncio.to_thread(objects.next_keys, connection, after):
+            await asyncio.to_thread(rules.apply_to_keys, connection, keys, self._report)
+            _, versions, size = await asyncio.to_thread(objects.totals, connection, keys)
+            async with quotas.reserve_quota(bucket, objects=versions, size=size):
+                await self._put(connection, keys, bucket.id, engine)
+            self._report.keys += (await asyncio.to_thread(objects.totals, connection, keys))[0]
+            after = keys[-1]
+
+    async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, engine: Engine) -> None:
+        written: dict[UUID, BlobRecord] = {}
+        for _ in range(_ATTEMPTS):
+            _, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
+            for blob in (blob for blob in missing if blob.id not in written):
+                try:
+                    written[blob.id] = await self._write(blob, engine)
+                except DamagedFile as damage:
+                    arguments = (connection, keys, blob.id, str(damage), self._report)
+                    await asyncio.to_thread(objects.exclude_blob, *arguments)
+            needed, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
+            new = [written[blob.id] for blob in missing if blob.id in written]
+            if await asyncio.to_thread(objects.commit, connection, keys, bucket_id, needed, new):
+                return
+        raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
+
+    async def _write(self, blob: BlobRecord, engine: Engine) -> BlobRecord:
+        """Write a blob's shards under a new id, because its old shards may be in the process of being deleted."""
+        blob = replace(blob, coded_as=new_blob_id())
+        written = await write_content(engine.transport, blob, read_blob(self._target, blob), self._settings)
+        self._progress.blobs += 1
+        self._progress.bytes += blob.size
+        return written
+
+    def _report_other_rows(self, saved: SavedBucket, bucket: BucketRecord) -> None:
+        """Report the PersonalDB groups and the text index that the bucket had in the backup and now lacks."""
+        groups = PersonalDbGroupRow.objects.filter(bucket_id=bucket.id)
+        for group in self._tables.rows(PERSONALDB_GROUP, bucket_id=str(saved.id)):
+            if not groups.filter(name=group["name"]).exists():
+                self._report.omit(f"The PersonalDB group {group['name']!r}", "only a full restore brings groups back")
+        had_index = bool(list(self._tables.lines(TEXT_INDEX, bucket_id=str(saved.id))))
+        if had_index and not TextIndexRow.objects.filter(bucket_id=bucket.id).exists():
+            self._report.notify("The bucket had a text index. Create it again with `anvil index create`.")
+
+
+def _require_session(connection: Connection) -> None:
+    if connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,):
+        raise BackupFailed(
+            "temporary tables need a session, and REGIONAL_DATABASE_URL leads to a connection pooler: name "
+            "PostgreSQL itself in it for this command"
+        )
+    connection.execute("SET statement_timeout = 0")  # Several statements read all versions of the bucket.
+    connection.commit()

@@ -1,0 +1,172 @@
+"""Creates an online backup: first a snapshot of the metadata, then the content that the target lacks.
+
+The lease that prevents concurrent backups also delays the removal of deleted content (see `backup_rows`). The database
+transactions end before the first blob is read, so a long backup does not block vacuuming.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Final
+
+from psycopg import sql
+
+from anvil_durability.backup.blob_copy import copy_missing_blobs
+from anvil_durability.backup.deployment import DeploymentIdentity
+from anvil_durability.backup.manifest import (
+    Manifest,
+    VaultDependency,
+    backup_folder,
+    complete_backups,
+    completion_times,
+    new_id,
+    write_manifest,
+)
+from anvil_durability.backup.ownership import claim
+from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.repair import BackupRepairResult, check_and_repair, hold_content, release_content
+from anvil_durability.backup.retention import PruneResult, prune_backups
+from anvil_durability.backup.snapshot import consistent_snapshot
+from anvil_durability.backup.stored_blobs import StoredBlob, stored_blobs
+from anvil_durability.backup.table_files import write_lines, write_tables
+from anvil_durability.backup.tables import BLOB_LIST, DATABASES, dump_query, tables_of
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
+from anvil_durability.backup.targets.lock import run_exclusively
+from anvil_durability.backup.vault_keys import find_vault_dependencies
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.configuration.options import Options
+from anvil_site.node.database_access import urls_by_alias
+from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
+from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.tasks.lease_state import HeldLease
+
+HOLD_SECONDS: Final = 24 * 3600
+"""The maximum time for which a backup may delay the removal of deleted content.
+
+If a backup times out, the next one reuses the content that it copied.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupResult:
+    manifest: Manifest
+    deployment: str
+    repaired: int
+    """The number of damaged content files that were copied again."""
+    removed: list[str]
+    foreign: list[str]
+    """Backups in the target that are retained because they are not known to belong to this deployment."""
+    problems: list[str]
+    """Messages that describe unrepaired damage or explain why old content was not removed."""
+
+
+async def create(
+    options: Options,
+    target: BackupTarget,
+    progress: BackupProgress,
+    *,
+    keep: int | None = None,
+    verify: bool = False,
+    adopt: bool = False,
+) -> BackupResult:
+    """Create a backup, verify it if `verify` is set, and then remove all but the newest `keep` backups.
+
+    `progress` counts the data written. May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
+    """
+
+    async def work(leases: LeaseRows, lease: HeldLease) -> BackupResult:
+        deployment = await asyncio.to_thread(DeploymentIdentity.of, options)
+        await asyncio.to_thread(claim, target, deployment, adopt=adopt)
+        backup = _Backup(options, target, progress)
+        manifest = await backup.copy(leases, lease)
+        # Another deployment may have adopted the target while the content was copied.
+        holdings = await asyncio.to_thread(claim, target, deployment)
+        await asyncio.to_thread(write_manifest, target, manifest, deployment.id, backup.vault_keys)
+        await release_content(leases, lease)
+        repair, pruned = await backup.check(manifest, everything=verify), PruneResult([])
+        if keep is not None and not repair.problems:
+            holdings = await asyncio.to_thread(claim, target, deployment)
+            # The new backup counts as the newest even if the clock has been set back.
+            own = sorted(holdings.own, key=lambda backup_id: backup_id == manifest.id)
+            pruned = await asyncio.to_thread(prune_backups, target, own, keep)
+        problems = [*repair.problems, *filter(None, [pruned.problem])]
+        repaired = backup.replaced + repair.repaired
+        return BackupResult(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems)
+
+    return await run_exclusively(options, LEASE_NAME, work)
+
+
+class _Backup:
+    def __init__(self, options: Options, target: BackupTarget, progress: BackupProgress) -> None:
+        self._options = options
+        self._target = target
+        self._progress = progress
+        self._previous_end = math.inf
+        self._latest_reused = -math.inf
+        """The latest modification time of the files reused from earlier backups."""
+        self.replaced = 0
+        self.vault_keys: list[VaultDependency] = []
+
+    async def copy(self, leases: LeaseRows, lease: HeldLease) -> Manifest:
+        """Write the backup's metadata and content, and return the manifest without writing it."""
+        try:
+            async with asyncio.timeout(HOLD_SECONDS) as limit:
+                # Hold content before taking the snapshot, so that none of its blobs can be removed.
+                await hold_content(leases, lease, None)
+                manifest, self.vault_keys = await asyncio.to_thread(
+                    write_rows, self._options, self._target, self._progress
+                )
+                await hold_content(leases, lease, manifest.instant)
+                copied = await copy_missing_blobs(self._options, self._target, self._survey(manifest), self._progress)
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            raise BackupFailed(
+                f"not done within {HOLD_SECONDS // 3600} hours, for which deleted content is held: start it again, it "
+                "goes on where it ended"
+            ) from None
+        if copied.deleted:
+            raise BackupFailed(
+                f"blob {copied.deleted[0]} was removed while the backup needed it: let all nodes run this version, or "
+                "raise DELETE_GRACE_SECONDS above the time that a backup takes"
+            )
+        self.replaced = copied.replaced
+        return replace(manifest, unreadable=copied.unreadable)
+
+    async def check(self, manifest: Manifest, *, everything: bool) -> BackupRepairResult:
+        """Verify and repair all files, or only the reused ones that were modified after the previous backup."""
+        if not everything and self._latest_reused <= self._previous_end:
+            return BackupRepairResult(0, [])
+
+        def is_wanted(blob: StoredBlob) -> bool:
+            return everything or (
+                blob.modified is not None and self._previous_end < blob.modified <= self._latest_reused
+            )
+
+        return await check_and_repair(self._options, self._target, manifest, BackupProgress(), is_wanted)
+
+    def _survey(self, manifest: Manifest) -> Iterator[StoredBlob]:
+        self._previous_end = max(completion_times(self._target).values(), default=math.inf)
+        for blob in stored_blobs(self._target, manifest.blobs):
+            if blob.is_usable:
+                self._latest_reused = max(self._latest_reused, blob.modified or 0.0)
+            yield blob
+
+
+def write_rows(
+    options: Options, target: BackupTarget, progress: BackupProgress
+) -> tuple[Manifest, list[VaultDependency]]:
+    """Write the tables and the blob list from one snapshot. The caller must pass the result to `write_manifest`."""
+    with consistent_snapshot(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
+        backup_id = new_id(instant.moment)
+        if backup_id in complete_backups(target):
+            raise BackupFailed(f"{target} has a backup of this second already: {backup_id}")
+        tables = {alias: tables_of(alias) for alias in DATABASES.values()}
+        manifest = write_tables(options, instant, target, backup_id, tables=tables, progress=progress)
+        vault_keys = find_vault_dependencies(options, instant.connections[GLOBAL_ALIAS])
+        listed = dump_query(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
+        blobs = write_lines(target, f"{backup_folder(backup_id)}/blobs.gz", listed, None)
+        return replace(manifest, blobs=blobs), vault_keys

@@ -1,0 +1,80 @@
+"""Verifies a backup and replaces missing or damaged content from the cluster that owns the target."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from anvil_durability.backup.blob_copy import copy_missing_blobs
+from anvil_durability.backup.deployment import DeploymentIdentity
+from anvil_durability.backup.manifest import Manifest, blob_file
+from anvil_durability.backup.ownership import claim
+from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.stored_blobs import StoredBlob, stored_blobs
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
+from anvil_durability.backup.targets.lock import run_exclusively
+from anvil_durability.backup.verify import find_damage, verify_content, verify_metadata
+from anvil_site.configuration.options import Options
+from dataplane.metadata.redundancy.backup_rows import LEASE_NAME, SNAPSHOT_TIME_KEY
+from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.tasks.lease_state import HeldLease
+
+
+@dataclass(frozen=True, slots=True)
+class BackupRepairResult:
+    repaired: int
+    problems: list[str]
+    """A message for each file that is still missing or damaged."""
+
+
+async def repair(
+    options: Options, target: BackupTarget, manifest: Manifest, progress: BackupProgress
+) -> BackupRepairResult:
+    """Verify and repair a backup under the backup lease.
+
+    May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
+    """
+
+    async def work(leases: LeaseRows, lease: HeldLease) -> BackupRepairResult:
+        await release_content(leases, lease)
+        await asyncio.to_thread(lambda: claim(target, DeploymentIdentity.of(options)))
+        return await check_and_repair(options, target, manifest, progress)
+
+    return await run_exclusively(options, LEASE_NAME, work)
+
+
+async def hold_content(leases: LeaseRows, lease: HeldLease, before: str | None) -> None:
+    """Delay the removal of deleted blobs created before `before`, or of all deleted blobs if it is None."""
+    if not await leases.save_cursor(lease.name, lease.holder, lease.token, {SNAPSHOT_TIME_KEY: before}):
+        raise BackupFailed("the lease of the backup was lost: start it again")
+
+
+async def release_content(leases: LeaseRows, lease: HeldLease) -> None:
+    await hold_content(leases, lease, "-infinity")
+
+
+async def check_and_repair(
+    options: Options,
+    target: BackupTarget,
+    manifest: Manifest,
+    progress: BackupProgress,
+    wanted: Callable[[StoredBlob], bool] = lambda _: True,
+) -> BackupRepairResult:
+    """Verify the metadata and the `wanted` blobs, and repair damaged blobs.
+
+    The caller must hold the lease and own the target.
+    """
+    problems = await asyncio.to_thread(lambda: list(verify_metadata(target, manifest, progress)))
+    if await asyncio.to_thread(find_damage, target, manifest.blobs):
+        return BackupRepairResult(0, problems)
+    findings = verify_content(target, manifest, progress, wanted)
+    if not (found := await asyncio.to_thread(lambda: sum(1 for _ in findings))):
+        return BackupRepairResult(0, problems)
+    written = BackupProgress()
+    copied = await copy_missing_blobs(options, target, stored_blobs(target, manifest.blobs), written)
+    for blob_ids, reason in ((copied.unreadable, "cannot read it either"), (copied.deleted, "no longer has it")):
+        problems += [f"{blob_file(each)} is missing or damaged, and the cluster {reason}" for each in blob_ids]
+    if (unmarked := found - written.blobs - len(copied.unreadable) - len(copied.deleted)) > 0:
+        problems.append(f"{unmarked:,} damaged files could not be marked for repair: `anvil backup verify` says why")
+    return BackupRepairResult(written.blobs, problems)

@@ -1,0 +1,87 @@
+"""Replaces the rows of a database with those of a backup, within the caller's transaction.
+
+The cluster's own nodes, drives and leases are preserved. Foreign keys are checked at commit.
+"""
+
+# ruff: noqa: S608 - names of tables are ours
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, Final
+
+from psycopg import sql
+
+from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.tables import SCHEDULE, TOPOLOGY_TABLES, load
+from dataplane.metadata.database.tables import JOURNAL, TASK, TEXT_INDEX, VECTOR_INDEX
+from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
+
+TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
+"""The tables to load, each given as its name, its columns and its rows in COPY format."""
+
+_REGION: Final = "control_region"
+_RESET_DERIVED_STATE: Final = (
+    # Indexes are not backed up, so they must be rebuilt before they can serve searches.
+    f"UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''",
+    f"UPDATE {VECTOR_INDEX} SET has_graph = false",
+    f"UPDATE {TASK} SET holder = NULL",
+    # The journal refers to buckets that previously had these ids. Usage is recounted.
+    f"DELETE FROM {JOURNAL}",
+    REQUEST_RECOUNT,
+)
+_PAUSE: Final = (
+    f"DELETE FROM {SCHEDULE} WHERE (region_id, place) IN (SELECT region_id, place FROM own_schedule)",
+    f"UPDATE own_schedule SET id = nextval(pg_get_serial_sequence('{SCHEDULE}', 'id'))",
+    f"INSERT INTO {SCHEDULE} SELECT * FROM own_schedule",
+    f"UPDATE {SCHEDULE} SET paused = true, last_error = ''",
+    "UPDATE control_remote SET paused = true",
+    "UPDATE control_webhook SET paused = true",
+)
+_HELD_DAYS: Final = 36_500
+
+
+def load_regional(connection: Connection, _region: str, dumps: TableDumps) -> None:
+    replace_rows(connection, dumps)
+    for change in _RESET_DERIVED_STATE:
+        connection.execute(change)
+
+
+def load_regional_with_tasks_held(connection: Connection, region: str, dumps: TableDumps) -> None:
+    """Load the regional rows and postpone all tasks until `release_tasks` is called.
+
+    Running nodes would otherwise drop tasks whose bucket or webhook has not been restored yet.
+    """
+    load_regional(connection, region, dumps)
+    connection.execute(f"UPDATE {TASK} SET due = due + interval '{_HELD_DAYS} days'")
+
+
+def release_tasks(connection: Connection) -> None:
+    held = f"due > now() + interval '{_HELD_DAYS // 2} days'"
+    connection.execute(f"UPDATE {TASK} SET due = due - interval '{_HELD_DAYS} days' WHERE {held}")
+
+
+def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:
+    """Load the global rows, and pause the webhooks, remotes and backup schedules inherited from the original cluster.
+
+    This cluster's own schedules are paused too. They, the nodes and the drives are moved to the region's new id.
+    """
+    of_region = f"SELECT id, next_store_number FROM {_REGION} WHERE name = %s"
+    before: Any = connection.execute(of_region, [region]).fetchone()
+    connection.execute(f"CREATE TEMPORARY TABLE own_schedule (LIKE {SCHEDULE}) ON COMMIT DROP")
+    connection.execute(f"INSERT INTO own_schedule SELECT * FROM {SCHEDULE} WHERE region_id = %s", [before[0]])
+    connection.execute(f"DELETE FROM {SCHEDULE}")  # Backups of older versions lack this table.
+    replace_rows(connection, dumps)
+    after: Any = connection.execute(of_region, [region]).fetchone()
+    connection.execute(f"UPDATE {_REGION} SET next_store_number = %s WHERE id = %s", [before[1], after[0]])
+    for table in (*TOPOLOGY_TABLES, "own_schedule"):
+        connection.execute(f"UPDATE {table} SET region_id = %s WHERE region_id = %s", [after[0], before[0]])
+    for change in _PAUSE:
+        connection.execute(change)
+
+
+def replace_rows(connection: Connection, dumps: TableDumps) -> None:
+    """Replace all rows of the given tables."""
+    for table, columns, text in dumps:
+        connection.execute(sql.SQL("DELETE FROM {}").format(sql.Identifier(table)))
+        load(connection, table, columns, text)

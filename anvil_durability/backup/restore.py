@@ -1,0 +1,414 @@
+"""Restores a backup into a running, empty cluster with any number of nodes and drives.
+
+The blobs are restored first, each with its row. The regional rows follow in one transaction. The global rows come last,
+so that no bucket is visible before its contents.
+
+An interrupted restore resumes when it is run again. Each load records its completion in its own transaction, because
+clients may start writing as soon as the last one commits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import asdict, dataclass, field, replace
+from itertools import islice
+from typing import Any, Final
+from uuid import UUID, uuid4
+
+from django.db import connections, transaction
+
+from anvil_durability.backup.blob_files import read_blob
+from anvil_durability.backup.data_migrations import replay_data_migrations
+from anvil_durability.backup.manifest import Manifest, ManifestFile, complete_backups
+from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.replace_rows import load_global, load_regional_with_tasks_held, release_tasks
+from anvil_durability.backup.server_keys import require_keys
+from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
+from anvil_durability.backup.tables import DATABASES, RESTORE_LEASE, advance_sequences, load
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
+from anvil_durability.backup.targets.lock import run_exclusively
+from anvil_durability.backup.targets.packed_files import lines, read_unpacked
+from anvil_durability.backup.verify import find_damage
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.migration_state import expected_migrations
+from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.membership import Membership
+from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
+from anvil_site.node.database_access import urls_by_alias
+from anvil_site.node.engine import Engine, open_engine, write_settings
+from anvil_site.node.processes.running_node import RunningNode
+from control.deployment import get_deployment
+from control.models import AuditEntry, BackupSchedule, Bucket
+from control.services import audit
+from control.services.buckets import bucket_phases
+from control.services.origin import AuditOrigin
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
+from dataplane.erasure.profile import parse_profile
+from dataplane.metadata.database.tables import BLOB, LEASE, VECTOR_ITEM
+from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.search.vectors.item_rows import VectorsUnavailable
+from dataplane.shards.blob_ids import new_blob_id
+from dataplane.shards.coded_content import write_content
+from dataplane.tasks.lease_state import HeldLease
+
+_POOL_SIZE: Final = 2
+_MEMBERSHIP_TIMEOUT_SECONDS: Final = 10.0
+_PAGE_SIZE: Final = 64
+_CONCURRENT_BLOBS: Final = 4
+_MAX_DAMAGED: Final = 1000
+"""The maximum number of damaged blob files to tolerate. More indicate a problem with the target itself."""
+_NULL: Final = b"\\N"
+_HAS_BUCKETS: Final = "SELECT EXISTS (SELECT FROM control_bucket)"
+_HAS_OBJECTS: Final = "SELECT EXISTS (SELECT FROM object_version)"
+_HAS_DATA: Final = {
+    GLOBAL_ALIAS: _HAS_BUCKETS,
+    REGIONAL_ALIAS: f"{_HAS_OBJECTS} OR EXISTS (SELECT FROM blob WHERE refs > 0)",
+}
+_ACTION: Final = "backup.restore"
+_MARK: Final = f"UPDATE {LEASE} SET cursor = cursor || %s::jsonb WHERE name = '{RESTORE_LEASE}'"  # noqa: S608
+
+
+@dataclass(frozen=True, slots=True)
+class BackupRestoreRequest:
+    origin: AuditOrigin
+    region_only: bool = False
+    """Whether to restore only the regional database, because the global one is intact."""
+    without_pgvector: bool = False
+
+
+@dataclass(slots=True)
+class RestoreLosses:
+    """The content that could not be restored."""
+
+    damaged: list[str] = field(default_factory=list)
+    """A message for each missing or corrupt file."""
+    unreadable: list[str] = field(default_factory=list)
+    """Blobs that the cluster had already lost when the backup was made."""
+
+
+async def restore(
+    options: Options,
+    node: RunningNode,
+    target: BackupTarget,
+    manifest: Manifest,
+    progress: BackupProgress,
+    *,
+    request: BackupRestoreRequest,
+) -> RestoreLosses:
+    """Restore everything whose content is intact.
+
+    Raise `BackupFailed` before anything is written if the cluster, key or version is the wrong one or a table file is
+    damaged. Also raise `LeaseLostError`, `DomainError` and `ShardFailure`.
+    """
+    require_compatible(options, manifest)
+    aliases = (REGIONAL_ALIAS,) if request.region_only else (REGIONAL_ALIAS, GLOBAL_ALIAS)
+    urls = urls_by_alias(options)
+
+    async def work(leases: LeaseRows, lease: HeldLease) -> RestoreLosses:
+        saved_cursor = await leases.read_cursor(RESTORE_LEASE) or {}
+        if saved_cursor.get("backup") != manifest.id or saved_cursor.get("done"):
+            await asyncio.to_thread(_require_empty, urls, aliases, saved_cursor)
+            saved_cursor = {}
+        # "losses" is committed with the regional rows, and the audit entry for "attempt" with the global rows.
+        cursor = {"backup": manifest.id, "attempt": str(uuid4()), **saved_cursor}
+        is_loaded = "losses" in cursor and (request.region_only or await in_thread(_is_audited, cursor["attempt"]))
+        held = (lease.name, lease.holder, lease.token)
+        steps = _Restore(options, node, target, manifest, progress, request=request)
+        if is_loaded:
+            losses = RestoreLosses(**cursor["losses"])
+        else:
+            await asyncio.to_thread(steps.check_preconditions, aliases)
+            await leases.save_cursor(*held, cursor)
+            losses = await steps.load(cursor["attempt"])
+        await steps.finish(aliases, cursor["attempt"])
+        await leases.save_cursor(*held, {**await leases.read_cursor(RESTORE_LEASE), "done": True})
+        return losses
+
+    return await run_exclusively(options, RESTORE_LEASE, work)
+
+
+def _is_audited(attempt: str) -> bool:
+    return AuditEntry.objects.filter(action=_ACTION, after__attempt=attempt).exists()
+
+
+def _require_unused(connection: Connection, query: str) -> None:
+    if connection.execute(query).fetchone() == (True,):
+        raise BackupFailed(
+            "This cluster holds buckets or objects that clients have written since the restore began, and continuing "
+            "would delete them. Delete them yourself and run the command again, or restore into a new cluster."
+        )
+
+
+def require_intact(target: BackupTarget, manifest: Manifest, tables: Iterable[ManifestFile]) -> None:
+    """Raise `BackupFailed` if one of the table files is damaged."""
+    for table in tables:
+        if damage := find_damage(target, table):
+            older = [backup_id for backup_id in complete_backups(target) if backup_id < manifest.id]
+            advice = f"Name an older backup after the place; the next one is {older[-1]}." if older else ""
+            raise BackupFailed(f"{damage}. Nothing was written. {advice or 'The place has no older backup.'}")
+
+
+def lacks_pgvector(regional_url: str, manifest: Manifest) -> bool:
+    """Return whether the manifest has vectors that this database could store but not search."""
+    if not any(table["rows"] for table in manifest.tables if table["table"] == VECTOR_ITEM):
+        return False
+    with open_connection(regional_url) as regional:
+        return regional.execute("SELECT to_regtype('vector') IS NULL").fetchone() == (True,)
+
+
+@asynccontextmanager
+async def open_cluster_engine(options: Options, node: RunningNode) -> AsyncIterator[Engine]:
+    """Open an engine that can reach the stores of this node and of all live peers."""
+    async with open_engine(options, node, pool_size=_POOL_SIZE) as engine:
+        if node.cluster_addresses:
+            membership = Membership()
+            membership.subscribe(engine.set_peers)
+            membership.show(
+                await asyncio.to_thread(fetch_view, feed_path(node.socket_dir), _MEMBERSHIP_TIMEOUT_SECONDS)
+            )
+            await engine.stores.refresh()
+        yield engine
+
+
+def require_compatible(options: Options, manifest: Manifest) -> None:
+    """Raise `BackupFailed` if this cluster's keys, version or region are incompatible with the backup."""
+    require_keys(manifest.keys, *options.secret_keys, manifest.id)
+    _require_version(manifest)
+    if options.region != manifest.region:
+        raise BackupFailed(
+            f"the backup is of the region {manifest.region!r} and REGION is {options.region!r}: start the nodes with "
+            f"REGION={manifest.region}"
+        )
+
+
+def unknown_migrations(manifest: Manifest) -> list[str]:
+    """Return the migrations of the manifest that this version does not have."""
+    known = {f"{app}.{name}" for alias in DATABASES.values() for app, name in expected_migrations(alias)}
+    return sorted({name for names in manifest.migrations.values() for name in names} - known)
+
+
+def make_missing_bucket_states(region: str) -> None:
+    """Give the buckets that only the global database knows an empty regional state."""
+    for bucket in Bucket.objects.filter(region__name=region).iterator():
+        bucket_phases.make_ready(bucket, regional=get_deployment().regional)
+
+
+def _require_version(manifest: Manifest) -> None:
+    if unknown := unknown_migrations(manifest):
+        raise BackupFailed(
+            f"the backup was made by a newer version ({manifest.version}, with the migration {unknown[-1]}): install "
+            "that one or a later one"
+        )
+
+
+def _require_empty(urls: Mapping[str, str], aliases: Sequence[str], saved_cursor: Mapping[str, Any]) -> None:
+    for alias in aliases:
+        with open_connection(urls[alias]) as connection:
+            if connection.execute(_HAS_DATA[alias]).fetchone() == (True,):
+                other = (
+                    f" of the unfinished restore of {saved_cursor['backup']}, which can be repeated"
+                    if saved_cursor and not saved_cursor.get("done")
+                    else ""
+                )
+                raise BackupFailed(
+                    f"this cluster holds buckets or objects{other}: a backup is restored into one that is empty. Start "
+                    "a node with a new STORAGE_PATH or new databases, or restore single buckets with --bucket NAME"
+                )
+
+
+@dataclass(frozen=True, slots=True)
+class _Row:
+    """A blob's row in the backup, with its column values in COPY format."""
+
+    values: list[bytes]
+    blob: BlobRecord
+
+
+class _Restore:
+    def __init__(
+        self,
+        options: Options,
+        node: RunningNode,
+        target: BackupTarget,
+        manifest: Manifest,
+        progress: BackupProgress,
+        *,
+        request: BackupRestoreRequest,
+    ) -> None:
+        self._request = request
+        self._options = options
+        self._node = node
+        self._target = target
+        self._manifest = manifest
+        self._progress = progress
+        self._losses = RestoreLosses()
+        self._unreadable = set(manifest.unreadable)
+        self._envelope = Envelope(KeyRing(*options.secret_keys))
+        self._urls = urls_by_alias(options)
+        self._settings = write_settings(options)
+
+    def check_preconditions(self, aliases: Sequence[str]) -> None:
+        self._require_no_client_data()
+        if not self._request.without_pgvector and lacks_pgvector(self._urls[REGIONAL_ALIAS], self._manifest):
+            raise BackupFailed(
+                f"The backup contains vectors. {VectorsUnavailable()} To restore first and install it later, add "
+                "--without-pgvector: vector queries fail until then."
+            )
+        needed = [table for table in self._manifest.tables if DATABASES[table["database"]] in aliases]
+        require_intact(self._target, self._manifest, needed)
+
+    async def load(self, attempt: str) -> RestoreLosses:
+        """Restore the content, the regional rows and then the global ones."""
+        [blobs] = [table for table in self._manifest.tables if table["table"] == BLOB]
+        async with open_cluster_engine(self._options, self._node) as engine:
+            rows = self._rows(blobs)
+            while page := await asyncio.to_thread(lambda: list(islice(rows, _PAGE_SIZE))):
+                await self._put(page, blobs["columns"], engine)
+        await asyncio.to_thread(self._load_regional)
+        if not self._request.region_only:
+            await in_thread(self._load_global, attempt)
+        return self._losses
+
+    async def finish(self, aliases: Sequence[str], attempt: str) -> None:
+        """Complete the restore: apply the data migrations that the backup lacks, and release the background tasks.
+
+        These steps are safe to repeat, even while clients write.
+        """
+        if self._request.region_only:
+            await in_thread(make_missing_bucket_states, self._options.region)
+            await in_thread(self._finish_region, attempt)
+        await in_thread(replay_data_migrations, self._manifest, aliases)
+        await asyncio.to_thread(self._release_tasks)
+
+    def _require_no_client_data(self) -> None:
+        """Raise `BackupFailed` if clients have written to the cluster.
+
+        Objects without any bucket are ignored, because they come from an interrupted restore.
+        """
+        alias, query = (REGIONAL_ALIAS, _HAS_OBJECTS) if self._request.region_only else (GLOBAL_ALIAS, _HAS_BUCKETS)
+        with open_connection(self._urls[alias]) as connection:
+            _require_unused(connection, query)
+
+    def _finish_region(self, attempt: str) -> None:
+        with transaction.atomic():
+            if not _is_audited(attempt):
+                # The schedules survived, but their targets belong to the lost regional database.
+                BackupSchedule.objects.filter(region__name=self._manifest.region).update(paused=True, last_error="")
+                self._audit(attempt)
+
+    def _audit(self, attempt: str) -> None:
+        manifest, request = self._manifest, self._request
+        details = {"place": str(self._target), "region": manifest.region, "region_only": request.region_only}
+        audit.record(request.origin, _ACTION, manifest.id, after={**details, "attempt": attempt})
+
+    def _release_tasks(self) -> None:
+        with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
+            disable_timeouts(connection)
+            release_tasks(connection)
+            connection.commit()
+
+    def _load_regional(self) -> None:
+        with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
+            disable_timeouts(connection)
+            connection.execute("LOCK TABLE object_version IN SHARE ROW EXCLUSIVE MODE")
+            self._require_no_client_data()
+            advance_sequences(connection, self._manifest.sequences["regional"])
+            load_regional_with_tasks_held(connection, self._options.region, self._table_dumps("regional"))
+            connection.execute(_MARK, [json.dumps({"losses": asdict(self._losses)})])
+            connection.commit()
+
+    def _load_global(self, attempt: str) -> None:
+        with transaction.atomic():
+            connection: Connection = connections[GLOBAL_ALIAS].connection
+            disable_timeouts(connection)
+            connection.execute("LOCK TABLE control_bucket IN SHARE ROW EXCLUSIVE MODE")
+            _require_unused(connection, _HAS_BUCKETS)
+            advance_sequences(connection, self._manifest.sequences["global"])
+            load_global(connection, self._options.region, self._table_dumps("global"))
+            self._audit(attempt)
+
+    def _table_dumps(self, database: str) -> Iterator[tuple[str, Sequence[str], Iterator[bytes]]]:
+        tables = [table for table in self._manifest.tables if table["database"] == database and table["table"] != BLOB]
+        for table in tables:
+            yield table["table"], table["columns"], read_unpacked(self._target, table, self._envelope)
+            self._progress.rows += table["rows"]
+
+    def _rows(self, blobs: ManifestFile) -> Iterator[_Row]:
+        place = {name: index for index, name in enumerate(blobs["columns"])}
+        for line in lines(read_unpacked(self._target, blobs, self._envelope)):
+            values = line.split(b"\t")
+            blob_id = values[place["id"]].decode()
+            wanted, key_id = values[place["wanted_profile"]], values[place["encryption_key_id"]]
+            blob = BlobRecord(
+                UUID(blob_id),
+                int(values[place["size"]]),
+                ErasureProfile(int(values[place["k"]]), int(values[place["m"]])),
+                int(values[place["segment_bytes"]]),
+                (),
+                None if key_id == _NULL else Encryption(key_id.decode(), b""),
+                wanted_profile=None if wanted == _NULL else parse_profile(wanted.decode()),
+            )
+            yield _Row(values, blob)
+
+    async def _put(self, page: Sequence[_Row], columns: Sequence[str], engine: Engine) -> None:
+        """Restore a page of blobs. Shards are written before rows, so a row implies that its shards exist."""
+        known = await asyncio.to_thread(self._reference_counts, [row.blob.id for row in page])
+        waiting = iter([row for row in page if not known.get(row.blob.id)])
+        placed: list[tuple[_Row, BlobRecord]] = []
+
+        async def restore_blobs() -> None:
+            for row in waiting:
+                segments = read_blob(self._target, row.blob)
+                # The orphan scan may be removing the files of a restore that was killed long ago.
+                blob = replace(row.blob, coded_as=new_blob_id()) if row.blob.id in known else row.blob
+                try:
+                    placed.append((row, await write_content(engine.transport, blob, segments, self._settings)))
+                except DamagedFile as damage:
+                    # An unreadable blob is still tried, because a later backup may have copied it.
+                    if str(blob.id) in self._unreadable:
+                        self._losses.unreadable.append(str(blob.id))
+                    else:
+                        self._losses.damaged.append(str(damage))
+                    if len(self._losses.damaged) > _MAX_DAMAGED:
+                        raise
+                    continue
+                self._progress.blobs += 1
+                self._progress.bytes += row.blob.size
+
+        async with asyncio.TaskGroup() as group:
+            for _ in range(_CONCURRENT_BLOBS):
+                group.create_task(restore_blobs())
+        await asyncio.to_thread(self._insert, placed, columns)
+
+    def _reference_counts(self, blob_ids: Sequence[UUID]) -> dict[UUID, int]:
+        """Return the reference count of each blob that has a row.
+
+        A count of 0 means that the id is unusable because its files are being removed.
+        """
+        with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
+            found = connection.execute("SELECT id, refs FROM blob WHERE id = ANY (%s)", [list(blob_ids)])
+            return dict(found.fetchall())
+
+    def _insert(self, placed: Sequence[tuple[_Row, BlobRecord]], columns: Sequence[str]) -> None:
+        with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
+            ids = [blob.id for _, blob in placed]
+            connection.execute("DELETE FROM blob WHERE id = ANY (%s) AND refs = 0", [ids])
+            load(connection, BLOB, columns, (_row_with_placement(row, blob, columns) for row, blob in placed))
+            connection.commit()
+
+
+def _row_with_placement(row: _Row, blob: BlobRecord, columns: Sequence[str]) -> bytes:
+    """Return a blob's row in COPY format, updated with the new placement of its shards."""
+    new = {
+        "k": b"%d" % blob.profile.k,
+        "m": b"%d" % blob.profile.m,
+        "stores": b"{%s}" % b",".join(b"%d" % number for number in blob.stores),
+        "coded_as": _NULL if blob.coded_as is None else str(blob.coded_as).encode(),
+    }
+    return b"\t".join(new.get(name, value) for name, value in zip(columns, row.values, strict=True)) + b"\n"

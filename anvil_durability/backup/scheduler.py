@@ -1,0 +1,89 @@
+"""Runs scheduled backups. Each due backup is run by one node of the region."""
+
+from __future__ import annotations
+
+import logging
+from functools import partial
+from typing import Final
+
+from anvil_durability.backup.create import create
+from anvil_durability.backup.manifest import backup_time
+from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.targets.locations import open_target
+from anvil_durability.databases.in_thread import in_thread
+from anvil_site.configuration.options import Options
+from control.deployment import get_deployment
+from control.models import BackupSchedule
+from control.services import backup_schedules
+from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
+from dataplane.telemetry import metrics
+
+logger = logging.getLogger(__name__)
+
+_INTERVAL_SECONDS: Final = 20.0
+
+
+class ScheduledBackups:
+    def __init__(self, options: Options, node_id: str) -> None:
+        self._options = options
+        self._node_id = node_id
+
+    def periodic_job(self) -> PeriodicJob:
+        return PeriodicJob("backups", self.run, _INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS)
+
+    async def run(self) -> None:
+        """Run all due backups, then re-raise the last failure, if any."""
+        failure: Exception | None = None
+        while schedule := await in_thread(lambda: backup_schedules.claim_due(self._options.region, self._node_id)):
+            try:
+                await self._run_backup(schedule)
+            except Exception as error:
+                failure = error
+                reason = _reason(error)
+                logger.error("Backup failed", extra={"place": schedule.place, "reason": reason})
+                metrics.BACKUP_RUNS_FAILED.inc()
+                await in_thread(partial(backup_schedules.mark_failed, schedule, reason))
+        await self._update_metrics()
+        if failure is not None:
+            raise failure
+
+    async def _run_backup(self, schedule: BackupSchedule) -> None:
+        place = await in_thread(lambda: backup_schedules.destination_of(schedule, get_deployment().key_ring))
+        verify = await in_thread(backup_schedules.is_verification_due, schedule)
+        result = await create(self._options, open_target(place), BackupProgress(), keep=schedule.keep, verify=verify)
+        manifest = result.manifest
+        if verify:
+            await in_thread(backup_schedules.mark_verified, schedule)
+        log_fields = {"place": schedule.place, "backup": manifest.id}
+        if result.repaired:
+            logger.warning(
+                "Damaged files of the backup were copied again", extra={**log_fields, "files": result.repaired}
+            )
+        if result.foreign:
+            logger.warning("Backups of unknown origin are kept", extra={**log_fields, "foreign": result.foreign})
+        lacking = [f"It lacks {len(manifest.unreadable)} blobs that are unreadable."] if manifest.unreadable else []
+        problems = [*lacking, *result.problems]
+        problem = f"{manifest.id} was made. {problems[0]}" if problems else ""
+        await in_thread(backup_schedules.mark_done, schedule, None if lacking else manifest.id, problem)
+        if problem:
+            metrics.BACKUP_RUNS_FAILED.inc()
+            logger.error(
+                "Backup made with problems", extra={**log_fields, "problems": len(problems), "reason": problem}
+            )
+        else:
+            metrics.BACKUP_RUNS_DONE.inc()
+            logger.info("Backup made", extra={**log_fields, "removed": result.removed, "verified": verify})
+
+    async def _update_metrics(self) -> None:
+        """Update the schedule metrics for the whole region, so that alerts do not depend on the node that failed."""
+        status = await in_thread(lambda: backup_schedules.summarize(self._options.region))
+        good = status.schedules - status.failed - status.late
+        for state, count in (("failed", status.failed), ("late", status.late), ("good", good)):
+            metrics.BACKUP_SCHEDULES.labels(state).set(count)
+        metrics.BACKUP_LAST_SUCCESS.set(backup_time(status.oldest).timestamp() if status.oldest else 0)
+
+
+def _reason(error: BaseException) -> str:
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    return str(error) or type(error).__name__

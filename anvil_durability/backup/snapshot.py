@@ -1,0 +1,99 @@
+"""Takes a consistent snapshot of the global and regional databases.
+
+A PostgreSQL snapshot cannot span two databases, so the global tables are locked against writes while one snapshot is
+taken in each. Both snapshots therefore show the state at the time of the regional one. The lock does not block reads,
+and lasts only milliseconds because only administrative commands write to these tables.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import psycopg
+from psycopg import sql
+
+from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from dataplane.metadata.database.failover_connection import FailoverConnection
+
+Connection = psycopg.Connection[Any]
+
+_ATTEMPTS: Final = 30
+_LOCK_TIMEOUT: Final = "400ms"
+"""The timeout for locking all tables.
+
+A request that writes to two of them can deadlock with the backup. The backup must back off before PostgreSQL's
+one-second `deadlock_timeout` fails the request.
+"""
+_PAUSE_SECONDS: Final = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    moment: datetime
+    """The time of the snapshot, according to the regional database's clock."""
+    connections: Mapping[str, Connection]
+    """The connections whose transactions read from the snapshot, by database alias."""
+
+
+@contextmanager
+def consistent_snapshot(urls: Mapping[str, str], global_tables: Sequence[str]) -> Iterator[Snapshot]:
+    """Yield a consistent snapshot of both databases, or raise `BackupFailed`. `urls` is keyed by database alias."""
+    with ExitStack() as stack:
+        connections = {}
+        for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):
+            connection = stack.enter_context(open_connection(urls[alias]))
+            connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
+            connection.read_only = True
+            connections[alias] = connection
+        with open_connection(urls[GLOBAL_ALIAS]) as lock_connection:
+            _lock_tables(lock_connection, global_tables)
+            for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):  # The first query takes the snapshot.
+                disable_timeouts(connections[alias])
+                row = connections[alias].execute("SELECT clock_timestamp()").fetchone()
+            lock_connection.rollback()
+        assert row is not None
+        yield Snapshot(row[0].astimezone(UTC), connections)
+
+
+@contextmanager
+def open_connection(url: str) -> Iterator[Connection]:
+    """Yield a connection and roll back uncommitted changes on exit.
+
+    Raise `BackupFailed` if the database is unreachable.
+    """
+    try:
+        with FailoverConnection.connect(url, prepare_threshold=None) as connection:
+            try:
+                yield connection
+            finally:
+                connection.rollback()
+    except psycopg.OperationalError as error:
+        raise BackupFailed(f"the database is unreachable: {' '.join(str(error).split())}") from error
+
+
+def disable_timeouts(connection: Connection) -> None:
+    """Disable the statement and idle timeouts for the current transaction."""
+    connection.execute("SET LOCAL statement_timeout = 0")
+    connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
+
+
+def _lock_tables(connection: Connection, tables: Sequence[str]) -> None:
+    names = sql.SQL(", ").join(map(sql.Identifier, tables))
+    for _ in range(_ATTEMPTS):
+        try:
+            connection.execute(f"SET LOCAL statement_timeout = '{_LOCK_TIMEOUT}'")
+            connection.execute(sql.SQL("LOCK TABLE {} IN SHARE MODE").format(names))
+            return
+        except (psycopg.errors.QueryCanceled, psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected):
+            connection.rollback()
+            time.sleep(_PAUSE_SECONDS)
+    raise BackupFailed(
+        "the global database was never still for a moment: a transaction has been changing it for long. End it and "
+        "start the backup again"
+    )

@@ -1,0 +1,127 @@
+"""Dumps and loads tables in PostgreSQL's COPY text format, with one line per row and tab-separated columns.
+
+The set of tables is derived from the Django models, so new tables are backed up automatically.
+"""
+
+# ruff: noqa: S608 - names of tables are ours
+
+from __future__ import annotations
+
+import re
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from django.apps import apps
+from psycopg import sql
+
+from anvil_durability.backup.snapshot import Connection
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, alias_of
+from dataplane.jobs.key_usage import NAME as KEY_USES
+from dataplane.metadata.database.tables import (
+    BLOB,
+    INDEX_DOCUMENT,
+    INDEX_PASSAGE,
+    JOURNAL,
+    JOURNAL_CURSOR,
+    LEASE,
+    TASK,
+    TRACE_WATCHER,
+    TRACED,
+)
+from dataplane.metadata.models.trace import LogLineRow
+from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.search.postgres.entry_rows import INDEX_ENTRY
+from dataplane.search.postgres.retry_rows import INDEX_RETRY
+
+DATABASES: Final = {"global": GLOBAL_ALIAS, "regional": REGIONAL_ALIAS}
+"""The database aliases, by the names used in a manifest."""
+SCHEDULE: Final = "control_backupschedule"
+TOPOLOGY_TABLES: Final = ("control_cell", "control_node", "control_store")
+"""The tables that describe the cluster's topology. They are not backed up, because a restored cluster has its own."""
+DEPLOYMENT_LEASE: Final = "deployment"
+"""The name of a lease that is never acquired or backed up. Its cursor identifies the regional database."""
+RESTORE_LEASE: Final = "restore"
+_LOG_LINE: Final = LogLineRow._meta.db_table
+_EXCLUDED_TABLES: Final = {
+    GLOBAL_ALIAS: {
+        *TOPOLOGY_TABLES, "control_cacheentry", "control_clustermember", "control_clustertoken", "control_lease",
+        "control_task", "django_session",
+    },
+    REGIONAL_ALIAS: {
+        INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
+        TRACE_WATCHER, TRACED,
+    },
+}  # fmt: skip
+"""The tables that are not backed up because they are transient or can be rebuilt."""
+_ROW_FILTERS: Final = {
+    BLOB: "WHERE refs > 0 ORDER BY id",
+    # Only metadata snapshots include this table.
+    LEASE: f"WHERE name IN ('{KEY_USES}', '{DEPLOYMENT_LEASE}', '{RESTORE_LEASE}')",
+    TASK: f"WHERE kind NOT IN ('{TaskKind.DELETE_OBJECT}', '{TaskKind.REPAIR_BLOB}')",
+}
+_ESCAPED: Final = re.compile(rb"\\(.)", re.DOTALL)
+_CHARACTERS: Final = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
+BLOB_LIST: Final = f"""
+    SELECT id, size + CASE WHEN encryption_key_id IS NULL THEN 0 ELSE ceil(size::numeric / segment_bytes) * 16 END
+    FROM {BLOB} WHERE refs > 0 ORDER BY id
+    """
+"""The query for the id and content length of each live blob. The length is as defined by `coded_content`."""
+
+
+def tables_of(alias: str) -> list[str]:
+    models = (model for config in apps.get_app_configs() for model in config.get_models(include_auto_created=True))
+    found = {model._meta.db_table for model in models if alias_of(model._meta.app_label) == alias}
+    return sorted(found - _EXCLUDED_TABLES[alias])
+
+
+def columns_of(connection: Connection, table: str) -> list[str]:
+    query = """
+        SELECT attname FROM pg_attribute
+        WHERE attrelid = to_regclass(%s) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum
+        """
+    return [name for (name,) in connection.execute(query, [f'"{table}"'])]
+
+
+def dump_table(connection: Connection, table: str, columns: Sequence[str]) -> Generator[bytes, None, None]:
+    names = sql.SQL(", ").join(map(sql.Identifier, columns))
+    selected = sql.SQL("SELECT {} FROM {} ").format(names, sql.Identifier(table))
+    return dump_query(connection, selected + sql.SQL(_ROW_FILTERS.get(table, "")))
+
+
+def dump_query(connection: Connection, query: sql.Composable) -> Generator[bytes, None, None]:
+    """Yield each row of the query as a newline-terminated line in COPY format."""
+    with connection.cursor() as cursor, cursor.copy(sql.SQL("COPY ({}) TO STDOUT").format(query)) as copy:
+        for line in copy:
+            yield bytes(line)
+
+
+def load(connection: Connection, table: str, columns: Sequence[str], text: Iterator[bytes]) -> None:
+    """Load the output of `dump_table` into a table. `text` may be split into chunks of any size."""
+    names = sql.SQL(", ").join(map(sql.Identifier, columns))
+    query = sql.SQL("COPY {} ({}) FROM STDIN").format(sql.Identifier(table), names)
+    with connection.cursor() as cursor, cursor.copy(query) as copy:
+        for piece in text:
+            copy.write(piece)
+
+
+def decode_copy_field(field: bytes) -> str | None:
+    """Decode a column value in COPY format. Return None for NULL."""
+    if field == b"\\N":
+        return None
+    return _ESCAPED.sub(lambda found: _CHARACTERS.get(found[1], found[1]), field).decode()
+
+
+def sequence_values(connection: Connection) -> dict[str, int]:
+    """Return the last value of each sequence that has been used."""
+    query = """
+        SELECT sequencename, last_value FROM pg_sequences WHERE schemaname = current_schema() AND last_value IS NOT NULL
+        """
+    return dict(connection.execute(query).fetchall())
+
+
+def advance_sequences(connection: Connection, numbers: Mapping[str, int]) -> None:
+    """Advance each sequence to at least the given value, so that no value is issued twice."""
+    known: Mapping[str, Any] = sequence_values(connection)
+    for name, last in numbers.items():
+        wanted = [max(last, known.get(name, 1)), f'"{name}"']  # A sequence that a later version has dropped is skipped.
+        connection.execute("SELECT setval(found, %s) FROM to_regclass(%s) AS found WHERE found IS NOT NULL", wanted)

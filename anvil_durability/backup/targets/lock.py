@@ -1,0 +1,49 @@
+"""Ensures that only one process in a region runs a backup or a restore at a time."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar
+
+from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_site.configuration.options import Options
+from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseManager
+
+Result = TypeVar("Result")
+
+_LEASE_SECONDS: Final = 30.0
+_PAUSE_SECONDS: Final = 1.0
+
+
+async def run_exclusively(
+    options: Options, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]
+) -> Result:
+    """Run `work` under the named lease and return its result.
+
+    Wait long enough for the lease of a killed process to expire. Raise `BackupFailed` if another process still holds
+    the lease, and `LeaseLostError` if it is lost. Exceptions from `work` propagate.
+    """
+    leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
+    keeper = LeaseManager(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
+    deadline = asyncio.get_running_loop().time() + _LEASE_SECONDS + 2 * _PAUSE_SECONDS
+    results: list[Result] = []
+
+    async def run(lease: HeldLease) -> None:
+        results.append(await work(leases, lease))
+
+    try:
+        while not await keeper.run(name, run):
+            if asyncio.get_running_loop().time() > deadline:
+                raise BackupFailed(
+                    f"another {name} of the region is under way: `anvil admin leases list` says in which process"
+                )
+            await asyncio.sleep(_PAUSE_SECONDS)
+    finally:
+        await leases.close()
+    return results[0]

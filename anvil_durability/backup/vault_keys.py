@@ -1,0 +1,21 @@
+"""Determines which of Vault's transit keys a backup depends on."""
+
+from __future__ import annotations
+
+from anvil_durability.backup.manifest import VaultDependency
+from anvil_durability.backup.snapshot import Connection
+from anvil_site.configuration.options import Options
+from dataplane.crypto.vault import transit_version
+
+_NAMED_KEYS = """
+    SELECT key.vault_key, min(substring(encode(version.sealed_key, 'escape') FROM '^vault:v([0-9]{1,9}):')::int)
+    FROM control_encryptionkey AS key JOIN control_encryptionkeyversion AS version ON version.key_id = key.id
+    WHERE key.vault_key <> '' GROUP BY 1 ORDER BY 1
+    """
+
+
+def find_vault_dependencies(options: Options, control: Connection) -> list[VaultDependency]:
+    """Return the transit keys that wrap the server keys, and the named keys in the snapshot of the global database."""
+    versions = [transit_version(key) for _, key in options.configured_keys if isinstance(key, str)]
+    server = [VaultDependency(options.vault_transit_key or "", min(versions), "server keys")] if versions else []
+    return [*server, *(VaultDependency(name, oldest, "named keys") for name, oldest in control.execute(_NAMED_KEYS))]

@@ -1,0 +1,1 @@
+"""A self-managed cluster: its membership, certificates, enrollment and replicated database."""

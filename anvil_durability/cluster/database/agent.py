@@ -1,0 +1,239 @@
+"""The database agent, a child of every member's supervisor.
+
+It routes the node's connections to the primary and publishes the status. On a database node it is also the parent of
+etcd, Patroni and PostgreSQL. SIGTERM stops them gracefully. SIGQUIT, which is also sent when the supervisor dies, stops
+them at once.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import logging
+import os
+import resource
+import signal
+import socket
+import sys
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import psycopg
+
+from anvil_durability.child_process import adopting_orphans
+from anvil_durability.cluster.database.agent_process import REOPEN_STATUS
+from anvil_durability.cluster.database.clients import ServiceError
+from anvil_durability.cluster.database.report import AgentReport, find_primary, summarize
+from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.router import Router
+from anvil_durability.cluster.database.state import (
+    SERVER_PORT,
+    DatabaseFiles,
+    DatabaseState,
+    PendingStep,
+    peer_ports,
+    socket_path,
+)
+from anvil_durability.cluster.database.status import ClusterDatabaseStatus
+from anvil_durability.cluster.database.tunnel import TlsContexts, TunnelServer
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
+from anvil_durability.storage_layout import StorageError, StorageLayout
+from anvil_site.observability import logs
+
+if TYPE_CHECKING:
+    from anvil_durability.cluster.database.host import DatabaseHost
+
+logger = logging.getLogger(__name__)
+
+_ROUND_SECONDS = 1.0
+_REAP_SECONDS = 0.2
+_PUBLISH_SECONDS = 5.0
+_REPORTED_FAILURES = 20
+"""The number of consecutive failed rounds that is logged. Shorter series are normal during starts and elections."""
+
+
+class _Stopped(BaseException):
+    def __init__(self, status: int = 0, *, gracefully: bool) -> None:
+        self.status = status
+        self.gracefully = gracefully
+
+
+class DatabaseAgent:
+    def __init__(self, layout: StorageLayout, settings: Mapping[str, str], *, is_standalone: bool) -> None:
+        self._layout = layout
+        self._settings = settings
+        self._is_standalone = is_standalone
+        self._files = DatabaseFiles(layout)
+        self._record = require_membership(layout)
+        self._state = DatabaseState.load(layout)
+        self._missing = missing_programs()
+        self._has_copy = self._files.control_file.exists()
+        self._host: DatabaseHost | None = None
+        self._published: tuple[ClusterDatabaseStatus | None, float] = None, 0.0
+        self._failures, self._problem = 0, ""
+        self._stop: _Stopped | None = None
+        self._tls = TlsContexts(ClusterFiles(layout))
+        server_socket = socket_path(self._files.sockets, SERVER_PORT)
+        local = TunnelServer(self._record.node, server_socket, self._report, self._is_primary)
+        self._router = Router(self._tls, self._files.sockets, self._state.generation, local)
+
+    def run(self, listener: socket.socket) -> int:
+        """Run until a signal arrives or the supervisor must reopen the database. Return the exit status."""
+        try:
+            try:
+                signal.signal(signal.SIGTERM, self._on_signal)
+                signal.signal(signal.SIGQUIT, self._on_signal)
+                self._router.accept(listener)
+                while True:
+                    self._try_round()
+                    if self._stop is not None:  # Python discards an exception inside a finalizer or a fork hook.
+                        raise self._stop
+                    self._pause()
+            except _Stopped as stop:
+                signal.signal(signal.SIGTERM, signal.SIG_IGN)
+                if self._host is not None and stop.gracefully:
+                    self._host.stop(gracefully=True)
+                return stop.status
+        except _Stopped:
+            return 0
+        finally:
+            signal.signal(signal.SIGQUIT, signal.SIG_IGN)
+            if self._host is not None:
+                self._host.stop(gracefully=False)
+
+    def _on_signal(self, number: int, _frame: object) -> None:
+        signal.signal(number, signal.SIG_IGN)  # The parent-death signal may arrive once for each thread of the parent.
+        self._stop = _Stopped(gracefully=number == signal.SIGTERM)
+        raise self._stop
+
+    @property
+    def _hosts(self) -> tuple[Member, ...]:
+        return self._record.database_members if self._is_standalone or not self._state.hosts else self._state.hosts
+
+    def _is_primary(self) -> bool:
+        return self._is_standalone or (self._host is not None and self._host.gate.is_open())
+
+    def _report(self) -> AgentReport:
+        """Return the report for other nodes. The router's thread calls this, so it must not touch a drive."""
+        host, is_primary = self._host, self._is_primary()
+        view = host.view if host is not None and is_primary else AgentReport()
+        problems = (*view.problems, *(host.problems if host else self._missing), self._problem)
+        return dataclasses.replace(
+            view,
+            generation=self._state.generation,
+            hosts=self._hosts,
+            is_primary=is_primary,
+            is_standalone=self._is_standalone,
+            is_recovering=bool(self._state.pending),
+            has_copy=self._has_copy,
+            can_host=not self._missing,
+            problems=tuple(filter(None, problems)),
+        )
+
+    def _pause(self) -> None:
+        """Wait for the next round, or for a change of the primary."""
+        primary, deadline = self._router.primary, time.monotonic() + _ROUND_SECONDS
+        while time.monotonic() < deadline and self._router.primary == primary:
+            time.sleep(_REAP_SECONDS)
+            if self._host is not None:
+                self._host.reap()
+
+    def _try_round(self) -> None:
+        try:
+            self._round()
+        except (OSError, ClusterError, StorageError, ServiceError, psycopg.Error) as error:
+            self._failures += 1
+            if self._failures % _REPORTED_FAILURES == 0:
+                reason = " ".join(str(error).split()).rstrip(".")
+                self._problem = f"The database agent cannot do its work: {reason}."
+                logger.warning("The database agent cannot do its work", extra={"reason": reason})
+        else:
+            self._failures, self._problem = 0, ""
+
+    def _round(self) -> None:
+        self._record, self._state = require_membership(self._layout), DatabaseState.load(self._layout)
+        self._has_copy = self._files.control_file.exists()
+        self._tls.reload()
+        self._router.configure([*self._hosts, *self._record.database_members], peer_ports(self._hosts))
+        reports = self._router.reports
+        self._follow_generation(reports)
+        primary = find_primary(reports, self._state.generation)
+        report = reports[primary] if primary is not None else None
+        try:
+            if report is not None and primary != self._record.node and not self._is_standalone:
+                self._save_hosts(report.hosts)
+            if not self._is_standalone and not self._missing:
+                self._run_services(report)
+        finally:
+            self._publish(report)
+
+    def _follow_generation(self, reports: Mapping[Member, AgentReport]) -> None:
+        newest = max(reports.values(), key=lambda report: report.generation, default=None)
+        if newest is not None and newest.generation > self._state.generation:
+            DatabaseState(newest.generation, newest.hosts, PendingStep.DISCARD).save(self._layout)
+            raise _Stopped(REOPEN_STATUS, gracefully=False)
+        if self._state.pending in (PendingStep.DISCARD, PendingStep.DETACH):
+            raise _Stopped(REOPEN_STATUS, gracefully=True)
+
+    def _run_services(self, primary: AgentReport | None) -> None:
+        node = self._record.node
+        if self._host is None:
+            # Ask the other nodes first, because one of them may have started a newer generation.
+            if not self._router.has_polled_all or not (node in self._hosts or self._files.data.exists()):
+                return
+            self._follow_generation(self._router.reports)
+            from anvil_durability.cluster.database.host import DatabaseHost  # noqa: PLC0415 - needs the extra `cluster`
+
+            self._host = DatabaseHost(self._layout, self._record, self._state.scope, self._tls, self._settings)
+        if node not in self._hosts:
+            is_replaced = primary is not None and len(primary.synchronous) >= 2
+            self._host.retire(delete=is_replaced and self._record.role == Role.STORAGE)
+        elif primary is None or not primary.is_standalone:
+            self._host.keep_running(self._record, self._hosts, primary)
+        if not self._host.gate.is_open():
+            self._host.view = AgentReport()
+            return
+        self._save_hosts(self._host.coordinate(self._record, self._router.reports))
+        if self._hosts == (node,):
+            self._state.restarted(node, PendingStep.DETACH, time.time()).save(self._layout)
+            raise _Stopped(REOPEN_STATUS, gracefully=True)
+
+    def _save_hosts(self, hosts: tuple[Member, ...]) -> None:
+        if hosts != self._state.hosts:
+            self._state = dataclasses.replace(self._state, hosts=hosts)
+            self._state.save(self._layout)
+
+    def _publish(self, primary: AgentReport | None) -> None:
+        status = summarize(self._hosts, self._record.database_members, self._router.reports, self._state.generation)
+        previous, published_at = self._published
+        if previous is not None and status.primary != previous.primary:
+            logger.info("The primary of the database has changed", extra={"primary": status.primary})
+        if status != previous or time.monotonic() - published_at >= _PUBLISH_SECONDS:
+            status.write(self._layout)
+            self._published = status, time.monotonic()
+        if primary is None or not self._may_use(primary):
+            self._files.available.unlink(missing_ok=True)
+        elif not self._files.available.exists():
+            self._files.available.touch()
+
+    def _may_use(self, primary: AgentReport) -> bool:
+        """Return False while another node recovers the database, or is about to restart it under Patroni."""
+        is_joining = self._record.role == Role.DATABASE and not self._state.generation
+        will_restart = primary.is_standalone and (is_joining or self._record.node in primary.hosts)
+        return self._is_standalone or not (primary.is_recovering or will_restart)
+
+
+def main() -> None:
+    given = json.loads(sys.argv[1])
+    layout = StorageLayout(Path(given["store"]))
+    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))  # Each connection of the cluster needs two descriptors.
+    signal.signal(signal.SIGHUP, lambda *_: None)
+    logs.configure(given["log_level"], process="database-agent", form=given["log_format"], folder=layout.logs)
+    with adopting_orphans():
+        agent = DatabaseAgent(layout, given["settings"], is_standalone=given["is_standalone"])
+        status = agent.run(socket.socket(fileno=given["listener"]))
+    logging.shutdown()
+    os._exit(status)  # The router's thread still runs.

@@ -1,0 +1,99 @@
+"""Builds Patroni's configuration: the file of one node, and the settings that all nodes share in etcd."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from anvil_durability.cluster.addresses import format_endpoint
+from anvil_durability.cluster.database.state import SERVER_PORT, DatabaseFiles, peer_ports
+from anvil_durability.cluster.membership import Member, MembershipRecord
+from anvil_durability.databases.postgres import SERVER_SETTINGS, find_binaries
+
+_PLANNED_NODES = 6
+"""Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""
+
+
+def shared_settings(
+    current: Mapping[str, Any], record: MembershipRecord, node_connections: int, *, standbys: int = 0, voters: int = 1
+) -> dict[str, Any]:
+    """Return the settings for etcd. Strict mode and the connection limit are never lowered."""
+    nodes = -(-record.member_count // _PLANNED_NODES) * _PLANNED_NODES
+    connections = current.get("postgresql", {}).get("parameters", {}).get("max_connections", 0)
+    if connections < record.member_count * node_connections:
+        connections = nodes * node_connections
+    return {
+        **current,
+        "ttl": 20,  # This is Patroni's minimum.
+        "loop_wait": 2,
+        "retry_timeout": 9,
+        "primary_start_timeout": 0,
+        "primary_stop_timeout": 15,
+        "synchronous_mode": "quorum",
+        "synchronous_mode_strict": bool(current.get("synchronous_mode_strict")) or standbys >= 2,
+        "synchronous_node_count": max(1, (voters - 1) // 2),
+        "check_timeline": True,
+        # The quorum protects acknowledged commits. Unacknowledged WAL on a lost primary must not prevent a failover.
+        "maximum_lag_on_failover": 1 << 50,
+        "postgresql": {
+            "use_pg_rewind": True,
+            "parameters": {"max_connections": connections, "max_wal_senders": 64, "max_replication_slots": 64},
+        },
+    }
+
+
+def node_configuration(
+    files: DatabaseFiles,
+    record: MembershipRecord,
+    scope: str,
+    hosts: Sequence[Member],
+    settings: Mapping[str, str],
+    *,
+    etcd: Member,
+    may_lead: bool,
+) -> dict[str, Any]:
+    """Return the node's configuration. It has no `bootstrap` section, so Patroni never creates an empty database."""
+    node, certificate, authority = record.node, str(files.certificate), str(files.ca_certificate)
+    servers = [host.endpoint(host.etcd_client_port) for host in dict.fromkeys([etcd, node, *hosts])]
+    etcd_tls = {"protocol": "https", "cacert": authority, "cert": certificate, "key": certificate}
+    return {
+        "scope": scope,
+        "name": node.name,
+        "log": {"deduplicate_heartbeat_logs": True, "traceback_level": "DEBUG"},
+        "etcd3": {"hosts": servers, "use_proxies": True, **etcd_tls},
+        "restapi": {
+            "listen": format_endpoint((record.listen_host, node.patroni_port)),
+            "connect_address": node.endpoint(node.patroni_port),
+            "certfile": certificate,
+            "cafile": authority,
+            "verify_client": "required",
+        },
+        "ctl": {"certfile": certificate, "cacert": authority},
+        "watchdog": {"mode": "off"},
+        "tags": {"nofailover": not may_lead},
+        "postgresql": {
+            # Without a host, the server opens no TCP port, and clients use the tunnel's sockets in PGHOST.
+            "listen": f":{SERVER_PORT}",
+            "connect_address": f":{peer_ports(hosts)[node]}",
+            "use_unix_socket": True,
+            "use_unix_socket_repl": True,
+            "data_dir": str(files.data),
+            "bin_dir": str(find_binaries()),
+            "pgpass": str(files.directory / "pgpass"),
+            "authentication": {"superuser": {"username": "anvil"}, "replication": {"username": "anvil"}},
+            "pg_hba": ["local all all trust", "local replication all trust"],
+            "basebackup": {"checkpoint": "fast"},
+            "remove_data_directory_on_rewind_failure": True,
+            "parameters": {
+                **SERVER_SETTINGS,
+                **settings,
+                "unix_socket_directories": str(files.sockets),
+                "max_slot_wal_keep_size": settings["max_wal_size"],
+                "client_connection_check_interval": "2s",  # This ends abandoned queries, but not a wait for a standby.
+                "restart_after_crash": "off",
+                "wal_sender_timeout": "10s",
+                "wal_receiver_timeout": "10s",
+                "wal_retrieve_retry_interval": "1s",
+            },
+        },
+    }

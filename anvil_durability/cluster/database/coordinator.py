@@ -1,0 +1,96 @@
+"""The duties of the primary's agent: reporting replication, updating shared settings and completing role changes."""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+from collections.abc import Collection
+
+from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, HttpsClient, peer_url
+from anvil_durability.cluster.database.configuration import shared_settings
+from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.report import AgentReport, is_handover_complete, next_hosts
+from anvil_durability.cluster.membership import Member, MembershipRecord
+
+logger = logging.getLogger(__name__)
+
+_STANDBYS = b"""
+    SELECT application_name, greatest(pg_current_wal_flush_lsn() - flush_lsn, 0)::bigint, sync_state <> 'async'
+    FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn IS NOT NULL
+    """
+# Patroni creates the slots again.
+_DROP_LOST_SLOTS = b"""
+    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE wal_status = 'lost' AND NOT active
+    """
+
+
+@dataclasses.dataclass(slots=True)
+class Coordinator:
+    """All methods raise `ServiceError` or psycopg.Error, and are repeated in the next round."""
+
+    etcd: EtcdClient
+    local_etcd: EtcdClient
+    patroni: HttpsClient
+    session: LocalSession
+    gate: PrimaryGate
+    node_connections: int
+
+    def observe(
+        self, record: MembershipRecord, hosts: tuple[Member, ...], reachable: Collection[Member]
+    ) -> AgentReport:
+        """Update the shared settings, and return the state of replication with the hosts for the next round."""
+        names = {host.name for host in hosts}
+        standbys = [row for row in self.session.query(_STANDBYS) if row[0] in names]
+        voters = [member.name for member in self.etcd.members() if not member.is_learner]
+        current = self.etcd.get_document("config")
+        # Strict mode would close the gate until Patroni has named a synchronous standby.
+        usable = len(standbys) if any(is_synchronous for _, _, is_synchronous in standbys) else 0
+        settings = shared_settings(current, record, self.node_connections, standbys=usable, voters=len(voters))
+        if settings != current:
+            self.etcd.put_document("config", settings)
+        confirmed = (self.etcd.get_document("sync").get("sync_standby") or "").split(",")
+        [(limit,)] = self.session.query(b"SELECT current_setting('max_connections')::int")
+        problems = []
+        if limit < settings["postgresql"]["parameters"]["max_connections"]:
+            problems.append("The cluster needs more connections. Restart the database nodes in turn, the primary last.")
+        report = AgentReport(
+            hosts=hosts,
+            problems=problems,
+            is_strict=settings["synchronous_mode_strict"],
+            voters=voters,
+            lag_bytes={name: lag for name, lag, _ in standbys},
+            synchronous=[name for name, _, is_synchronous in standbys if is_synchronous and name in confirmed],
+        )
+        return dataclasses.replace(report, hosts=next_hosts(record.database_members, record.node, report, reachable))
+
+    def remove_former_members(self, hosts: Collection[Member]) -> None:
+        """Remove all other etcd members. etcd refuses a removal that would cost its quorum."""
+        for member in self.etcd.members():
+            if not any(member.peer_url == peer_url(host) and member.name in ("", host.name) for host in hosts):
+                self.etcd.remove(member)
+                logger.info("Removed a former database node from etcd", extra={"member": member.name})
+
+    def maintain(self, record: MembershipRecord, report: AgentReport, reachable: Collection[Member]) -> None:
+        self.session.query(_DROP_LOST_SLOTS)
+        wanted = record.database_members
+        if record.node not in wanted and is_handover_complete(wanted, record.node, report):
+            self._switch_over(record.node, wanted[0])
+        elif len(report.voters) >= 3:
+            names = {host.name for host in wanted if host in reachable and host.name in report.synchronous}
+            members = [member for member in self.etcd.members() if not member.is_learner]
+            self._move_etcd_leader(record.node, members, names)
+
+    def _switch_over(self, node: Member, successor: Member) -> None:
+        logger.info("Handing over the primary role", extra={"successor": successor.name})
+        self.gate.is_suspended = True
+        try:
+            self.patroni.call("/switchover", {"leader": node.name, "candidate": successor.name})
+        finally:
+            self.gate.is_suspended = False
+
+    def _move_etcd_leader(self, node: Member, voters: list[EtcdMember], candidates: Collection[str]) -> None:
+        """Keep etcd's leader off the primary. An election renews all leases, which would delay a failover."""
+        leader = self.etcd.leader_id()
+        target = next((member for member in voters if member.name in candidates), None)
+        if target is not None and any(member.id == leader and member.name == node.name for member in voters):
+            self.local_etcd.transfer_leadership(target)

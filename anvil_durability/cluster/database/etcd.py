@@ -1,0 +1,136 @@
+"""Runs this node's etcd server and keeps it a member of the cluster.
+
+A node joins as a learner, which does not count towards the quorum, and is promoted when it has caught up. A member
+that has lost its log must never vote under its old ID, so it removes that ID and joins again.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import platform
+import shutil
+import signal
+
+from anvil_durability.cluster.addresses import format_endpoint
+from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, peer_url
+from anvil_durability.cluster.database.program import Program
+from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.membership import Member, MembershipRecord
+from anvil_durability.durable_files import write_private
+from dataplane.shards.durable_directory import sync_directory
+
+logger = logging.getLogger(__name__)
+
+_MAX_FAILURES = 5
+"""The number of failed starts after which the local data is considered damaged."""
+
+
+def prepare_first_member(files: DatabaseFiles, node: Member) -> None:
+    """Allow the next start to create a new etcd cluster. Only the node with the standalone database may do this."""
+    delete_member_data(files)
+    _write_identity(files, "", f"{node.name}={peer_url(node)}")
+
+
+def delete_member_data(files: DatabaseFiles) -> None:
+    files.etcd_identity.unlink(missing_ok=True)
+    sync_directory(files.directory)
+    if files.etcd.exists():
+        shutil.rmtree(files.etcd)
+
+
+def _write_identity(files: DatabaseFiles, member_id: str, initial_cluster: str) -> None:
+    """Save the member's ID. `initial_cluster` permits a start without a log, and is cleared before the member votes."""
+    content = json.dumps({"id": member_id, "initial_cluster": initial_cluster}).encode()
+    write_private(files.etcd_identity, content, inherit_owner=True)
+
+
+class EtcdServer:
+    def __init__(self, files: DatabaseFiles, record: MembershipRecord, scope: str, client: EtcdClient) -> None:
+        self.program = Program("etcd", files.directory, signal.SIGKILL)
+        self._files = files
+        self._record = record
+        self._scope = scope
+        self._client = client
+
+    @property
+    def is_founding(self) -> bool:
+        return self._identity().get("id") == ""
+
+    @property
+    def is_member(self) -> bool:
+        identity = self._identity()
+        return bool(identity) and (bool(identity["initial_cluster"]) or any(self._files.etcd.glob("member/wal/*.wal")))
+
+    def keep_running(self) -> None:
+        self.program.has_exited()
+        if self.program.is_due and self.is_member:
+            # etcd 3.4 starts on ARM only with this variable.
+            environment = {"ETCD_UNSUPPORTED_ARCH": "arm64"} if platform.machine() == "aarch64" else {}
+            self.program.start(self._command(), environment)
+
+    def finish_founding(self) -> None:
+        _write_identity(self._files, self._client.members()[0].id, "")
+
+    def join(self) -> None:
+        """Take the next step towards being a voter. Raises `ServiceError`, also if etcd has no quorum."""
+        url, identity = peer_url(self._record.node), self._identity()
+        listed = next((member for member in self._client.members() if member.peer_url == url), None)
+        is_intact = self.is_member and self.program.failures < _MAX_FAILURES
+        if listed is None or listed.id != identity.get("id") or not is_intact:
+            self._join_as_learner(listed)
+        elif listed.is_learner and listed.name:
+            _write_identity(self._files, listed.id, "")
+            self._client.promote(listed)
+            logger.info("This node now votes in etcd")
+
+    def _join_as_learner(self, previous: EtcdMember | None) -> None:
+        node = self._record.node
+        self.program.stop(0)
+        if previous is not None:
+            self._client.remove(previous)
+        delete_member_data(self._files)
+        members = self._client.add_learner(node)
+        own = next(member for member in members if member.peer_url == peer_url(node))
+        peers = (f"{node.name if each == own else each.name or each.id}={each.peer_url}" for each in members)
+        _write_identity(self._files, own.id, ",".join(peers))
+        self.keep_running()
+
+    def _identity(self) -> dict[str, str]:
+        try:
+            return dict(json.loads(self._files.etcd_identity.read_bytes()))
+        except (FileNotFoundError, ValueError):
+            return {}
+
+    def _command(self) -> list[str]:
+        files, node, host = self._files, self._record.node, self._record.listen_host
+        tls = {
+            "cert-file": files.certificate,
+            "key-file": files.certificate,
+            "trusted-ca-file": files.ca_certificate,
+            "client-cert-auth": "true",
+        }
+        flags = {
+            "name": node.name,
+            "data-dir": files.etcd,
+            "listen-client-urls": f"https://{format_endpoint((host, node.etcd_client_port))}",
+            "listen-peer-urls": f"https://{format_endpoint((host, node.etcd_peer_port))}",
+            "advertise-client-urls": f"https://{node.endpoint(node.etcd_client_port)}",
+            "initial-advertise-peer-urls": peer_url(node),
+            "initial-cluster": self._identity()["initial_cluster"] or f"{node.name}={peer_url(node)}",
+            "initial-cluster-state": "new" if self.is_founding else "existing",
+            "initial-cluster-token": f"{self._record.cluster_id}-{self._scope}",
+            **tls,
+            **{f"peer-{name}": value for name, value in tls.items()},
+            # A machine with several addresses may connect from one that its certificate does not name.
+            "experimental-peer-skip-client-san-verification": "true",
+            "pre-vote": "true",  # A member that returns from a partition must not force an election.
+            "heartbeat-interval": 200,
+            "election-timeout": 1500,
+            "auto-compaction-retention": "1h",
+            "snapshot-count": 10000,
+            "max-wals": 2,
+            "logger": "zap",
+            "log-level": "warn",
+        }
+        return [shutil.which("etcd") or "etcd", *(f"--{name}={value}" for name, value in flags.items())]

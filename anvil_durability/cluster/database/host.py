@@ -1,0 +1,133 @@
+"""The services that an agent runs on a database node: etcd, Patroni, the gate and the primary's duties."""
+
+from __future__ import annotations
+
+import logging
+import shutil
+import time
+from collections.abc import Collection, Mapping
+
+from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient
+from anvil_durability.cluster.database.configuration import node_configuration, shared_settings
+from anvil_durability.cluster.database.coordinator import Coordinator
+from anvil_durability.cluster.database.etcd import EtcdServer, delete_member_data
+from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.patroni import PatroniServer
+from anvil_durability.cluster.database.report import AgentReport
+from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.database.tunnel import TlsContexts
+from anvil_durability.cluster.membership import ClusterFiles, Member, MembershipRecord
+from anvil_durability.durable_files import write_private
+from anvil_durability.storage_layout import StorageLayout
+
+logger = logging.getLogger(__name__)
+
+_PATRONI_STOP_SECONDS = 22.0
+_ETCD_STOP_SECONDS = 3.0
+_SWITCHOVER_SECONDS = 30.0
+_MAINTENANCE_SECONDS = 5.0
+
+
+class DatabaseHost:
+    def __init__(
+        self, layout: StorageLayout, record: MembershipRecord, scope: str, tls: TlsContexts, settings: Mapping[str, str]
+    ) -> None:
+        node, files = record.node, DatabaseFiles(layout)
+        self.view = AgentReport()
+        """The state of replication, if this node is the primary."""
+        self._cluster_files = ClusterFiles(layout)
+        self._files = files
+        self._scope = scope
+        self._settings = settings
+        self._hosts: tuple[Member, ...] = ()
+        self._first_etcd = node
+        self._certificate = b""
+        self._maintain_at = 0.0
+
+        def servers() -> list[Member]:
+            return list(dict.fromkeys([node, *self._hosts]))
+
+        self._client = EtcdClient(tls, servers, scope)
+        self.gate = PrimaryGate(node.name, files.sockets, EtcdClient(tls, servers, scope))
+        self._etcd = EtcdServer(files, record, scope, self._client)
+        self._patroni = PatroniServer(files, HttpsClient(tls, node.address, node.patroni_port, 3.0), self._etcd.program)
+        self._coordinator = Coordinator(
+            self._client,
+            EtcdClient(tls, lambda: [node], scope),
+            HttpsClient(tls, node.address, node.patroni_port, _SWITCHOVER_SECONDS),
+            LocalSession(files.sockets),
+            self.gate,
+            int(settings["max_connections"]),
+        )
+        self.gate.start()
+
+    @property
+    def problems(self) -> list[str]:
+        return [program.problem for program in (self._etcd.program, self._patroni.program) if program.problem]
+
+    def reap(self) -> None:
+        self._patroni.reap()
+
+    def keep_running(self, record: MembershipRecord, hosts: tuple[Member, ...], primary: AgentReport | None) -> None:
+        """Run etcd and Patroni. `primary` is the primary's report. Raises OSError or `ServiceError`."""
+        self._hosts, self.gate.is_suspended, name = hosts, False, record.node.name
+        self._copy_certificate()
+        self._etcd.keep_running()
+        if self._etcd.is_founding:
+            self._client.put_document("config", shared_settings({}, record, self._coordinator.node_connections))
+            self._etcd.finish_founding()
+        is_member = self._etcd.is_member
+        if self._patroni.program.pid is None:
+            self._first_etcd = self._client.find_working_server()  # Patroni exits if its first server is unreachable.
+        is_streaming = primary is not None and name in primary.lag_bytes
+        self._patroni.keep_running(
+            node_configuration(
+                self._files, record, self._scope, hosts, self._settings, etcd=self._first_etcd, may_lead=is_member
+            ),
+            is_behind=primary is not None and bool(primary.voters) and not is_streaming and not self.gate.is_open(),
+        )
+        if is_streaming and self._files.outdated_data.exists():
+            shutil.rmtree(self._files.outdated_data)
+        # Two voters are less available than one, so etcd grows only when three nodes have the database.
+        is_voter = is_member and not self._etcd.program.failures and (primary is None or name in primary.voters)
+        if not is_voter and record.node in record.database_members and self._is_strict(primary):
+            self._etcd.join()
+
+    def coordinate(self, record: MembershipRecord, reachable: Collection[Member]) -> tuple[Member, ...]:
+        """Do the primary's duties and return the new hosts. Raises `ServiceError` or psycopg.Error."""
+        previous, self.view = self.view, self._coordinator.observe(record, self._hosts, reachable)
+        has_changed = (self.view.hosts, self.view.synchronous) != (self._hosts, previous.synchronous)
+        if has_changed or time.monotonic() >= self._maintain_at:
+            self._maintain_at = time.monotonic() + _MAINTENANCE_SECONDS
+            self._coordinator.remove_former_members(self.view.hosts)
+            self._coordinator.maintain(record, self.view, reachable)
+        return self.view.hosts
+
+    def stop(self, *, gracefully: bool) -> None:
+        """Stop the services. After a graceful stop of the primary, a standby takes over at once."""
+        self.gate.is_suspended = True
+        self._patroni.stop(_PATRONI_STOP_SECONDS * gracefully)
+        self._etcd.program.stop(_ETCD_STOP_SECONDS * gracefully)
+
+    def retire(self, *, delete: bool) -> None:
+        """Stop the services after the role has moved, and optionally delete the local copy."""
+        if self._patroni.program.pid or self._etcd.program.pid:
+            self.stop(gracefully=True)
+        if delete and self._files.data.exists():
+            delete_member_data(self._files)
+            self._files.control_file.unlink(missing_ok=True)
+            shutil.rmtree(self._files.data)
+            logger.info("Deleted the local copy of the database, because other nodes have taken over its role")
+
+    def _is_strict(self, primary: AgentReport | None) -> bool:
+        if primary is not None:
+            return primary.is_strict
+        return bool(self._client.get_document("config").get("synchronous_mode_strict"))
+
+    def _copy_certificate(self) -> None:
+        """Pass on a renewed certificate. etcd reads it for each new connection, and Patroni when it reloads."""
+        source = self._cluster_files
+        if (certificate := source.certificate.read_bytes()) != self._certificate:
+            write_private(self._files.ca_certificate, source.ca_certificate.read_bytes(), inherit_owner=True)
+            write_private(self._files.certificate, certificate + source.key.read_bytes(), inherit_owner=True)
+            self._certificate, self._patroni.needs_reload = certificate, True

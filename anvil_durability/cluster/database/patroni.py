@@ -1,0 +1,165 @@
+"""Runs Patroni, and makes sure that its PostgreSQL server never runs without it."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import json
+import logging
+import os
+import re
+import shutil
+import signal
+import sys
+import threading
+import time
+from collections.abc import Mapping
+from typing import Any
+
+import psutil
+
+from anvil_durability.cluster.database.clients import HttpsClient, ServiceError
+from anvil_durability.cluster.database.program import Program
+from anvil_durability.cluster.database.state import SERVER_PORT, DatabaseFiles, socket_path
+from anvil_durability.databases.ballast import ensure_ballast, free_ballast_if_needed
+from anvil_durability.durable_files import write_private
+
+logger = logging.getLogger(__name__)
+
+_REAP_SECONDS = 0.2
+_CHECK_SECONDS = 5.0
+_MAX_FAILED_CHECKS = 5
+_MAX_STALLED_CHECKS = 18
+"""The number of checks without progress after which a standby that cannot stream is copied again."""
+_WORKING = re.compile(r"/pg_basebackup |/pg_rewind | --single |walreceiver +streaming")
+"""The command lines of processes that bring a standby up to date."""
+_PYTHON_VARIABLES = ("PYTHONPATH", "PYTHONPYCACHEPREFIX", "LD_LIBRARY_PATH")
+
+
+class PatroniServer:
+    """Patroni and its descendants. The calling process must be a subreaper, because Patroni detaches PostgreSQL."""
+
+    def __init__(self, files: DatabaseFiles, api: HttpsClient, etcd: Program) -> None:
+        self.program = Program("Patroni", files.directory, signal.SIGTERM)
+        self.needs_reload = False
+        self._files = files
+        self._api = api
+        self._etcd = etcd
+        self._configuration: Mapping[str, Any] = {}
+        self._has_responded = False
+        self._check_at = 0.0
+        self._failed_checks = self._stalled_checks = 0
+        self._last_segment = ""
+        threading.Thread(target=self._reap_adopted, name="reaper", daemon=True).start()
+
+    def reap(self) -> None:
+        """Stop PostgreSQL if Patroni has exited."""
+        if self.program.has_exited():
+            self.stop(0)
+
+    def _reap_adopted(self) -> None:
+        """Reap adopted processes, also while the main thread waits for Patroni, which takes a zombie for a server."""
+        while True:
+            with contextlib.suppress(ChildProcessError):
+                ended = os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
+                if ended is not None and ended.si_pid not in (self.program.pid, self._etcd.pid):
+                    os.waitpid(ended.si_pid, os.WNOHANG)
+                    continue
+            time.sleep(_REAP_SECONDS)
+
+    def keep_running(self, configuration: Mapping[str, Any], *, is_behind: bool) -> None:
+        """Start or reload Patroni. `is_behind` means that another node is primary and this one does not stream."""
+        if configuration != self._configuration:
+            write_private(self._files.patroni_configuration, json.dumps(configuration).encode(), inherit_owner=True)
+            self._configuration, self.needs_reload = configuration, True
+        if self.program.is_due:
+            self._start()
+        elif self.program.pid is not None and time.monotonic() >= self._check_at:
+            self._check_at = time.monotonic() + _CHECK_SECONDS
+            self._check_liveness()
+            self._check_progress(is_behind=is_behind)
+        if self.needs_reload and self._has_responded:  # Before that, Patroni may not have a handler for the signal.
+            self.program.send(signal.SIGHUP)
+            self.needs_reload = False
+
+    def stop(self, timeout_seconds: float) -> None:
+        """Let Patroni shut PostgreSQL down and release the leader key, and end whatever is left after the timeout."""
+        if self.program.pid is not None:
+            self.program.stop(timeout_seconds)
+        self._has_responded = False
+        _end_processes(self._descendants())
+
+    def _start(self) -> None:
+        lock = os.open(self._files.directory, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            self._end_orphaned_server()
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            (self._files.data / "postmaster.pid").unlink(missing_ok=True)
+            (self._files.sockets / f"{socket_path(self._files.sockets, SERVER_PORT).name}.lock").unlink(missing_ok=True)
+            free_ballast_if_needed(self._files.directory)
+            ensure_ballast(self._files.directory)
+            environment = {name: os.environ[name] for name in _PYTHON_VARIABLES if name in os.environ}
+            environment |= {"PGHOST": str(self._files.sockets), "HOME": str(self._files.directory)}
+            command = [sys.executable, "-P", "-m", "patroni", str(self._files.patroni_configuration)]
+            self.program.start(command, environment, [lock])
+            self.needs_reload, self._failed_checks = False, 0
+        except BlockingIOError:
+            return  # The Patroni of a killed agent is still shutting down.
+        finally:
+            os.close(lock)
+
+    def _end_orphaned_server(self) -> None:
+        """End a server that is left because the previous agent was killed."""
+        with contextlib.suppress(OSError, ValueError, IndexError, psutil.Error):
+            pid = abs(int((self._files.data / "postmaster.pid").read_text().split()[0]))
+            server = psutil.Process(pid)
+            if server.name() == "postgres" and os.fspath(self._files.data) in server.cmdline():
+                _end_processes([server, *server.children()])
+
+    def _check_liveness(self) -> None:
+        try:
+            self._api.call("/liveness")
+        except ServiceError as error:
+            self._failed_checks += self._has_responded  # Patroni opens its port only after it has reached etcd.
+            if self._failed_checks >= _MAX_FAILED_CHECKS:
+                logger.error("Restarting Patroni, because it does not respond", extra={"reason": str(error)})
+                self.stop(0)
+        else:
+            self._has_responded, self._failed_checks = True, 0
+
+    def _check_progress(self, *, is_behind: bool) -> None:
+        """Replace a copy that is damaged or incomplete, or that needs WAL which the primary no longer has."""
+        if not is_behind or not self._has_responded or not self._files.data.exists() or self._is_catching_up():
+            self._stalled_checks = 0
+            return
+        self._stalled_checks += 1
+        if self._stalled_checks >= (_MAX_STALLED_CHECKS if self._files.control_file.exists() else 3):
+            logger.error("The local copy of the database cannot follow the primary and is copied again")
+            self.stop(0)
+            if self._files.control_file.exists():  # Keep a complete copy until its replacement streams.
+                shutil.rmtree(self._files.outdated_data, ignore_errors=True)
+                self._files.data.rename(self._files.outdated_data)
+            else:
+                shutil.rmtree(self._files.data)
+            self._stalled_checks, self._last_segment = 0, ""
+
+    def _is_catching_up(self) -> bool:
+        titles = ""
+        for process in self._descendants():
+            with contextlib.suppress(psutil.Error):
+                titles += " ".join(process.cmdline()) + "\n"
+        previous = self._last_segment
+        self._last_segment = max([previous, *re.findall(r"recovering ([0-9A-F]{24})", titles)])
+        return self._last_segment != previous or bool(_WORKING.search(titles))
+
+    def _descendants(self) -> list[psutil.Process]:
+        return [process for process in psutil.Process().children(recursive=True) if process.pid != self._etcd.pid]
+
+
+def _end_processes(processes: list[psutil.Process]) -> None:
+    """End the processes. PostgreSQL gets an immediate shutdown, which does not publish commits that still wait."""
+    for number in (signal.SIGQUIT, signal.SIGKILL):
+        for process in processes:
+            with contextlib.suppress(psutil.Error):
+                process.send_signal(number if process.name() == "postgres" else signal.SIGKILL)
+        _, processes = psutil.wait_procs(processes, timeout=1.0)

@@ -1,0 +1,130 @@
+"""The report that database agents exchange, and the decisions and the status that follow from it."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Collection, Mapping, Sequence
+
+from anvil_durability.cluster.database.state import MANUAL
+from anvil_durability.cluster.database.status import ClusterDatabaseStatus, DatabaseMemberStatus, MemberRole
+from anvil_durability.cluster.membership import Member
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class AgentReport:
+    generation: int = 0
+    hosts: tuple[Member, ...] = ()
+    is_primary: bool = False
+    is_standalone: bool = False
+    """Whether the node runs the database with mirrors instead of Patroni."""
+    is_recovering: bool = False
+    has_copy: bool = False
+    can_host: bool = True
+    """Whether the programs of a database node are installed."""
+    problems: Sequence[str] = ()
+    # Only the primary reports the remaining fields.
+    is_strict: bool = False
+    voters: Sequence[str] = ()
+    lag_bytes: Mapping[str, int] = dataclasses.field(default_factory=dict)
+    """The lag of each streaming standby."""
+    synchronous: Sequence[str] = ()
+
+    def encode(self) -> bytes:
+        return json.dumps(dataclasses.asdict(self)).encode() + b"\n"
+
+    @classmethod
+    def decode(cls, line: bytes) -> AgentReport:
+        """Parse a report, ignoring the fields of later versions. Raises ValueError."""
+        found = {name: value for name, value in json.loads(line).items() if name in cls.__dataclass_fields__}
+        found["hosts"] = tuple(Member(host["name"], host["address"], host["port"]) for host in found["hosts"])
+        return cls(**found)
+
+
+def find_primary(reports: Mapping[Member, AgentReport], generation: int) -> Member | None:
+    """Return the primary of the newest known generation. `reports` are ordered by arrival, and the latest wins."""
+    newest = max([generation, *(report.generation for report in reports.values())])
+    claims = [member for member, report in reports.items() if report.is_primary and report.generation == newest]
+    return claims[-1] if claims else None
+
+
+def is_handover_complete(wanted: Sequence[Member], primary: Member, report: AgentReport) -> bool:
+    """Return whether all wanted database nodes vote and have a synchronous copy."""
+    return all(host.name in report.voters and (host == primary or host.name in report.synchronous) for host in wanted)
+
+
+def next_hosts(
+    wanted: Sequence[Member], primary: Member, report: AgentReport, reachable: Collection[Member]
+) -> tuple[Member, ...]:
+    """Return the nodes that should run the database. A working voter stays until its successor has taken over."""
+    is_complete = is_handover_complete(wanted, primary, report)
+    staying = [
+        host
+        for host in report.hosts
+        if host in wanted or (host in reachable and host.name in report.voters and not is_complete) or host == primary
+    ]
+    return tuple(dict.fromkeys([*staying, primary, *wanted]))
+
+
+def summarize(
+    hosts: Sequence[Member], wanted: Sequence[Member], reports: Mapping[Member, AgentReport], generation: int
+) -> ClusterDatabaseStatus:
+    """Build the status from the reports of the nodes that respond."""
+    reports = {member: report for member, report in reports.items() if report.generation == generation}
+    primary = find_primary(reports, generation)
+    view = reports[primary] if primary is not None else AgentReport()
+
+    def role(host: Member) -> MemberRole:
+        if host not in reports:
+            return "unreachable"
+        return "primary" if host == primary else "standby" if host.name in view.lag_bytes else "starting"
+
+    members = tuple(
+        DatabaseMemberStatus(
+            host.name,
+            host.address,
+            role(host),
+            is_synchronous=host in reports and host.name in view.synchronous,
+            lag_bytes=view.lag_bytes.get(host.name) if host in reports else None,
+            is_voter=host.name in view.voters,
+            is_leaving=host not in wanted,
+        )
+        for host in hosts
+    )
+    working = sum(member.is_voter and (member.role == "primary" or member.is_synchronous) for member in members)
+    tolerated = max(0, working - len(view.voters) // 2 - 1) if view.is_strict else 0
+    problems = [problem for member in members if (problem := _member_problem(member, view))]
+    problems += [f"{host.name}: {text}" for host in hosts if host in reports for text in reports[host].problems]
+    if primary is None:
+        problems.insert(0, f"The database has no primary. It needs a majority of its nodes; see {MANUAL}.")
+    elif not view.is_standalone and not view.lag_bytes:
+        problems.append(f"The database has no standby and no mirrors: its only current copy is on {primary.name}.")
+    limits = _limits(primary.name, len(hosts), view) if primary is not None else ()
+    return ClusterDatabaseStatus(
+        primary.name if primary else None, members, view.is_strict, tolerated, limits, tuple(problems)
+    )
+
+
+def _member_problem(member: DatabaseMemberStatus, view: AgentReport) -> str:
+    if member.role == "unreachable":
+        return (
+            f"The database node {member.name} does not respond. Start it, or run `anvil cluster remove {member.name}` "
+            "if it is lost."
+        )
+    if view.is_primary and member.role == "starting":
+        return f"The database node {member.name} is not replicating yet: it is starting or copying the database."
+    if view.is_strict and not member.is_voter:
+        return f"The database node {member.name} does not vote in etcd yet."
+    return ""
+
+
+def _limits(primary: str, count: int, view: AgentReport) -> tuple[str, ...]:
+    if view.is_standalone:
+        return (f"The database is only on {primary} and does not survive the loss of that machine. Join two nodes.",)
+    if not view.is_strict:
+        return (
+            f"There is no automatic failover before a third database node has joined. If {primary} or the drive of "
+            "its database is lost, the cluster stops until you run `anvil cluster recover`.",
+            "While the standby is unavailable, writes are acknowledged with one copy of their metadata.",
+        )
+    return ("The cluster stops if either database node fails. Join a third node.",) if count < 3 else ()

@@ -1,0 +1,208 @@
+"""Writes the files that make a store the first member of a new cluster, or a member of an existing one.
+
+The membership record is written last, so an interrupted attempt can be repeated.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import secrets
+import time
+from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from anvil_durability.cluster import protocol
+from anvil_durability.cluster.addresses import Endpoint, format_endpoint
+from anvil_durability.cluster.certificates import (
+    CertificateAuthority,
+    certificate_fingerprint,
+    ensure_key,
+    load_certificate,
+)
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, MembershipRecord, save_membership
+from anvil_durability.cluster.protocol import ClusterUnavailable, Message
+from anvil_durability.cluster.renewal import with_members
+from anvil_durability.cluster.tokens import (
+    JoinToken,
+    cluster_id_of,
+    new_token,
+    replaceable_token,
+    secret_digest,
+    write_token_file,
+)
+from anvil_durability.durable_files import write_private
+from anvil_durability.storage_layout import StorageLayout
+from anvil_site.cluster.shared_options import SERVER_KEY, save_shared_options, shared_options
+from anvil_site.configuration.options import Options
+
+MAX_CLOCK_SKEW_SECONDS = 15.0
+_IDENTIFY_TIMEOUT_SECONDS = 10.0
+_JOIN_TIMEOUT_SECONDS = 30.0
+_RETRY_SECONDS = 1.0
+
+
+class ForeignToken(ClusterError):
+    """The node at a token's address belongs to another cluster than the token."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Candidate:
+    """A machine that is about to become a member."""
+
+    layout: StorageLayout
+    member: Member
+    listen_host: str
+    flags: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The options to remember in the record."""
+    option_digests: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """The hashes of the shared options that the operator has set on this machine."""
+    missing_programs: str = ""
+    """The reason why the machine cannot run the database, or "" if it can."""
+    lacks_tls: bool = False
+    """Whether the node would serve plain HTTP although the operator has not set TLS_REQUIRED=false."""
+
+
+def create_cluster(
+    candidate: Candidate,
+    options: Options,
+    *,
+    database_nodes: int,
+    expires_at: datetime,
+    token_files: Sequence[Path] = (),
+) -> list[JoinToken]:
+    """Create a cluster, and return a token for each file or, without files, for each further database node."""
+    files, member = ClusterFiles(candidate.layout), candidate.member
+    if files.joining.exists():
+        raise ClusterError(f"{files.layout.root} has begun to join a cluster. Repeat `anvil cluster join` to finish.")
+    _refuse_tokens_of_other_clusters(files, token_files)
+    authority = CertificateAuthority.create(files)
+    write_private(files.certificate, authority.issue(member, ensure_key(files.key).public_key()))
+    shared = {"CLUSTER_SECRET": secrets.token_hex(32), **shared_options(options, files.layout)}
+    if isinstance(options.secret_encryption_key, str) and files.layout.secret_encryption_key.exists():
+        stored = files.layout.secret_encryption_key.read_text().strip()
+        shared[SERVER_KEY] = stored if stored == shared[SERVER_KEY] else None  # Never overwrite an earlier key.
+    save_shared_options(files.layout, shared)
+    record = MembershipRecord(
+        cluster_id=cluster_id_of(certificate_fingerprint(authority.certificate)),
+        node=member,
+        database_members=(member,),
+        listen_host=candidate.listen_host,
+        is_founder=True,
+        database_nodes=database_nodes,
+        options=candidate.flags,
+    )
+    tokens = [new_token(files, record) for _ in range(len(token_files) or database_nodes - 1)]
+    earlier = json.loads(files.initial_tokens.read_bytes()) if files.initial_tokens.exists() else {}
+    digests = {secret_digest(token.secret): expires_at.isoformat() for token in tokens}
+    write_private(files.initial_tokens, json.dumps(earlier | digests).encode())
+    for path, token in zip(token_files, tokens, strict=False):
+        write_token_file(path, token)
+    save_membership(files.layout, record)
+    return tokens
+
+
+def join_cluster(
+    candidate: Candidate, token: JoinToken, *, wait_seconds: float, report: Callable[[str], None]
+) -> MembershipRecord:
+    """Join the token's cluster, waiting for it to answer. `report` receives each new reason for waiting."""
+    deadline, reported = time.monotonic() + wait_seconds, ""
+    while True:
+        errors: list[ClusterError] = []
+        for endpoint in token.endpoints:
+            try:
+                return _join_at(endpoint, candidate, token)
+            except (ClusterUnavailable, ForeignToken) as error:
+                errors.append(error)
+        if all(isinstance(each, ForeignToken) for each in errors):
+            raise errors[0]
+        reasons = " ".join(map(str, errors))
+        if time.monotonic() >= deadline:
+            raise ClusterError(
+                f"The cluster did not admit this node within {wait_seconds:.0f} seconds. {reasons} Check that the "
+                "cluster runs and that its ports are open to this machine, and repeat the command."
+            )
+        if reasons != reported:
+            report(f"Waiting for the cluster. {reasons}")
+            reported = reasons
+        time.sleep(_RETRY_SECONDS)
+
+
+def _refuse_tokens_of_other_clusters(files: ClusterFiles, token_files: Sequence[Path]) -> None:
+    """Keep a first node that has lost its drives from creating a second cluster when its command runs again."""
+    if len({path.resolve() for path in token_files}) < len(token_files):
+        raise ClusterError("--token-file names the same file twice. Each token needs its own file.")
+    own = certificate_fingerprint(load_certificate(files.ca_certificate)) if files.ca_certificate.exists() else None
+    for path in token_files:
+        if (token := replaceable_token(path)) is not None and token.fingerprint != own:
+            raise ClusterError(
+                f"{path} holds a token of the cluster {token.cluster_id}, but the storage paths belong to no cluster. "
+                "Mount the node's drives or, if they are lost, run `anvil cluster join`. To create another cluster, "
+                "delete the file."
+            )
+
+
+def _join_at(endpoint: Endpoint, candidate: Candidate, token: JoinToken) -> MembershipRecord:
+    ca_certificate = _identify(endpoint, token)
+    request = {
+        "operation": "join",
+        "secret": token.secret.hex(),
+        "option_digests": dict(candidate.option_digests),
+        "missing_programs": candidate.missing_programs,
+        "lacks_tls": candidate.lacks_tls,
+        **dataclasses.asdict(candidate.member),
+    }
+    signed = protocol.sign(ensure_key(ClusterFiles(candidate.layout).key), request)
+    return _install(
+        candidate, token, ca_certificate, protocol.call(endpoint, signed, ca_certificate, _JOIN_TIMEOUT_SECONDS)
+    )
+
+
+def _identify(endpoint: Endpoint, token: JoinToken) -> str:
+    """Fetch the CA certificate that the token names, and compare the clocks."""
+    sent_at = time.time()
+    response = protocol.call(endpoint, {"operation": "identify"}, None, _IDENTIFY_TIMEOUT_SECONDS)
+    try:
+        certificate = x509.load_pem_x509_certificate(str(response["ca_certificate"]).encode())
+        cluster_time = float(response["time"])
+    except (KeyError, TypeError, ValueError) as error:
+        raise ClusterUnavailable(f"{format_endpoint(endpoint)} is not the enrollment port of a node.") from error
+    if (fingerprint := certificate_fingerprint(certificate)) != token.fingerprint:
+        raise ForeignToken(
+            f"The join token belongs to another cluster: it is for {token.cluster_id}, but the node at "
+            f"{format_endpoint(endpoint)} is in {cluster_id_of(fingerprint)}. Create a token with `anvil cluster "
+            "token` on a node of the cluster that you want to join."
+        )
+    skew_seconds = min(max(cluster_time, sent_at), time.time()) - cluster_time
+    if abs(skew_seconds) > MAX_CLOCK_SKEW_SECONDS:
+        raise ClusterError(protocol.clock_skew_message(skew_seconds))
+    # The unauthenticated response may contain further certificates, which must not be trusted.
+    return certificate.public_bytes(Encoding.PEM).decode()
+
+
+def _install(candidate: Candidate, token: JoinToken, ca_certificate: str, response: Message) -> MembershipRecord:
+    files = ClusterFiles(candidate.layout)
+    write_private(files.joining, b"")
+    for leftover in (files.initial_tokens, files.ca_key):
+        leftover.unlink(missing_ok=True)
+    write_private(files.ca_certificate, ca_certificate.encode())
+    write_private(files.certificate, response["certificate"].encode())
+    if response["ca_key"] is not None:
+        write_private(files.ca_key, response["ca_key"].encode())
+    save_shared_options(files.layout, response["options"])
+    record = MembershipRecord(
+        cluster_id=token.cluster_id,
+        node=dataclasses.replace(candidate.member, name=response["name"]),
+        database_members=(),
+        listen_host=candidate.listen_host,
+        database_nodes=response["database_nodes"],
+        options=candidate.flags,
+    )
+    record = with_members(record, response)
+    save_membership(files.layout, record)
+    files.joining.unlink()
+    return record

@@ -1,0 +1,108 @@
+"""Answers enrollment requests on a database node: it admits new members and renews certificates."""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+import time
+from typing import Any
+
+from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
+from django.db import Error, connections, transaction
+
+from anvil_durability.cluster import protocol
+from anvil_durability.cluster.addresses import MAX_CLUSTER_PORT, is_loopback, parse_address, parse_name
+from anvil_durability.cluster.certificates import CertificateAuthority, key_fingerprint
+from anvil_durability.cluster.membership import PORT_COUNT, ClusterError, ClusterFiles, Member, Role, require_membership
+from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message
+from anvil_durability.cluster.tokens import secret_digest
+from anvil_durability.storage_layout import StorageLayout
+from anvil_site.cluster.shared_options import options_for_joining_node
+from anvil_site.configuration.options import Options
+from control.models import ClusterMember
+from control.services.origin import AuditOrigin
+from control.services.topology import cluster_members
+from dataplane.errors import AccessDenied
+
+logger = logging.getLogger(__name__)
+
+
+class Issuer:
+    def __init__(self, layout: StorageLayout, options: Options, origin: AuditOrigin) -> None:
+        self._files = ClusterFiles(layout)
+        self._options = options
+        self._origin = origin
+
+    def respond(self, message: Message) -> Message:
+        """Answer a request or raise `ClusterError`. This closes the calling thread's database connections."""
+        if message.get("operation") == "identify":
+            return {"ca_certificate": self._files.ca_certificate.read_text(), "time": time.time()}
+        request, key = protocol.verify(message)
+        name = require_membership(self._files.layout).node.name
+        if not self._files.ca_key.exists():
+            raise ClusterUnavailable(f"The node {name} is not a database node.")
+        try:
+            return {"join": self._join, "renew": self._renew}[request["operation"]](request, key)
+        except AccessDenied as error:
+            raise ClusterError(str(error)) from error
+        except Error as error:
+            raise ClusterUnavailable(f"The node {name} cannot reach the cluster's database.") from error
+        finally:
+            connections.close_all()
+
+    def _join(self, request: Message, key: EllipticCurvePublicKey) -> Message:
+        record = require_membership(self._files.layout)
+        address, port = parse_address(str(request["address"])), int(request["port"])
+        if not 0 < port <= MAX_CLUSTER_PORT:
+            raise ValueError(port)
+        details = cluster_members.MemberDetails(parse_name(request["name"]), address, port, key_fingerprint(key))
+        digest = secret_digest(bytes.fromhex(request["secret"]))
+        with transaction.atomic():  # A refusal leaves the token unused.
+            row = cluster_members.admit(
+                digest, details, database_nodes=record.database_nodes, port_count=PORT_COUNT, origin=self._origin
+            )
+            if is_loopback(address) != is_loopback(record.node.address):
+                raise ClusterError(
+                    f"This node has the address {address} and the node {record.node.name} has {record.node.address}, "
+                    "but either all nodes or none must use loopback addresses. Pass another one with --address."
+                )
+            if row.role == Role.DATABASE and request["missing_programs"]:
+                raise ClusterError(f"This machine is needed as a database node. {request['missing_programs']}")
+            if request.get("lacks_tls") and self._options.tls_directory is not None and self._options.tls_required:
+                raise ClusterError(
+                    f"The node {record.node.name} requires HTTPS, but this machine would serve plain HTTP. Pass "
+                    "--tls-directory, or --tls-required=false if plain HTTP is intended."
+                )
+            shared = options_for_joining_node(self._options, self._files.layout, dict(request["option_digests"]))
+            response = {**self._credentials(row, key), "database_nodes": record.database_nodes, "options": shared}
+        logger.info("A node has joined the cluster", extra={"member": row.name, "address": address, "role": row.role})
+        return response
+
+    def _renew(self, _: Message, key: EllipticCurvePublicKey) -> Message:
+        row = cluster_members.member_with_key(key_fingerprint(key))
+        if row is None:
+            raise ClusterError("The cluster does not know this node's key. Join again with a new token.")
+        if cluster_members.is_removed(row):
+            raise MemberRemoved(cluster_members.removal_message(row.name))
+        return self._credentials(row, key)
+
+    def _credentials(self, row: ClusterMember, key: EllipticCurvePublicKey) -> Message:
+        return {
+            "name": row.name,
+            "certificate": CertificateAuthority.load(self._files).issue(_member(row), key).decode(),
+            "ca_key": self._files.ca_key.read_text() if row.role == Role.DATABASE else None,
+            **describe_members(row.name),
+        }
+
+
+def describe_members(name: str) -> dict[str, Any]:
+    """Return the fields of the named member's record that follow the database."""
+    rows = cluster_members.active_members()
+    return {
+        "database_members": [dataclasses.asdict(_member(row)) for row in rows if row.role == Role.DATABASE],
+        "member_count": sum(bool(row.node_id) or row.name == name for row in rows),
+    }
+
+
+def _member(row: ClusterMember) -> Member:
+    return Member(row.name, row.address, row.port)

@@ -1,0 +1,94 @@
+"""Runs PostgreSQL's client programs as children that end with the thread that started them."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+from anvil_durability.child_process import UnixAccount, make_preexec_fn
+from anvil_durability.databases.postgres import find_binaries, program_environment
+
+_MAX_MESSAGE_BYTES = 4096
+
+
+class ProgramFailed(Exception):
+    """A program exited with an error. The message contains the end of its error output."""
+
+
+class PostgresProgram:
+    """A running program. Its error output is collected in memory, because any drive may be full or hang."""
+
+    def __init__(
+        self,
+        name: str,
+        arguments: Sequence[str | Path],
+        *,
+        account: UnixAccount | None = None,
+        read_output: bool = False,
+    ) -> None:
+        """Start the program, as `account` if one is given. Raises OSError."""
+        self._name = name
+        self._errors = open(os.memfd_create(name), "rb", buffering=0)  # noqa: SIM115 - closed by `close`
+        try:
+            self._process = subprocess.Popen(  # noqa: S603 - our own binary
+                [find_binaries() / name, *arguments],
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE if read_output else subprocess.DEVNULL,
+                stderr=self._errors,
+                env=program_environment(),
+                cwd="/",
+                start_new_session=True,
+                preexec_fn=make_preexec_fn(signal.SIGKILL, account, search_all_paths=account is not None),  # noqa: PLW1509
+            )
+        except BaseException:
+            self._errors.close()
+            raise
+
+    def is_running(self) -> bool:
+        return self._process.poll() is None
+
+    def read(self, size: int = -1) -> bytes:
+        """Read from the program's standard output."""
+        assert self._process.stdout is not None
+        return self._process.stdout.read(size)
+
+    def messages(self) -> str:
+        """Return the end of the program's error output as one line, without notices."""
+        descriptor = self._errors.fileno()
+        start = max(0, os.fstat(descriptor).st_size - _MAX_MESSAGE_BYTES)
+        lines = os.pread(descriptor, _MAX_MESSAGE_BYTES, start).decode(errors="replace").splitlines()
+        wanted = [line.removeprefix(f"{self._name}: ") for line in lines[bool(start) :] if "NOTICE:" not in line]
+        return "; ".join(" ".join(line.split()) for line in wanted[-4:])
+
+    def finish(self) -> None:
+        """Wait for the program to exit. Raises `ProgramFailed`."""
+        if status := self._process.wait():
+            raise ProgramFailed(f"{self._name}: {self.messages() or f'exited with status {status}'}")
+
+    def kill(self) -> None:
+        """Kill the program without waiting: one that is blocked on a hung drive ends when the drive responds."""
+        self._process.kill()
+
+    def close(self) -> None:
+        """Kill the program if it still runs, and release its descriptors."""
+        self.kill()
+        try:
+            self._process.wait(0.5)
+        except subprocess.TimeoutExpired:
+            pass
+        finally:
+            self._errors.close()
+            if self._process.stdout is not None:
+                self._process.stdout.close()
+
+
+def capture_output(name: str, *arguments: str | Path) -> str:
+    """Run a program and return its standard output, whatever its exit status. Raises OSError."""
+    program = PostgresProgram(name, arguments, read_output=True)
+    try:
+        return program.read().decode(errors="replace")
+    finally:
+        program.close()

@@ -1,0 +1,132 @@
+"""A thread that keeps the node's state on its stores up to date, and notices when the primary store fails."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import logging
+import threading
+from collections.abc import Callable
+from pathlib import Path
+
+from anvil_durability.drive_calls import (
+    START_TIMEOUT_SECONDS,
+    DriveCall,
+    DriveTimeout,
+    call_on_drive,
+    call_on_drives,
+    describe_os_error,
+    probe_writes,
+)
+from anvil_durability.node_state.node_files import read_all_files, refresh_files
+from anvil_durability.node_state.replicas import NodeStateReplicas, SplitBrainError
+from anvil_durability.storage_layout import StorageLayout
+
+logger = logging.getLogger(__name__)
+
+_ROUND_SECONDS = 2.0
+_FAILED_ROUNDS = 2
+"""The number of consecutive failed checks after which the primary store counts as failed.
+
+A single error may originate in the process itself, for example if it runs out of file descriptors.
+"""
+_HUNG_ROUNDS = 5
+"""The number of consecutive timeouts after which the primary store counts as hung.
+
+Counting rounds instead of seconds avoids mistaking a suspended machine for a hung drive.
+"""
+_PROBE_EVERY_ROUNDS = 3
+
+
+class NodeStateMonitor:
+    """A background monitor that synchronizes the node's state and detects failures of the primary store.
+
+    `on_failure` is called from its thread with a sentence that explains why the node must reopen its stores.
+    """
+
+    def __init__(self, replicas: NodeStateReplicas, *, has_database: bool, on_failure: Callable[[str], None]) -> None:
+        """Read the node's identity and secret files and distribute their shares to the stores. Raises OSError."""
+        self._replicas = replicas
+        self._layout = StorageLayout(replicas.primary)
+        self.has_database = has_database
+        self._on_failure = on_failure
+        self._files = read_all_files(self._layout)
+        self._files_lock = threading.Lock()
+        self._probe: DriveCall[None] | None = None
+        self._failed_rounds = 0
+        self._hung_rounds = 0
+        self._stopping = threading.Event()
+        replicas.share(self._files, START_TIMEOUT_SECONDS)
+
+    def start(self) -> None:
+        if len(self._replicas.record.stores) > 1:
+            threading.Thread(target=self._run, name="state-watch", daemon=True).start()
+
+    def stop(self) -> None:
+        self._stopping.set()
+
+    def share_changed_files(self) -> None:
+        """Distribute new shares if the node's files have changed. Raises OSError if the primary store fails."""
+        with self._files_lock:
+            files = call_on_drive(self._layout.root, lambda _: refresh_files(self._layout, self._files))
+            if files != self._files:
+                self._files = files
+                self._replicas.share(files)
+
+    def _run(self) -> None:
+        rounds = 0
+        while not self._stopping.wait(_ROUND_SECONDS):
+            rounds += 1
+            try:
+                self._round(probe=rounds % _PROBE_EVERY_ROUNDS == 0)
+            except Exception:  # The next round may succeed, and nothing else monitors the primary store.
+                logger.exception("Cannot update the node's state on its stores")
+
+    def _round(self, *, probe: bool) -> None:
+        fault = self._primary_fault(probe=probe)
+        self._hung_rounds = self._hung_rounds + 1 if isinstance(fault, DriveTimeout) else 0
+        self._failed_rounds = self._failed_rounds + 1 if fault and not self._hung_rounds else 0
+        if self._stopping.is_set():
+            return
+        diverged = [path for path, error in self._replicas.faults.items() if isinstance(error, SplitBrainError)]
+        if diverged and self.has_database:
+            self._on_failure(f"The store {diverged[0]} has run the database without the other stores.")
+        has_failed = self._failed_rounds >= _FAILED_ROUNDS or self._hung_rounds >= _HUNG_ROUNDS
+        if fault is not None and has_failed and self._can_recover():
+            if self._probe is not None:
+                self._probe.outcome(0)  # Abandon the probe, so that nothing waits for this drive again.
+            self._on_failure(f"The primary store {self._layout.root} has failed: {describe_os_error(fault)}.")
+
+    def _primary_fault(self, *, probe: bool) -> OSError | None:
+        try:
+            self._replicas.synchronize()
+            call_on_drive(self._layout.root, self._require_files)
+            if self._probe is None and (probe or self._failed_rounds):
+                self._probe = DriveCall(self._layout.root, probe_writes)
+            if self._probe is not None:
+                # A slow probe stays in flight for later rounds, and does not block other calls to the drive.
+                if not self._probe.is_done(1.0):
+                    return DriveTimeout()
+                finished, self._probe = self._probe, None
+                if (error := finished.outcome(0)) is not None:
+                    return error
+        except OSError as error:
+            return None if error.errno in (errno.ENOSPC, errno.EDQUOT) else error
+        with contextlib.suppress(OSError):
+            self.share_changed_files()
+        return None
+
+    def _require_files(self, _: Path) -> None:
+        layout = self._layout
+        for path in (layout.identity, *([layout.control_file] if self.has_database else [])):
+            if not path.exists():
+                raise OSError(errno.ENOENT, f"the file {path.relative_to(layout.root)} is gone")
+
+    def _can_recover(self) -> bool:
+        """Return whether opening the stores again would help. Otherwise the node serves what it still can."""
+        record = self._replicas.record
+        # Do not fail over if all drives stall together, as under heavy load.
+        probes = call_on_drives(self._replicas.usable().keys() - {self._layout.root}, probe_writes)
+        working = [path for path, error in probes.items() if error is None]
+        mirrors = (Path(record.stores[store_id]) for store_id in record.mirrors.values())
+        return len(working) >= record.quorum and (not self.has_database or any(path in working for path in mirrors))

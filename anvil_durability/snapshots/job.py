@@ -1,0 +1,104 @@
+"""The steward's periodic jobs for metadata snapshots.
+
+Every node watches for changes and reports the age of the snapshot. The node that gets the lease does the work.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import Final
+
+from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog, SnapshotSchedule
+from anvil_durability.snapshots.contents import DatabaseState, read_state
+from anvil_durability.snapshots.maintenance import SnapshotMaintenance
+from anvil_site.configuration.options import Options
+from dataplane.errors import Unavailable
+from dataplane.jobs.scans.passes import PassRows
+from dataplane.tasks.lease_state import HeldLease
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
+from dataplane.transport.base import ShardTransport
+
+_POLL_SECONDS: Final = 30.0
+_TIMEOUT_SECONDS: Final = 24 * 3600
+"""The time after which a snapshot is aborted, so that a hung one does not hold the lease indefinitely."""
+
+
+def snapshot_jobs(
+    options: Options, transport: ShardTransport, rows: PassRows, keeper: LeaseManager
+) -> list[PeriodicJob]:
+    """Return the jobs, or none if snapshots are switched off.
+
+    The age has a job of its own, so that it keeps growing while a snapshot hangs.
+    """
+    if not options.metadata_snapshot_interval_seconds:
+        return []
+    job = SnapshotJob(options, transport, rows)
+    every_seconds = min(_POLL_SECONDS, max(0.5, options.metadata_snapshot_interval_seconds / 4))
+    return [
+        keeper.periodic(LEASE_NAME, job.work, every_seconds, is_due=job.is_due),
+        PeriodicJob(f"{LEASE_NAME}-age", job.report_age, every_seconds),
+    ]
+
+
+class SnapshotJob:
+    def __init__(self, options: Options, transport: ShardTransport, rows: PassRows) -> None:
+        self._options = options
+        self._transport = transport
+        self._rows = rows
+        self._schedule = SnapshotSchedule(
+            options.metadata_snapshot_interval_seconds,
+            options.metadata_snapshot_time_percent,
+            options.scrub_interval_seconds,
+        )
+        self._first_seen_change: tuple[str, float] | None = None
+        """The catalog's fingerprint, and when this node first saw that the databases differ from it."""
+        self._pending_monotonic: float | None = None
+
+    async def is_due(self) -> bool:
+        catalog, state = await self._read_state()
+        if catalog.pending_since is None and catalog.fingerprint != state.fingerprint:
+            return True  # Record the time of the change for the other nodes.
+        return catalog.is_snapshot_due(state.now, self._schedule) or catalog.is_check_due(state.now, self._schedule)
+
+    async def work(self, lease: HeldLease) -> None:
+        catalog, state = await self._read_state()
+        if (since := self._pending_since(catalog, state)) is not None:
+            catalog.note_change(since)
+        upkeep = SnapshotMaintenance(
+            self._options, self._transport, self._rows, lease, schedule=self._schedule, catalog=catalog, state=state
+        )
+        try:
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
+                await upkeep.run()
+        except BackupFailed as error:
+            raise Unavailable(f"No metadata snapshot was written: {error}") from error
+
+    async def report_age(self) -> None:
+        """Update the snapshot age metric.
+
+        While the database is down, the age of the last known change keeps growing.
+        """
+        try:
+            catalog, state = await self._read_state()
+            since = self._pending_since(catalog, state)
+            self._pending_monotonic = None if since is None else time.monotonic() - (state.now - since)
+        finally:
+            pending = self._pending_monotonic
+            metrics.METADATA_SNAPSHOT_AGE.set(0 if pending is None else max(0.0, time.monotonic() - pending))
+
+    def _pending_since(self, catalog: SnapshotCatalog, state: DatabaseState) -> float | None:
+        """Return the time of the oldest unsaved change, even if no node has been able to record it."""
+        if catalog.pending_since is not None or catalog.fingerprint == state.fingerprint:
+            return catalog.pending_since
+        if self._first_seen_change is None or self._first_seen_change[0] != catalog.fingerprint:
+            self._first_seen_change = catalog.fingerprint, state.now
+        return self._first_seen_change[1]
+
+    async def _read_state(self) -> tuple[SnapshotCatalog, DatabaseState]:
+        catalog = SnapshotCatalog.from_cursor(await self._rows.read_cursor(LEASE_NAME))
+        return catalog, await in_thread(read_state, self._options.secret_keys[1])

@@ -1,0 +1,85 @@
+"""Loads the tables of a snapshot, and prepares the databases for the data that is newer than it.
+
+The functions work in the caller's transaction and may be repeated.
+"""
+
+# ruff: noqa: S608 - the statements are built from constants
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from psycopg.types.json import Jsonb
+
+from anvil_durability.backup.replace_rows import TableDumps, load_regional, replace_rows
+from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.tables import advance_sequences
+from anvil_durability.backup.targets.packed_files import read_unpacked
+from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
+from anvil_durability.snapshots.descriptor import SnapshotContents
+from anvil_durability.snapshots.reader import ShardFiles, SnapshotSource
+from dataplane.crypto.envelope import Envelope
+from dataplane.jobs.key_usage import NAME as KEY_USES
+from dataplane.jobs.scans.orphans import held_state
+from dataplane.jobs.scans.pass_names import orphans_name
+from dataplane.metadata.database.tables import LEASE
+
+SEQUENCE_GAP: Final = 1_000_000_000
+"""The amount by which sequences are advanced.
+
+Numbers issued after the snapshot still appear in session tokens and delivered events, so they must not be reused.
+"""
+
+_WIDE_SEQUENCES: Final = """
+    SELECT sequencename FROM pg_sequences WHERE schemaname = current_schema() AND data_type = 'bigint'::regtype
+    """
+_SET_CURSOR: Final = f"""
+    INSERT INTO {LEASE} (name, holder, token, expires, cursor) VALUES (%s, 'anvil recover', 1, now(), %s)
+    ON CONFLICT (name) DO UPDATE SET cursor = excluded.cursor
+    """
+
+
+def load_global_tables(
+    connection: Connection, files: ShardFiles, contents: SnapshotContents, envelope: Envelope
+) -> None:
+    replace_rows(connection, _table_dumps(files, contents, "global", envelope))
+    _skip_sequence_values(connection, contents, "global")
+
+
+def load_regional_tables(
+    connection: Connection, files: ShardFiles, contents: SnapshotContents, envelope: Envelope
+) -> None:
+    load_regional(connection, contents.manifest.region, _table_dumps(files, contents, "regional", envelope))
+    _skip_sequence_values(connection, contents, "regional")
+    # The uses of a server key are counted by the journal's sequence, and the gap is not a use.
+    row = connection.execute(f"SELECT cursor FROM {LEASE} WHERE name = %s", [KEY_USES]).fetchone()
+    first_numbers = (row and row[0]) or dict.fromkeys(contents.manifest.keys, 0)
+    _set_cursor(connection, KEY_USES, {key_id: number + SEQUENCE_GAP for key_id, number in first_numbers.items()})
+
+
+def hold_unknown_shards(connection: Connection, store_numbers: Iterable[int]) -> None:
+    """Prevent the orphan sweeps from deleting files that have no database row, until an operator requests it."""
+    for number in store_numbers:
+        _set_cursor(connection, orphans_name(number), held_state().as_cursor())
+
+
+def save_catalog(connection: Connection, catalog: SnapshotCatalog) -> None:
+    _set_cursor(connection, LEASE_NAME, catalog.as_cursor())
+
+
+def _table_dumps(files: ShardFiles, contents: SnapshotContents, database: str, envelope: Envelope) -> TableDumps:
+    source = SnapshotSource(files, contents)
+    for table in contents.manifest.tables:
+        if table["database"] == database:
+            yield table["table"], table["columns"], read_unpacked(source, table, envelope)
+
+
+def _skip_sequence_values(connection: Connection, contents: SnapshotContents, database: str) -> None:
+    last = contents.manifest.sequences[database]
+    ahead = {name: last.get(name, 0) + SEQUENCE_GAP for (name,) in connection.execute(_WIDE_SEQUENCES)}
+    advance_sequences(connection, {**last, **ahead})
+
+
+def _set_cursor(connection: Connection, name: str, cursor: Any) -> None:
+    connection.execute(_SET_CURSOR, [name, Jsonb(cursor)])

@@ -1,0 +1,63 @@
+"""Checks that the databases may be recovered into, so that a recovery never overwrites one that is in use."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.snapshots.introspection import has_table, tables_with_rows
+from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, LEASE, OBJECT_VERSION, VECTOR_BUCKET
+
+AUDIT_ACTION: Final = "metadata.recover"
+
+_GLOBAL_TABLES: Final = ("control_node", "control_tenant", "control_bucket", "control_adminuser", "control_region")
+_REGIONAL_TABLES: Final = (OBJECT_VERSION, BLOB, BUCKET_STATE, VECTOR_BUCKET, LEASE)
+_USE_NEW_DATABASES: Final = (
+    "Recovery never overwrites a database, and one that works needs none: start the node. To go back to a snapshot "
+    "all the same, create new empty databases and set GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL to them, or move "
+    "the directory postgres/ of an embedded database out of its store."
+)
+
+
+def require_empty_regional(control: Connection, regional: Connection) -> None:
+    """Raise `BackupFailed` if the regional database has been used."""
+    used = tables_with_rows(regional, _REGIONAL_TABLES)
+    if not used:
+        return
+    if has_table(control, "control_auditentry"):
+        query = "SELECT target FROM control_auditentry WHERE action = %s ORDER BY id DESC LIMIT 1"
+        if (row := control.execute(query, [AUDIT_ACTION]).fetchone()) is not None:
+            raise BackupFailed(
+                f"These databases have already been recovered from the snapshot {row[0]}. Start the nodes; `anvil "
+                "verify` lists the objects that cannot be read. To recover again, use new empty databases."
+            )
+    raise BackupFailed(f"The regional database is not empty: the table {used[0]} has rows. {_USE_NEW_DATABASES}")
+
+
+def require_empty_global(control: Connection) -> None:
+    """Raise `BackupFailed` if the global database has been used."""
+    if used := tables_with_rows(control, _GLOBAL_TABLES):
+        raise BackupFailed(
+            f"The global database is not empty: the table {used[0]} has rows. If it was not lost, or was recovered "
+            f"with another region, add --region-only. {_USE_NEW_DATABASES}"
+        )
+
+
+def require_region(control: Connection, region: str) -> None:
+    """Raise `BackupFailed` unless the global database knows the region."""
+    query = "SELECT FROM control_region WHERE name = %s"
+    if not has_table(control, "control_region") or control.execute(query, [region]).fetchone() is None:
+        raise BackupFailed(
+            f"--region-only needs a global database that knows the region {region!r}, and this one does not. Check "
+            "GLOBAL_DATABASE_URL, or leave out --region-only to recover both databases."
+        )
+
+
+def loaded_snapshot(control: Connection, token: str) -> str | None:
+    """Return the snapshot that an interrupted run of this recovery has loaded into the global database, if any."""
+    if not has_table(control, "control_auditentry"):
+        return None
+    query = "SELECT target FROM control_auditentry WHERE action = %s AND after ->> 'global_loaded_by' = %s"
+    row = control.execute(query, [AUDIT_ACTION, token]).fetchone()
+    return None if row is None else str(row[0])

@@ -1,0 +1,111 @@
+"""Keeps a node from starting as an empty store when its databases were lost.
+
+The check runs before the migrations, so a refused start leaves the databases empty for `anvil recover`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from anvil_durability.backup.snapshot import Connection, open_connection
+from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
+from anvil_durability.snapshots.introspection import has_table, tables_with_rows
+from anvil_durability.snapshots.layout import snapshot_name
+from anvil_durability.snapshots.local_files import StorePath, find_stores, shards_in
+from anvil_durability.snapshots.reader import LocalShardFiles, finished_prefixes
+from anvil_durability.snapshots.recovery.staging import is_in_progress
+from anvil_durability.storage_layout import StorageError
+from anvil_site.configuration.options import Options
+from anvil_site.node.database_access import urls_by_alias
+from dataplane.contracts.storage import StoreRecord
+from dataplane.metadata.database.failover_connection import FailoverConnection
+from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
+
+logger = logging.getLogger(__name__)
+
+_GUIDE: Final = "docs/operate/recover.md"
+
+
+def refuse_lost_databases(options: Options, paths: Sequence[Path]) -> None:
+    """Raise `StorageError` if the stores hold data and a database is empty, or if a recovery is unfinished.
+
+    Log an error if the databases are in use but do not know the data, as after the restore of an older dump.
+    `paths` are the storage paths whose drives respond.
+    """
+    urls = urls_by_alias(options)
+    stores, _ = find_stores(paths)
+    try:
+        with open_connection(urls[GLOBAL_ALIAS]) as control, open_connection(urls[REGIONAL_ALIAS]) as regional:
+            if is_in_progress(regional):
+                raise StorageError(
+                    "A recovery of the databases was started and has not finished. Run `anvil recover` again: it "
+                    f"continues, or names the nodes that it waits for. To abandon it, use new databases ({_GUIDE})."
+                )
+            _check_stores(options, stores, control, regional)
+            _warn_of_later_snapshot(stores, regional)
+    except BackupFailed as error:
+        raise StorageError(f"The databases cannot be compared with the stores: {error}") from error
+
+
+def _check_stores(options: Options, stores: Sequence[StorePath], control: Connection, regional: Connection) -> None:
+    known: set[str] = set()
+    if has_table(control, "control_store"):
+        known = {store_id for (store_id,) in control.execute("SELECT store_id FROM control_store")}
+    is_regional_empty = not tables_with_rows(regional, (LEASE, BUCKET_STATE))
+    unknown = [store for store in stores if (is_regional_empty or store.store_id not in known) and _has_data(store)]
+    if not unknown:
+        return
+    paths = [str(store.path) for store in unknown]
+    is_global_empty = not tables_with_rows(control, ("control_bucket",))
+    if (is_regional_empty or is_global_empty) and not options.allow_empty_database:
+        raise StorageError(
+            f"The {'global' if is_global_empty and not is_regional_empty else 'regional'} database is empty, but "
+            f"these stores hold shards or metadata snapshots: {', '.join(paths)}. Check the database URLs. If the "
+            f"database was lost, leave the stores as they are and run `anvil recover` ({_GUIDE}). To start an empty "
+            "store beside the old data instead, set ALLOW_EMPTY_DATABASE=true."
+        )
+    logger.error(
+        "Stores hold data that the database does not know. The files are kept, but their objects are not served. If a "
+        "database was lost, stop the node and run `anvil recover` (%s)",
+        _GUIDE,
+        extra={"paths": paths},
+    )
+
+
+def _has_data(store: StorePath) -> bool:
+    try:
+        return next(shards_in(store), None) is not None
+    except OSError:
+        return False  # A failed drive is reported by the node and must not keep it from starting.
+
+
+def _warn_of_later_snapshot(stores: Sequence[StorePath], regional: Connection) -> None:
+    prefixes: list[str] = []
+    for store in stores:
+        with contextlib.suppress(OSError):
+            prefixes += finished_prefixes(LocalShardFiles([store]))
+    if not prefixes or not has_table(regional, LEASE):
+        return
+    row = regional.execute(f"SELECT cursor FROM {LEASE} WHERE name = %s", [LEASE_NAME]).fetchone()  # noqa: S608
+    catalog = SnapshotCatalog.from_cursor(row and row[0])
+    if max(prefixes) > max((layout.prefix for layout in catalog.kept + catalog.discarded), default=""):
+        logger.warning(
+            "The stores hold a metadata snapshot that is newer than any that the database knows. If the database was "
+            "restored or replaced, `anvil recover` can bring back a later state (%s)",
+            _GUIDE,
+            extra={"snapshot": snapshot_name(max(prefixes))},
+        )
+
+
+def hold_unknown_shards(regional_url: str, stores: Sequence[StoreRecord]) -> None:
+    """Protect unknown shards from deletion after an accepted data loss, because a newer database may still be found."""
+    from anvil_durability.snapshots.recovery import loader  # noqa: PLC0415 - needed in this case only
+
+    with FailoverConnection.connect(regional_url) as connection:
+        loader.hold_unknown_shards(connection, [store.number for store in stores])

@@ -1,0 +1,142 @@
+"""Assembles the jobs that maintain redundancy: repair, rebalancing, draining stores and replacing drives."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+
+from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.node_state.primary_store import find_layout
+from anvil_site.configuration.options import Options
+from anvil_site.node.drives.drive_monitor import DriveMonitor
+from anvil_site.node.drives.drive_reports import DriveReporter
+from anvil_site.node.drives.repair_pause import RepairPause
+from anvil_site.node.drives.store_states import StoreHeartbeat
+from anvil_site.node.engine import Engine
+from anvil_site.node.processes.running_node import RunningNode
+from control.services.origin import AuditOrigin
+from control.services.topology import erasure_profiles, stores
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
+from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
+from dataplane.jobs.redundancy.move_shards import EvacuationJob
+from dataplane.jobs.redundancy.rebalance import RebalanceJob
+from dataplane.jobs.redundancy.recode import BlobRecoder
+from dataplane.jobs.redundancy.repair_blob import RepairHandler
+from dataplane.jobs.redundancy.repair_metrics import RepairMetricsJob
+from dataplane.jobs.redundancy.repair_queue import RepairQueue
+from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.jobs.scans.losses import LossSearch
+from dataplane.jobs.scans.passes import PassProgress, PassRunner
+from dataplane.jobs.scans.store_scans import StoreScanScheduler
+from dataplane.metadata.redundancy.profile_marks import ProfileMarks
+from dataplane.metadata.redundancy.recode_rows import RecodeRows
+from dataplane.metadata.redundancy.repair_rows import RepairRows
+from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
+from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import PeriodicJob
+
+
+@dataclass(frozen=True, slots=True)
+class RepairJobs:
+    """The repair jobs and controls of one steward."""
+
+    blobs: RepairHandler
+    periodic: list[PeriodicJob]
+    throttle: Throttle
+    switch: RepairPause
+
+    def apply_store_states(self, options: Options) -> None:
+        """Apply the reloadable options for the repair rate and rebalancing."""
+        self.throttle.set(options.repair_bytes_per_second)
+        self.switch.set_rebalance(options.rebalance)
+
+
+@asynccontextmanager
+async def open_repairs(
+    options: Options,
+    node: RunningNode,
+    engine: Engine,
+    *,
+    leases: LeaseRows,
+    keeper: LeaseManager,
+) -> AsyncIterator[RepairJobs]:
+    rows, scan_rows = RepairRows(engine.metadata.pool), RepairScanRows(engine.metadata.pool)
+    throttle = Throttle(options.repair_bytes_per_second)
+    watch = engine.stores
+    origin = AuditOrigin(f"node:{node.node_id}")
+    reports = RepairQueue(rows, dedup_seconds=0)
+
+    async def on_empty(number: int) -> None:
+        await in_thread(lambda: stores.end_removal(number, region=options.region, origin=origin))
+        await watch.refresh()
+
+    moves = EvacuationJob(
+        rows,
+        scan_rows,
+        engine.transport,
+        watch.conditions,
+        on_empty,
+        reports=reports,
+        passes=PassRunner(leases, keeper, settle=reports.flush),
+    )
+    rebalance = _rebalance(options, engine, throttle, PassRunner(leases, keeper))
+    scans = _store_scans(engine, reports, PassRunner(leases, keeper, settle=reports.flush))
+    heartbeat = StoreHeartbeat(options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds)
+    drive_reports = DriveReporter(node, watch, heartbeat, scans, leases)
+    drives = DriveMonitor(node.stores, find_layout(options.storage_paths), drive_reports)
+    blobs = RepairHandler(
+        rows,
+        engine.transport,
+        watch.conditions,
+        throttle,
+        bytes_per_second=options.repair_bytes_per_second,
+        on_missing=scans.request,
+    )
+    switch = RepairPause(options.region, blobs, rebalance, may_rebalance=options.rebalance)
+    await switch.look()
+    jobs = [
+        switch.periodic_job(),
+        watch.periodic_job(),
+        heartbeat.periodic_job(),
+        moves.periodic_job(),
+        rebalance.periodic_job(),
+        RepairMetricsJob(rows).periodic_job(),
+        drives.periodic_job(),
+        drive_reports.periodic_job(),
+    ]
+    try:
+        yield RepairJobs(blobs, jobs, throttle, switch)
+    finally:
+        await scans.close()
+        await reports.close()
+
+
+def _store_scans(engine: Engine, reports: RepairQueue, passes: PassRunner) -> StoreScanScheduler:
+    rows = RepairScanRows(engine.metadata.pool)
+
+    async def scan(store: int, progress: PassProgress) -> None:
+        await LossSearch(engine.transport, rows, reports, passes.monotonic, only_store=store).run(progress)
+
+    return StoreScanScheduler(scan, passes)
+
+
+def _rebalance(options: Options, engine: Engine, throttle: Throttle, passes: PassRunner) -> RebalanceJob:
+    pool, transport = engine.metadata.pool, engine.transport
+    envelope = Envelope(KeyRing(*options.secret_keys))
+    return RebalanceJob(
+        RepairScanRows(pool),
+        RepairRows(pool),
+        transport,
+        engine.stores.conditions,
+        throttle,
+        passes=passes,
+        recode=BlobRecoder(RecodeRows(pool), transport, envelope, throttle, floor=options.min_profile),
+        bucket_profiles=BucketProfileTracker(
+            lambda: in_thread(lambda: erasure_profiles.bucket_profiles(options.region)),
+            ProfileMarks(pool, [name for name, _ in options.storage_class_profiles]),
+        ),
+        wanted=False,  # Rebalancing stays off until the pause state is known.
+    )

@@ -1,0 +1,59 @@
+"""The decisions and the status that follow from the reports of the database agents."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from anvil_durability.cluster.database.configuration import shared_settings
+from anvil_durability.cluster.database.report import AgentReport, find_primary, next_hosts, summarize
+from anvil_durability.cluster.membership import Member, MembershipRecord
+
+A, B, C, D = (Member(name, f"{name}.example", 7443) for name in "abcd")
+HEALTHY = AgentReport(
+    hosts=(A, B, C),
+    is_primary=True,
+    is_strict=True,
+    voters=["a", "b", "c"],
+    lag_bytes={"b": 0, "c": 0},
+    synchronous=["b", "c"],
+)
+
+
+def test_the_primary_of_an_older_generation_is_ignored() -> None:
+    assert find_primary({A: HEALTHY}, 0) == A
+    assert find_primary({A: HEALTHY}, 1) is None
+    assert find_primary({A: HEALTHY, B: AgentReport(generation=1)}, 0) is None
+
+
+def test_a_working_node_leaves_only_after_its_successor_votes_and_confirms_commits() -> None:
+    wanted, everyone = (A, B, D), (A, B, C, D)
+    voting = replace(HEALTHY, voters=list("abcd"))
+    assert next_hosts(wanted, A, HEALTHY, everyone) == next_hosts(wanted, A, voting, everyone) == everyone
+    assert next_hosts(wanted, A, replace(voting, synchronous=list("bcd")), everyone) == wanted
+
+
+def test_an_unreachable_node_leaves_only_if_it_was_removed() -> None:
+    assert next_hosts((A, B, C), A, HEALTHY, (A, B)) == (A, B, C)
+    assert next_hosts((A, B), A, HEALTHY, (A, B)) == (A, B)
+
+
+def test_a_failure_is_tolerated_only_with_three_synchronous_voters() -> None:
+    def tolerated(primary: AgentReport, *others: Member) -> int:
+        reports = {A: primary, **dict.fromkeys(others, AgentReport())}
+        return summarize(primary.hosts, primary.hosts, reports, 0).tolerated_failures
+
+    assert tolerated(HEALTHY, B, C) == 1
+    assert tolerated(HEALTHY, B) == 0
+    assert tolerated(replace(HEALTHY, voters=["a", "b"]), B, C) == 0
+    assert tolerated(replace(HEALTHY, synchronous=["b"]), B, C) == 0
+
+
+def test_strict_mode_starts_with_the_second_standby_and_outlasts_it() -> None:
+    record = MembershipRecord("cluster", A, (A, B, C), "127.0.0.1")
+    assert not shared_settings({}, record, 100, standbys=1)["synchronous_mode_strict"]
+    strict = shared_settings({}, record, 100, standbys=2)
+    assert shared_settings(strict, record, 100, standbys=0)["synchronous_mode_strict"]
+
+
+def test_a_report_of_a_later_version_is_understood() -> None:
+    assert AgentReport.decode(b'{"added": 1, ' + HEALTHY.encode()[1:]).hosts == (A, B, C)
