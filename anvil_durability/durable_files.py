@@ -7,7 +7,7 @@ import secrets
 from pathlib import Path
 
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.durable_directory import make_durable_directory, remove_leftovers, sync_directory
+from dataplane.shards.store.durable_directory import make_durable_directory, remove_leftovers, sync_directory
 
 
 def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) -> None:

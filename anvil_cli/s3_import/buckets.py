@@ -25,7 +25,7 @@ from anvil_cli.s3_import.version_copy import VersionCopier
 from anvil_cli.transfers.workers import TransferPool
 from dataplane.contracts.guards import ImportedVersion
 from dataplane.contracts.objects import NULL_VERSION
-from dataplane.metadata.versions.import_header import format_import_header
+from dataplane.metadata.records.import_header import format_import_header
 from dataplane.replication.rules import IMPORT_OF
 
 SKIPPABLE_SETTINGS: Final = (

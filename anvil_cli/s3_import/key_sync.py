@@ -28,7 +28,7 @@ from anvil_cli.s3_import.version_copy import VersionCopier
 from anvil_cli.s3_import.version_reader import VersionReader
 from dataplane.contracts.guards import ImportedVersion
 from dataplane.contracts.objects import NULL_VERSION
-from dataplane.metadata.versions.version_ids import id_timestamp
+from dataplane.metadata.records.version_ids import id_timestamp
 
 
 @dataclass(frozen=True, slots=True)

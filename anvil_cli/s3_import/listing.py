@@ -11,7 +11,7 @@ from typing import Final
 from anvil.s3 import protocol
 from anvil_cli.s3.client import ObjectPath, S3Client
 from dataplane.contracts.guards import ObservedVersion
-from dataplane.metadata.versions.version_ids import can_preserve_id, derived_id, id_timestamp
+from dataplane.metadata.records.version_ids import can_preserve_id, derived_id, id_timestamp
 
 NULL: Final = "null"
 TICK: Final = timedelta(microseconds=1)

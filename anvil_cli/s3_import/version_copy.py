@@ -30,7 +30,7 @@ from anvil_cli.s3_import.object_headers import (
 from anvil_cli.s3_import.version_reader import BLOCK_BYTES, WITH_CHECKSUM, SourcePart, VersionReader, part_count
 from anvil_cli.transfers.download import is_md5
 from dataplane.contracts.guards import ImportedVersion
-from dataplane.metadata.versions.import_header import format_import_header
+from dataplane.metadata.records.import_header import format_import_header
 from dataplane.objects.multipart import multipart_etag
 from dataplane.replication.rules import IMPORT_OF
 

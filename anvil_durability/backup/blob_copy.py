@@ -16,7 +16,7 @@ from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_site.configuration.options import Options
 from anvil_site.node.inspection import Inspection, local_stores, open_inspection
 from dataplane.metadata.redundancy.backup_rows import BackupRows
-from dataplane.shards.fragments import TooFewFragmentsError
+from dataplane.shards.reading.fragments import TooFewFragmentsError
 
 _CONCURRENT_BLOBS: Final = 4
 _PAGE_SIZE: Final = 64

@@ -54,7 +54,7 @@ from dataplane.metadata.database.tables import BLOB, LEASE, VECTOR_ITEM
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.search.vectors.item_rows import VectorsUnavailable
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.coded_content import write_content
+from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.tasks.lease_state import HeldLease
 
 _POOL_SIZE: Final = 2

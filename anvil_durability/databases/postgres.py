@@ -31,7 +31,7 @@ from anvil_durability.child_process import UnixAccount, can_traverse, make_preex
 from anvil_durability.databases.ballast import BALLAST_BYTES, free_ballast_if_needed
 from anvil_durability.drive_calls import free_bytes
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.durable_directory import make_durable_directory, sync_directory
+from dataplane.shards.store.durable_directory import make_durable_directory, sync_directory
 
 GLOBAL_DATABASE = "anvil_global"
 REGIONAL_DATABASE = "anvil_regional"

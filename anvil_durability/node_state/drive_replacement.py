@@ -15,7 +15,7 @@ from pathlib import Path
 
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageLayout
-from dataplane.shards.identity import DirectoryNotEmptyError, NotAStore, read_identity, recreate_store
+from dataplane.shards.store.identity import DirectoryNotEmptyError, NotAStore, read_identity, recreate_store
 
 logger = logging.getLogger(__name__)
 

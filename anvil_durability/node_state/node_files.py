@@ -15,7 +15,7 @@ from anvil_durability.durable_files import make_private_directory, write_private
 from anvil_durability.node_state.secret_shares import NodeFiles
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.options import Options
-from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)
 

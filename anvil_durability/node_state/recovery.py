@@ -28,7 +28,7 @@ from anvil_durability.node_state.startup_checks import ACCEPT_FLAG, missing_stor
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)
 

@@ -25,8 +25,8 @@ from anvil_durability.node_state.secret_shares import NodeFiles, ShareSet, read_
 from anvil_durability.node_state.survey import StoragePathInfo, inspect_path
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.durable_directory import sync_directory
-from dataplane.shards.identity import IDENTITY_FILE
+from dataplane.shards.store.durable_directory import sync_directory
+from dataplane.shards.store.identity import IDENTITY_FILE
 
 _TIMEOUT_SECONDS = 3.0
 """Commits wait this long when a mirror must be taken out of the record and a drive has just begun to hang."""

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.record import RECOVERY_DIRECTORY
-from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_directory
 
 NodeFiles = Mapping[str, bytes]
 """File contents, keyed by path relative to the primary store."""

@@ -20,7 +20,7 @@ from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drive
 from anvil_durability.durable_files import create_private, make_private_directory, write_private
 from anvil_durability.node_state.drive_replacement import adopt_empty_drive, record_mounts
 from anvil_durability.storage_layout import StorageError, StorageLayout
-from dataplane.shards.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
+from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
 from gossip.identity import NodeKey, format_node_id
 
 logger = logging.getLogger(__name__)

@@ -12,7 +12,7 @@ from anvil_durability.databases.postgres import is_initialized
 from anvil_durability.drive_calls import DriveTimeout, call_on_drives, describe_os_error, probe_writes
 from anvil_durability.node_state.record import NodeRecord, read_record
 from anvil_durability.storage_layout import StorageLayout
-from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
+from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from dataplane.shards.identity import NotAStore, read_identity
-from dataplane.shards.layout import shard_path
 from dataplane.shards.snapshot_ids import LEAF, is_snapshot_id, split_piece_id
-from dataplane.shards.walk import FoundShard, StoreWalk, parse_shard
+from dataplane.shards.store.identity import NotAStore, read_identity
+from dataplane.shards.store.layout import shard_path
+from dataplane.shards.store.walk import FoundShard, StoreWalk, parse_shard
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,10 +12,10 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.erasure.codec import codec_for
 from dataplane.placement.domains import domain_count, spread
 from dataplane.placement.rendezvous import rank_stores
-from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.rebuild import ShardSetWriter
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
+from dataplane.shards.maintenance.rebuild import ShardSetWriter
 from dataplane.shards.snapshot_ids import piece_id
-from dataplane.shards.store_selection import supported_profiles
+from dataplane.shards.writing.store_selection import supported_profiles
 from dataplane.transport.base import ShardFailure, ShardTransport
 
 _CONCURRENT_COPIES = 16

@@ -13,7 +13,7 @@ from control.models import Store
 from control.services.topology.lost_stores import LostStore, down_nodes, loss_of, lost_store, recorded_loss
 from control.services.topology.store_faults import escape_text
 from dataplane.contracts.storage import StoreRecord, StoreState
-from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreProber, probe_store
+from dataplane.shards.store.store_health import HANGING_SECONDS, FaultReason, StoreProber, probe_store
 
 
 def probe_lost_stores(options: Options, local: Sequence[StoreRecord]) -> list[LostStore]:

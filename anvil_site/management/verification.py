@@ -26,8 +26,8 @@ from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.runtime.sizes import format_size
 from dataplane.runtime.token_bucket import TokenBucket
-from dataplane.shards.inspect import ShardState, ThrottleCallback
-from dataplane.shards.store_health import FaultReason
+from dataplane.shards.maintenance.inspect import ShardState, ThrottleCallback
+from dataplane.shards.store.store_health import FaultReason
 
 INTERRUPTED = 130
 """The conventional exit status after SIGINT."""

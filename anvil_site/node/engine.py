@@ -33,11 +33,11 @@ from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.fragments import OnDamage
-from dataplane.shards.reader import ShardReader
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.reading.fragments import OnDamage
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.base import ShardTransport
 from dataplane.transport.local import LocalTransport
 from dataplane.usage.quotas import BucketsOf, QuotaEnforcer

@@ -29,10 +29,10 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.runtime.drive_thread import start_drive_call
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.identity import NotAStore, read_identity
-from dataplane.shards.layout import SHARDS_DIRECTORY
-from dataplane.shards.store_health import HANGING_SECONDS
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.store.identity import NotAStore, read_identity
+from dataplane.shards.store.layout import SHARDS_DIRECTORY
+from dataplane.shards.store.store_health import HANGING_SECONDS
 from dataplane.transport.base import ShardTransport, StoreFailed
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport

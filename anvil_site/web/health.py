@@ -26,7 +26,7 @@ from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRende
 from anvil_site.observability.process_statistics import age_seconds
 from dataplane.contracts.storage import StoreRecord
 from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
-from dataplane.shards.store_health import StoreProber
+from dataplane.shards.store.store_health import StoreProber
 
 CACHE_SECONDS = 1.0
 CHECK_TIMEOUT_SECONDS = 3.0

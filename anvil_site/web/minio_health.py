@@ -15,7 +15,7 @@ from anvil_site.web.health import CACHE_SECONDS, HealthCheckFailed, Readiness, r
 from control.services.topology import shard_counts
 from control.services.topology.lost_stores import NODE_DOWN, find_lost, lost_stores
 from dataplane.metadata.redundancy.shard_counts import count_shards, degraded_awaiting_repair
-from dataplane.shards.store_selection import WriteSettings, choose_stores, supported_profiles
+from dataplane.shards.writing.store_selection import WriteSettings, choose_stores, supported_profiles
 from dataplane.transport.base import ShardTransport
 
 

@@ -10,7 +10,7 @@ from control.embedded_database import EmbeddedDatabase
 from control.models import Store
 from control.services.topology.lost_stores import HEALTHY, LostStore, down_nodes, loss_of
 from dataplane.contracts.storage import StoreState
-from dataplane.shards.store_health import FaultReason
+from dataplane.shards.store.store_health import FaultReason
 
 
 class StoreHealth:

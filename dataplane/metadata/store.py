@@ -42,24 +42,13 @@ from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader, ReplicaReader
 from dataplane.metadata.journal.restored_journal import RestoredJournal
 from dataplane.metadata.listings import listing, version_listing
+from dataplane.metadata.records import lookup, range_lookup
+from dataplane.metadata.records.lookup import KeyLookup
 from dataplane.metadata.uploads import multipart, upload_listing
-from dataplane.metadata.versions import (
-    acls,
-    blob_refs,
-    commit,
-    guards,
-    lookup,
-    object_lock,
-    put_batch,
-    put_batch_versioned,
-    range_lookup,
-    removal,
-    renaming,
-    restore,
-    tagging,
-)
+from dataplane.metadata.versions import blob_refs, commit, put_batch, put_batch_versioned, removal, renaming
 from dataplane.metadata.versions.batch_items import BatchFallback, identity, weight_bytes
-from dataplane.metadata.versions.lookup import KeyLookup
+from dataplane.metadata.versions.preconditions import guards
+from dataplane.metadata.versions.updates import acls, object_lock, restore, tagging
 from dataplane.ports import Portion
 from dataplane.telemetry import metrics
 

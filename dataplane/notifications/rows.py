@@ -9,8 +9,8 @@ from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, statement
 from dataplane.metadata.journal.event_rows import EventRows
+from dataplane.metadata.records.rows import read_headers
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
-from dataplane.metadata.versions.rows import read_headers
 
 NAME = "notifications"
 MINIO_NAME = "minio-notifications"

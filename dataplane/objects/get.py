@@ -17,7 +17,7 @@ from dataplane.objects.long_reads import LongReadTracker
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.sse import require_object_key
 from dataplane.ports import Portion
-from dataplane.shards.reader import ShardReader
+from dataplane.shards.reading.reader import ShardReader
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger(__name__)

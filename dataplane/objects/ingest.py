@@ -21,7 +21,7 @@ from dataplane.hashing.scheduler import LaneScheduler
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.objects.settings import ObjectSettings
 from dataplane.ports import Body, BodyDigests, Digest
-from dataplane.shards.writer import BlobWriter, ShardWriter
+from dataplane.shards.writing.writer import BlobWriter, ShardWriter
 
 Piece = bytes | bytearray | memoryview
 

@@ -42,8 +42,8 @@ from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.sse import SealService, decrypt_part_checksums
 from dataplane.ports import Body
-from dataplane.shards.reader import ShardReader
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.usage.quotas import NO_RESERVATION, QuotaEnforcer, QuotaReservation
 
 

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
-from dataplane.metadata.versions.version_ids import replica_id
+from dataplane.metadata.records.version_ids import replica_id
 from dataplane.objects.delegation import Delegate, IsReplicated
 from dataplane.replication.replica_state import Replica, ReplicaState, read_state, write_state
 from dataplane.replication.rows import KeyReplicationRows, ReplicationVersion

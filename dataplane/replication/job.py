@@ -13,7 +13,7 @@ from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
-from dataplane.metadata.versions.row_updates import REPLICATED_CHANGES
+from dataplane.metadata.versions.updates.row_updates import REPLICATED_CHANGES
 from dataplane.replication.key_task import KeyReplication, ReplicationDependencies
 from dataplane.replication.rows import ReplicationRows
 from dataplane.replication.rules import read_replication

@@ -16,8 +16,8 @@ from dataplane.access.acl import AclGrant, AclGroup, AclPermission, read_acl
 from dataplane.contracts.buckets import Retention
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import DomainError
+from dataplane.metadata.records.version_ids import id_timestamp
 from dataplane.metadata.tasks.kinds import ReplicationStatus
-from dataplane.metadata.versions.version_ids import id_timestamp
 from dataplane.replication.attempt import (
     DestinationDownError,
     PermanentReplicationError,

@@ -11,7 +11,7 @@ from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, statement
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
-from dataplane.metadata.versions.row_updates import PENDING_AGAIN
+from dataplane.metadata.versions.updates.row_updates import PENDING_AGAIN
 
 VERSIONS_PER_PAGE = 100
 KEYS_PER_PAGE = 1000

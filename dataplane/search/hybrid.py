@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
-from dataplane.metadata.versions.lookup import KeyLookup, current_batch
+from dataplane.metadata.records.lookup import KeyLookup, current_batch
 from dataplane.search.document_vectors import object_write_time
 from dataplane.search.fusion import fuse_rankings
 from dataplane.search.paging import SearchCaller

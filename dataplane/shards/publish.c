@@ -1,6 +1,6 @@
 /* Whole shards of one drive made durable in one call, without the interpreter's lock.
 
-   Optional: dataplane/shards/files.py does the same step by step, and has the reasons. All shards get through a step
+   Optional: dataplane/shards/store/files.py does the same step by step, and has the reasons. All shards get through a step
    before any begins the next one, and the kernel syncs them side by side: the drive's journal and cache are flushed for
    all of them together.
 

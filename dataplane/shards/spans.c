@@ -1,5 +1,5 @@
 /* Reads and decrypts segments from local shard files in one call, without holding the GIL. It also reads raw extents
-   from the page cache for peers. The extension is optional; see dataplane/shards/spans.py.
+   from the page cache for peers. The extension is optional; see dataplane/shards/reading/spans.py.
 
    Data passes through a staging buffer that fits in the CPU cache. The AES-GCM tag authenticates every byte of a
    segment, so frame checksums are not verified here. On any failure the result is None, and the Python path uses the

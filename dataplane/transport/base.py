@@ -5,7 +5,7 @@ group. Results are per shard, so one failure never hides another shard's outcome
 instead of raised, because a failed shard is normal.
 
 `StoreFiles` and its related protocols are the blocking interface to one store directory, for use in worker threads.
-`dataplane.shards.files` implements them and is passed in from the layer above.
+`dataplane.shards.store.files` implements them and is passed in from the layer above.
 """
 
 from __future__ import annotations

@@ -13,8 +13,8 @@ from dataplane.crypto.envelope import TAG_BYTES
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
 from dataplane.objects.settings import ObjectSettings
 from dataplane.shards import frames, snapshot_ids
-from dataplane.shards.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
-from dataplane.shards.store_selection import WriteSettings
+from dataplane.shards.store.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
+from dataplane.shards.writing.store_selection import WriteSettings
 from docs.generator.markdown import code, page, table
 
 

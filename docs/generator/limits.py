@@ -33,8 +33,8 @@ from dataplane.relations.schema_parser import MAX_SCHEMA_BYTES
 from dataplane.search.extraction.extractor import MAX_FILE_BYTES, MAX_NESTING, ExtractionLimits
 from dataplane.search.extraction.packages import MAX_MEMBERS, MAX_UNPACKED_BYTES
 from dataplane.search.model.texts import MAX_TEXT_BYTES
-from dataplane.shards.reader import ReadSettings
-from dataplane.shards.store_selection import WriteSettings
+from dataplane.shards.reading.reader import ReadSettings
+from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.transport.local import LocalLimits
 from dataplane.watch.watches import TENANT_SHARE
 from docs.generator.markdown import code, page, table

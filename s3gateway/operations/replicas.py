@@ -13,8 +13,8 @@ from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.checksums import Checksum, ChecksumType
 from dataplane.contracts.guards import WriteGuards
 from dataplane.contracts.objects import WriteConditions
-from dataplane.metadata.versions.import_header import parse_import_header
-from dataplane.metadata.versions.version_ids import id_timestamp
+from dataplane.metadata.records.import_header import parse_import_header
+from dataplane.metadata.records.version_ids import id_timestamp
 from dataplane.replication.rules import IMPORT_OF, REPLICA_CHECKSUM, REPLICA_OF
 from s3gateway.authorization.condition_values import ExtraValues
 from s3gateway.authorization.stages import ResourceAccess

@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from dataplane.metadata.versions.version_ids import new_id
+from dataplane.metadata.records.version_ids import new_id
 from tests.support.requests.replication import replicate, rule, status
 from tests.support.s3_node import App, Reply, S3Node
 from tests.support.waiting import wait_until

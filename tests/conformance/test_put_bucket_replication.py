@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dataplane.metadata.versions.version_ids import derived_id, id_timestamp, new_id
+from dataplane.metadata.records.version_ids import derived_id, id_timestamp, new_id
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.requests.replication import ROLE, replicate, rule, status
 from tests.support.s3_node import S3Node, refusal

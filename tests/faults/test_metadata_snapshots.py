@@ -17,10 +17,10 @@ from anvil_durability.snapshots.catalog import LEASE_NAME
 from anvil_durability.snapshots.layout import SnapshotLayout
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.shards.blob_ids import recoded_id
-from dataplane.shards.files import StoreDirectory
 from dataplane.shards.frames import unpack_header
-from dataplane.shards.identity import prepare_store
-from dataplane.shards.recoding import recode_shards
+from dataplane.shards.maintenance.recoding import recode_shards
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.store.identity import prepare_store
 from dataplane.transport.local import LocalTransport
 from tests.integration.node.conftest import Node
 from tests.support import postgres, snapshots

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.metadata.versions.version_ids import derived_id
+from dataplane.metadata.records.version_ids import derived_id
 from tests.support.bucket_policies import statement
 from tests.support.doubles.import_source import ImportSource, SourceBucket, SourceObject, import_source
 from tests.support.node_process import running_node

@@ -18,11 +18,11 @@ from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
 from dataplane.ports import Digest
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.identity import prepare_store
-from dataplane.shards.reader import ShardReader
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.store.identity import prepare_store
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.local import LocalLimits, LocalTransport
 from tests.support.doubles.memory_transport import MemoryTransport
 

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from dataplane.contracts.storage import StoreRecord
-from dataplane.shards.identity import IDENTITY_FILE, prepare_store
+from dataplane.shards.store.identity import IDENTITY_FILE, prepare_store
 
 
 def make_store(root: Path, number: int) -> StoreRecord:

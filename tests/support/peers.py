@@ -18,8 +18,8 @@ from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import mux_protocol
 from dataplane.contracts.storage import Peer, StoreCondition, StoreRecord
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.identity import prepare_store
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.store.identity import prepare_store
 from dataplane.transport.local import LocalLimits, LocalTransport
 from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.exchange import Exchange

@@ -26,8 +26,8 @@ from dataplane.metadata.database.tables import (
     columns,
 )
 from dataplane.metadata.models import BlobRow
+from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
-from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
 _BATCH_KEYS: Final = 32
 VERSIONS: Final = "backup_version"

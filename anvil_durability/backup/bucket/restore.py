@@ -60,7 +60,7 @@ from dataplane.metadata.database.tables import (
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.coded_content import write_content
+from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.usage.quotas import QuotaEnforcer
 
 _ATTEMPTS: Final = 5

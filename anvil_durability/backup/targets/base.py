@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
 from anvil_durability.backup.targets.external_sort import sort_names
-from dataplane.shards.durable_directory import make_durable_directory, sync_directory
+from dataplane.shards.store.durable_directory import make_durable_directory, sync_directory
 
 CHUNK_BYTES: Final = 1 << 20
 _SMALL_FILE_BYTES: Final = 64 << 20

@@ -18,7 +18,7 @@ from anvil_durability.cluster.database.program import Program
 from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.cluster.membership import Member, MembershipRecord
 from anvil_durability.durable_files import write_private
-from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)
 

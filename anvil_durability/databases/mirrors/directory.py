@@ -21,7 +21,7 @@ import xxhash
 
 from anvil_durability.databases.mirrors import wal
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_directory
 
 MIRROR_DIRECTORY = "mirror"
 _CHUNK_BYTES = 1 << 20

@@ -19,7 +19,7 @@ from anvil_durability.snapshots.reader import ShardFiles
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.shards.frames import BadFrame, unpack_header
 from dataplane.shards.snapshot_ids import is_snapshot_id
-from dataplane.shards.walk import FoundShard
+from dataplane.shards.store.walk import FoundShard
 
 SUFFIX_CHARACTERS: Final = 17
 """The last 64 bits of a UUID as text. A blob's id shares them with the ids of its re-encoded shards."""

@@ -14,10 +14,10 @@ from typing import Protocol
 from anvil_durability.node_state.drive_replacement import adopt_empty_drive, record_mounts
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.contracts.storage import StoreRecord
-from dataplane.shards.durable_directory import sync_directory
-from dataplane.shards.identity import NotAStore, read_identity
-from dataplane.shards.layout import make_directories
-from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, StoreProber, probe_store
+from dataplane.shards.store.durable_directory import sync_directory
+from dataplane.shards.store.identity import NotAStore, read_identity
+from dataplane.shards.store.layout import make_directories
+from dataplane.shards.store.store_health import HANGING_SECONDS, FaultReason, StoreFault, StoreProber, probe_store
 from dataplane.tasks.registry import PeriodicJob
 
 logger = logging.getLogger(__name__)

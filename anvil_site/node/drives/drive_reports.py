@@ -15,7 +15,7 @@ from dataplane.contracts.storage import StoreRecord, StoreState
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRows, request_pass
 from dataplane.jobs.scans.store_scans import StoreScanScheduler
-from dataplane.shards.store_health import StoreFault
+from dataplane.shards.store.store_health import StoreFault
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from anvil_durability.drive_calls import call_on_drives
 from dataplane.errors import StorageFull
-from dataplane.shards.files import RESERVE_BYTES
+from dataplane.shards.store.files import RESERVE_BYTES
 from dataplane.transport.base import ShardFailure, StoreSpace
 from dataplane.transport.local import LocalTransport
 

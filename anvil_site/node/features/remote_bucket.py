@@ -10,8 +10,8 @@ from anvil.s3 import protocol
 from anvil_site.node.features.remote_uploads import put_object
 from dataplane.contracts.buckets import LockMode, Retention
 from dataplane.contracts.objects import LINK_METADATA
+from dataplane.metadata.records.version_ids import id_timestamp
 from dataplane.metadata.tasks.kinds import ReplicationStatus
-from dataplane.metadata.versions.version_ids import id_timestamp
 from dataplane.replication.attempt import ReplicationAttempt
 from dataplane.replication.remote_requests import VERSION_ID, RemoteBucketClient, ReplicaRejectedError
 from dataplane.replication.remote_target import UNVERSIONED, ListedVersion, RemoteVersion, ReplicaWriteResult

@@ -12,7 +12,7 @@ from anvil_durability.child_process import UnixAccount, switch_account, unprivil
 from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.storage_layout import StorageError
 from anvil_site.container_image import IMAGE_DROPS_ROOT, IMAGE_STORAGE_PATH
-from dataplane.shards.identity import IDENTITY_FILE
+from dataplane.shards.store.identity import IDENTITY_FILE
 
 
 def drop_container_root(paths: Sequence[Path], *, prepare: bool) -> None:

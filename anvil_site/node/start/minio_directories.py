@@ -12,7 +12,7 @@ from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.storage_layout import StorageError
 from control.naming import validate_new_bucket_name
 from dataplane.errors import InvalidBucketName
-from dataplane.shards.identity import IDENTITY_FILE
+from dataplane.shards.store.identity import IDENTITY_FILE
 
 BUCKET_DIRECTORIES_VARIABLE: Final = "ANVIL_INTERNAL_BUCKET_DIRECTORIES"
 """The variable that passes the comma-separated names of bucket directories to provisioning."""

@@ -49,7 +49,7 @@ from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.failover_connection import FailoverConnection
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
+from dataplane.shards.store.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 from dataplane.transport.base import StoreSpace
 
 _MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node migrates at a time.

@@ -10,7 +10,7 @@ from control.deployment import get_deployment_or_none
 from control.models import Store
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.contracts.storage import StoreState
-from dataplane.shards.store_health import FaultReason
+from dataplane.shards.store.store_health import FaultReason
 
 HEALTHY: Final = "ok"
 NODE_DOWN: Final = "node_down"

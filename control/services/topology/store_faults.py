@@ -10,7 +10,7 @@ from django.db.models.functions import Now
 from control.models import Store
 from control.services.topology.lost_stores import LostStore, recorded_loss
 from dataplane.contracts.storage import StoreRecord, StoreState
-from dataplane.shards.store_health import FaultReason, StoreFault
+from dataplane.shards.store.store_health import FaultReason, StoreFault
 
 _DETACHED = StoreFault(FaultReason.DETACHED, "no path in its node's STORAGE_PATH holds it")
 

@@ -18,7 +18,7 @@ from control.services.topology.nodes import weight_of
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
-from dataplane.shards.store_selection import supported_profiles
+from dataplane.shards.writing.store_selection import supported_profiles
 from dataplane.transport.base import StoreSpace
 
 MAX_WEIGHT = 1e6

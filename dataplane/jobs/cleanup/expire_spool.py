@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.shards.layout import TEMPORARY_DIRECTORY
+from dataplane.shards.store.layout import TEMPORARY_DIRECTORY
 from dataplane.tasks.registry import PeriodicJob
 
 logger = logging.getLogger(__name__)

@@ -27,8 +27,8 @@ from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunne
 from dataplane.placement.balance import rebalance_targets
 from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.shard_copy import copy_shard
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
+from dataplane.shards.maintenance.shard_copy import copy_shard
 from dataplane.tasks.leased import LeaseLostError
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics

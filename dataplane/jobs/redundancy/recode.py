@@ -25,10 +25,10 @@ from dataplane.placement.domains import domain_count, node_count, spread
 from dataplane.placement.rendezvous import rank_stores
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import recoded_id
-from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.rebuild import TooFewFragmentsError
-from dataplane.shards.recoding import SegmentVerifier, recode_shards
-from dataplane.shards.store_selection import better_profiles, supported_profiles
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
+from dataplane.shards.maintenance.rebuild import TooFewFragmentsError
+from dataplane.shards.maintenance.recoding import SegmentVerifier, recode_shards
+from dataplane.shards.writing.store_selection import better_profiles, supported_profiles
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport

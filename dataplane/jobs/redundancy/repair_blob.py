@@ -21,9 +21,9 @@ from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPla
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.fragments import TooFewFragmentsError
-from dataplane.shards.inspect import ShardFinding, ShardState, inspect_shard
-from dataplane.shards.rebuild import rebuild_shards
+from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_shard
+from dataplane.shards.maintenance.rebuild import rebuild_shards
+from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload
 from dataplane.tasks.rules import RetryPolicy
 from dataplane.telemetry import metrics

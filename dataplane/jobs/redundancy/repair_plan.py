@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord, StoreState
 from dataplane.placement.domains import spread
 from dataplane.placement.rendezvous import rank_stores
-from dataplane.shards.inspect import ShardState
+from dataplane.shards.maintenance.inspect import ShardState
 
 
 class RepairFailureReason(enum.StrEnum):

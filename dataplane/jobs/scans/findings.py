@@ -7,7 +7,7 @@ from typing import Protocol
 from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
-from dataplane.shards.inspect import ShardState
+from dataplane.shards.maintenance.inspect import ShardState
 
 REPAIR_REASONS: Mapping[ShardState, RepairReason] = {
     ShardState.MISSING: RepairReason.MISSING,

@@ -21,7 +21,7 @@ from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import POLL_SECONDS, PassProgress, PassRunner, PassState
-from dataplane.shards.inspect import ShardState, failure_state
+from dataplane.shards.maintenance.inspect import ShardState, failure_state
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardName, ShardTransport, StoreFailed

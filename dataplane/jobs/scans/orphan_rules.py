@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 from dataplane.jobs.scans.findings import KnownBlob
-from dataplane.shards.walk import FoundShard
+from dataplane.shards.store.walk import FoundShard
 
 LIMIT_FILES = 1000
 LIMIT_PERCENT = 10

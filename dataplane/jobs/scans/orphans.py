@@ -34,11 +34,11 @@ from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReport
 from dataplane.jobs.scans.orphan_rules import OrphanCandidates, OrphanRules
 from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS, orphans_name
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState, store_pass_job
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.inspect import ShardState, inspect_shard
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.snapshot_ids import is_snapshot_id
-from dataplane.shards.sweep_mark import advance_mark, read_mark
-from dataplane.shards.walk import FoundShard, StoreWalk, batched, parse_shard
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.store.sweep_mark import advance_mark, read_mark
+from dataplane.shards.store.walk import FoundShard, StoreWalk, batched, parse_shard
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.background_executor import BackgroundExecutor

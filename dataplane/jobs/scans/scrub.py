@@ -18,9 +18,9 @@ from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import scrub_name
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState, store_pass_job
-from dataplane.shards.files import ShardFile, StoreDirectory
-from dataplane.shards.inspect import ShardFinding, ShardState, inspect_source
-from dataplane.shards.walk import FoundShard, StoreWalk, batched, parse_shard
+from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_source
+from dataplane.shards.store.files import ShardFile, StoreDirectory
+from dataplane.shards.store.walk import FoundShard, StoreWalk, batched, parse_shard
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.background_executor import BackgroundExecutor

@@ -19,8 +19,8 @@ from dataplane.jobs.scans.orphans import OrphanRows, OrphanSweep
 from dataplane.jobs.scans.passes import PassRows, PassRunner
 from dataplane.jobs.scans.scrub import StoreScrub
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.walk import StoreWalk
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.store.walk import StoreWalk
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.transport.background_executor import BackgroundExecutor

@@ -22,7 +22,13 @@ from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, Verify
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
 from dataplane.shards.frames import BadFrame, open_frame, shard_seed
-from dataplane.shards.inspect import ShardFinding, ShardState, ThrottleCallback, failure_state, inspect_shard
+from dataplane.shards.maintenance.inspect import (
+    ShardFinding,
+    ShardState,
+    ThrottleCallback,
+    failure_state,
+    inspect_shard,
+)
 from dataplane.transport.base import ReadGroup, ShardFailure, ShardTransport
 
 MAX_ATTEMPTS = 5

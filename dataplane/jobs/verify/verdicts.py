@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from dataplane.shards.inspect import ShardState
+from dataplane.shards.maintenance.inspect import ShardState
 
 MAX_LISTED_SHARDS = 60
 """The maximum number of bad shards listed per object, which keeps reports on 10,000-part objects readable."""

@@ -7,7 +7,7 @@ from dataplane.errors import InvalidArgument, NoSuchBucket, VersioningImmutable,
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, columns, statement
 from dataplane.metadata.models import BucketStateRow
-from dataplane.metadata.versions.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
+from dataplane.metadata.records.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
 
 GET_STATE = statement(
     f"""

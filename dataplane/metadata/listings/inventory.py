@@ -25,7 +25,7 @@ from dataplane.metadata.database.tables import (
 )
 from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, key_successor, prefix_end
 from dataplane.metadata.models import BlobRow, ObjectVersionRow, UploadPartRow, VersionPartRow
-from dataplane.metadata.versions.rows import (
+from dataplane.metadata.records.rows import (
     BLOB_FIELDS,
     PART_FIELDS,
     VERSION_FIELDS,

@@ -12,7 +12,7 @@ from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statemen
 from dataplane.metadata.listings.keyspace import truncate_at_nul
 from dataplane.metadata.listings.skip_scan import skip_scan_parameters, skip_scan_query
 from dataplane.metadata.models import ObjectVersionRow
-from dataplane.metadata.versions.rows import STANDARD, read_checksum
+from dataplane.metadata.records.rows import STANDARD, read_checksum
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 _LISTED = columns(

@@ -20,7 +20,7 @@ class AttributeColumns(models.Model):
     acl = models.TextField(null=True)
     """The access control list. NULL means that only the owner has access."""
     seal = models.JSONField(null=True)
-    """The stored fields of `dataplane.contracts.seals.ObjectSeal`. See `dataplane.metadata.versions.seal_column`."""
+    """The stored fields of `dataplane.contracts.seals.ObjectSeal`. See `dataplane.metadata.records.seal_column`."""
 
     class Meta:
         abstract = True

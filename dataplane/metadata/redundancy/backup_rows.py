@@ -14,7 +14,7 @@ from dataplane.metadata.database.arrays import UuidArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, LEASE, columns, statement
 from dataplane.metadata.models import BlobRow
-from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
+from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
 
 LEASE_NAME = "backup"
 SNAPSHOT_TIME_KEY = "before"

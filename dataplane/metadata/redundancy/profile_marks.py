@@ -13,8 +13,8 @@ from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, VERSION_PART, statement
 from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, InventoryCursor, page_parameters
+from dataplane.metadata.records.rows import STANDARD
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
-from dataplane.metadata.versions.rows import STANDARD
 
 VERSIONS_PER_PAGE = 100
 """The number of versions per page. It is small because a version can have 10,000 parts."""

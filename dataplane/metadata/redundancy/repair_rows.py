@@ -12,9 +12,9 @@ from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, columns, statement
 from dataplane.metadata.models import BlobRow
+from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
-from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
 LIVE_BLOB = statement(f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs > 0")
 

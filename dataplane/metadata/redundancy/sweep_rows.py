@@ -17,8 +17,8 @@ from dataplane.metadata.database.arrays import UuidArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, columns, statement
 from dataplane.metadata.models import BlobRow
+from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
 from dataplane.metadata.tasks.kinds import TaskKind
-from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
 FIND_BLOBS = statement(
     f"""

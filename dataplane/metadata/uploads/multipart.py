@@ -28,6 +28,16 @@ from dataplane.metadata.database.arrays import Int8Array, UuidArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, UPLOAD, UPLOAD_PART, VERSION_PART, columns, statement
 from dataplane.metadata.models import BlobRow, UploadPartRow, UploadRow
+from dataplane.metadata.records.rows import (
+    ATTRIBUTE_FIELDS,
+    BLOB_FIELDS,
+    PART_FIELDS,
+    attribute_parameters,
+    checksum_parameters,
+    read_attributes,
+    read_part,
+)
+from dataplane.metadata.records.version_ids import new_id
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.blob_refs import (
     ADD_BLOBS,
@@ -44,20 +54,10 @@ from dataplane.metadata.versions.commit import (
     require_preconditions,
     write_version,
 )
-from dataplane.metadata.versions.group_payloads import require_unreferenced
-from dataplane.metadata.versions.guards import require_guards
 from dataplane.metadata.versions.key_lock import lock_key
-from dataplane.metadata.versions.object_lock import with_default_retention
-from dataplane.metadata.versions.rows import (
-    ATTRIBUTE_FIELDS,
-    BLOB_FIELDS,
-    PART_FIELDS,
-    attribute_parameters,
-    checksum_parameters,
-    read_attributes,
-    read_part,
-)
-from dataplane.metadata.versions.version_ids import new_id
+from dataplane.metadata.versions.preconditions.group_payloads import require_unreferenced
+from dataplane.metadata.versions.preconditions.guards import require_guards
+from dataplane.metadata.versions.updates.object_lock import with_default_retention
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 UPLOAD_FIELDS = ("upload_id", "key", "created", "checksum_algorithm", "checksum_type", *ATTRIBUTE_FIELDS)

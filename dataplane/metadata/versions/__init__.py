@@ -1,1 +1,1 @@
-"""Writes, looks up, updates and deletes the rows of object versions."""
+"""Writes, updates and deletes the rows of object versions."""

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataplane.contracts.objects import NewVersion
 from dataplane.contracts.storage import Encryption
 from dataplane.metadata.database.arrays import ByteaArray, Int8Array, PgArray, TextArray, UuidArray
+from dataplane.metadata.records.rows import json_or_none, other_headers, storage_class_or_none
 from dataplane.metadata.versions.blob_refs import blob_parameters
-from dataplane.metadata.versions.rows import json_or_none, other_headers, storage_class_or_none
 
 
 class BatchFallback(enum.Enum):

@@ -16,9 +16,9 @@ from dataplane.metadata.database.arrays import ByteaArray, Int8Array, PgArray, T
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, UPLOAD_PART, VERSION_PART, columns, statement
 from dataplane.metadata.models import BlobRow
+from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
-from dataplane.metadata.versions.rows import BLOB_FIELDS, read_blob
 
 BLOB_TYPES = {
     "id": "uuid",

@@ -26,6 +26,8 @@ from dataplane.metadata.database.tables import (
     statement,
 )
 from dataplane.metadata.models import ObjectVersionRow, VersionPartRow
+from dataplane.metadata.records.rows import attribute_parameters, checksum_parameters, checksum_type_or_none
+from dataplane.metadata.records.version_ids import id_timestamp, new_id
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.blob_refs import (
     ADD_BLOBS,
@@ -36,14 +38,12 @@ from dataplane.metadata.versions.blob_refs import (
     enqueue_owed_shards,
     share_blobs,
 )
-from dataplane.metadata.versions.conditions import require_for_write
-from dataplane.metadata.versions.group_payloads import require_unreferenced
-from dataplane.metadata.versions.guards import require_guards, save_put_token
 from dataplane.metadata.versions.key_lock import TICK, LockedKey, LockedRow, lock_key
-from dataplane.metadata.versions.object_lock import with_default_retention
+from dataplane.metadata.versions.preconditions.conditions import require_for_write
+from dataplane.metadata.versions.preconditions.group_payloads import require_unreferenced
+from dataplane.metadata.versions.preconditions.guards import require_guards, save_put_token
 from dataplane.metadata.versions.replicas import admit_import, is_latest, renumber_newer
-from dataplane.metadata.versions.rows import attribute_parameters, checksum_parameters, checksum_type_or_none
-from dataplane.metadata.versions.version_ids import id_timestamp, new_id
+from dataplane.metadata.versions.updates.object_lock import with_default_retention
 
 _JOURNAL_KINDS = {
     WriteKind.PUT: JournalKind.PUT,

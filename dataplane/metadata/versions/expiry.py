@@ -24,7 +24,7 @@ from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.metadata.versions.key_lock import lock_key
 from dataplane.metadata.versions.put_batch_versioned import LOCK_KEYS
 from dataplane.metadata.versions.removal import delete_locked
-from dataplane.metadata.versions.row_updates import update_statement
+from dataplane.metadata.versions.updates.row_updates import update_statement
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 _SCANNED_FIELDS = (

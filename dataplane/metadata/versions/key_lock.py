@@ -16,7 +16,7 @@ from dataplane.errors import NoSuchBucket, ObjectLocked
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import BUCKET_STATE, INDEXED_BY_ID, OBJECT_VERSION, columns, statement
 from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
-from dataplane.metadata.versions.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
+from dataplane.metadata.records.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
 
 TICK = timedelta(microseconds=1)
 """The minimum time between consecutive versions of a key, so that `created` orders them."""

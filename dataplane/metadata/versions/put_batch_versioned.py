@@ -24,6 +24,8 @@ from dataplane.metadata.database.tables import (
     statement,
 )
 from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
+from dataplane.metadata.records.rows import DEFAULT_RETENTION_FIELDS, checksum_type_or_none, read_default_retention
+from dataplane.metadata.records.version_ids import new_id
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.batch_items import (
     ITEM_TYPES,
@@ -34,11 +36,9 @@ from dataplane.metadata.versions.batch_items import (
     unnest_items,
 )
 from dataplane.metadata.versions.blob_refs import new_blobs
-from dataplane.metadata.versions.group_payloads import is_payload_key
 from dataplane.metadata.versions.key_lock import TICK
-from dataplane.metadata.versions.object_lock import with_default_retention
-from dataplane.metadata.versions.rows import DEFAULT_RETENTION_FIELDS, checksum_type_or_none, read_default_retention
-from dataplane.metadata.versions.version_ids import new_id
+from dataplane.metadata.versions.preconditions.group_payloads import is_payload_key
+from dataplane.metadata.versions.updates.object_lock import with_default_retention
 from dataplane.telemetry.metrics import DATABASE_PUT
 
 _TYPES = ITEM_TYPES | {

@@ -16,15 +16,15 @@ from dataplane.errors import NoSuchKey, NoSuchVersion
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
+from dataplane.metadata.records.version_ids import is_well_formed
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.batch_items import BatchFallback
 from dataplane.metadata.versions.blob_refs import release_ctes
 from dataplane.metadata.versions.commit import plan_version, release_content, write_version
-from dataplane.metadata.versions.conditions import require_match
-from dataplane.metadata.versions.group_payloads import is_payload_key, require_unreferenced
-from dataplane.metadata.versions.guards import require_guards
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
-from dataplane.metadata.versions.version_ids import is_well_formed
+from dataplane.metadata.versions.preconditions.conditions import require_match
+from dataplane.metadata.versions.preconditions.group_payloads import is_payload_key, require_unreferenced
+from dataplane.metadata.versions.preconditions.guards import require_guards
 from dataplane.telemetry.metrics import DATABASE_DELETE
 
 # `found` locks the latest state of each row, which may be newer than the statement's snapshot. A row that is in the

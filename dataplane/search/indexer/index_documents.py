@@ -19,9 +19,9 @@ from typing import Any, Final, NamedTuple
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.listings.key_ranges import KeyRange
+from dataplane.metadata.records.lookup import KeyLookup, current_batch
 from dataplane.metadata.tasks.lease_guard import write_under_lease
 from dataplane.metadata.tasks.task_enqueue import enqueue
-from dataplane.metadata.versions.lookup import KeyLookup, current_batch
 from dataplane.objects.reader import ObjectReader
 from dataplane.search.backend import PostgresSearchBackend, SearchBackend
 from dataplane.search.extraction.extractor import TextExtractor

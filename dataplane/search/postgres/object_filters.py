@@ -11,7 +11,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.metadata.versions.rows import STANDARD
+from dataplane.metadata.records.rows import STANDARD
 from dataplane.search.model.filters import AllOf, FieldCondition, FilterOperator, Scalar, SearchFilter
 from dataplane.search.model.object_fields import DEFAULT_CONTENT_TYPE, METADATA, TAG
 from dataplane.search.model.periods import Period, parse_period

@@ -17,7 +17,7 @@ from dataplane.metadata.database.tables import OBJECT_VERSION, Statement, column
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.listings.keyspace import key_successor
 from dataplane.metadata.models import ObjectVersionRow
-from dataplane.metadata.versions.rows import BLOB_FIELDS, VERSION_FIELDS, read_version
+from dataplane.metadata.records.rows import BLOB_FIELDS, VERSION_FIELDS, read_version
 from dataplane.search.model.filters import SearchFilter
 from dataplane.search.postgres.object_filters import FilterSql
 from dataplane.telemetry.metrics import DATABASE_LIST

@@ -18,8 +18,8 @@ from typing import Any
 from uuid import UUID
 
 from dataplane.contracts.storage import StoreRecord
-from dataplane.shards.files import StoreDirectory
-from dataplane.shards.identity import prepare_store
+from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.store.identity import prepare_store
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import (
     PeerAuthError,

@@ -16,11 +16,11 @@ from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import ObjectDamaged
 from dataplane.shards.frames import BadFrame, pack_header, unpack_header
-from dataplane.shards.identity import IDENTITY_FILE, NotAStore, read_identity
-from dataplane.shards.inspect import ShardState, inspect_source
-from dataplane.shards.reader import ShardReader
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.maintenance.inspect import ShardState, inspect_source
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.base import Extent, ShardUnreadable
 from tests.fuzz.source import Source
 from tests.fuzz.target import Target
@@ -46,7 +46,7 @@ def _stored() -> _Stored:
     loop = asyncio.new_event_loop()
     transport, blob = loop.run_until_complete(_store())
     files = [transport.stores[number].shards[blob.id, index] for index, number in enumerate(blob.stores)]
-    logging.getLogger("dataplane.shards.reader").setLevel(logging.CRITICAL)
+    logging.getLogger("dataplane.shards.reading.reader").setLevel(logging.CRITICAL)
     return _Stored(loop, transport, blob, files)
 
 

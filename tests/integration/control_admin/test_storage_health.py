@@ -22,7 +22,7 @@ from control.services.topology import store_faults, stores
 from control.services.topology.lost_stores import find_lost, lost_stores
 from control.services.topology.nodes import register_node, register_store
 from dataplane.contracts.storage import StoreRecord
-from dataplane.shards.store_health import FaultReason, StoreFault
+from dataplane.shards.store.store_health import FaultReason, StoreFault
 from dataplane.transport.base import StoreSpace
 from tests.support.console import ORIGIN
 

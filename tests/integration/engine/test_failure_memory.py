@@ -16,8 +16,8 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.errors import ObjectDamaged, QuorumNotReached
 from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client
 from dataplane.runtime.failpoints import armed, failing, on_hit
-from dataplane.shards.reader import ShardReader
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.writing.writer import ShardWriter
 from tests.integration.engine.test_peer_batches import DATA, Stored, write
 from tests.integration.engine.test_peers import MIB
 from tests.support.crashes.damage import DAMAGE

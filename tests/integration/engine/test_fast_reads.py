@@ -18,10 +18,10 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import SegmentRange
 from dataplane.errors import ObjectDamaged
 from dataplane.runtime import failpoints
-from dataplane.shards import spans
-from dataplane.shards.reader import ReadSettings, ShardReader
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.reading import spans
+from dataplane.shards.reading.reader import ReadSettings, ShardReader
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.drive_executor import DriveExecutor
 from tests.support.engine import RING, Stores, make_stores
 
@@ -74,7 +74,7 @@ def only_fast(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(*_args: object, **_options: object) -> None:
         raise AssertionError("the fast path did not return all")
 
-    monkeypatch.setattr("dataplane.shards.reader._SegmentReader", refuse)
+    monkeypatch.setattr("dataplane.shards.reading.reader._SegmentReader", refuse)
 
 
 def test_the_native_part_is_built_and_finds_libcrypto() -> None:

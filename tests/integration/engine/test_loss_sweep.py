@@ -16,8 +16,8 @@ from dataplane.contracts.storage import RepairReason
 from dataplane.jobs.scans import losses as losses_module
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import request_pass
-from dataplane.shards.identity import IDENTITY_FILE
-from dataplane.shards.layout import make_directories
+from dataplane.shards.store.identity import IDENTITY_FILE
+from dataplane.shards.store.layout import make_directories
 from tests.support.crashes.damage import append, flip, into_directory, shard_file, truncate
 from tests.support.metadata import assert_consistent
 from tests.support.postgres import Databases

@@ -24,8 +24,8 @@ from dataplane.jobs.scans.orphan_rules import OrphanRules
 from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS
 from dataplane.jobs.scans.passes import request_pass
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.layout import shard_path
-from dataplane.shards.sweep_mark import advance_mark
+from dataplane.shards.store.layout import shard_path
+from dataplane.shards.store.sweep_mark import advance_mark
 from tests.support.crashes.damage import flip, shard_file
 from tests.support.engine import MemoryBody
 from tests.support.metadata import assert_consistent, rows

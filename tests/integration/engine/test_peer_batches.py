@@ -21,19 +21,19 @@ from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, Stri
 from dataplane.errors import ObjectDamaged
 from dataplane.runtime import failpoints
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.fragments import FragmentTimeouts
 from dataplane.shards.frames import frame_head, shard_seed
-from dataplane.shards.reader import ReadSettings, ShardReader
-from dataplane.shards.rebuild import rebuild_shards
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.maintenance.rebuild import rebuild_shards
+from dataplane.shards.reading.fragments import FragmentTimeouts
+from dataplane.shards.reading.reader import ReadSettings, ShardReader
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.base import Buffer
 from dataplane.transport.peers import client, server
 from dataplane.transport.peers.server_stream import ServerStream
 from tests.integration.engine.test_peers import MIB, data_of, feed
 from tests.support.engine import RING
 from tests.support.peers import PeerNode, Region, running_region
-from tests.unit.dataplane.shards.test_reader import metric
+from tests.unit.dataplane.shards.reading.test_reader import metric
 
 DATA = data_of(8 * MIB + 5)
 NO_HEDGING = ReadSettings(patience=FragmentTimeouts(30.0, 30.0, 30.0))

@@ -15,9 +15,9 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from tests.support.doubles.blob_row import Rows
 from tests.support.engine import RING
 from tests.support.peers import PeerNode, Region, running_region

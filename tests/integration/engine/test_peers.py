@@ -15,10 +15,10 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreConditi
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import QuorumNotReached
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.fragments import FragmentTimeouts
-from dataplane.shards.reader import ReadSettings, ShardReader
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import BlobWriter, ShardWriter, WrittenBlob
+from dataplane.shards.reading.fragments import FragmentTimeouts
+from dataplane.shards.reading.reader import ReadSettings, ShardReader
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import BlobWriter, ShardWriter, WrittenBlob
 from dataplane.transport.base import ShardMissing, StoreFailed
 from tests.support.engine import RING
 from tests.support.peers import SECRET, PeerNode, Region, Relay, running_region

@@ -23,7 +23,7 @@ from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.runtime.failpoints import armed, failing, on_hit
-from dataplane.shards.inspect import ShardState, inspect_shard
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.tasks.registry import TaskRegistry
 from dataplane.tasks.rules import PollInterval
 from dataplane.tasks.worker import TaskWorker

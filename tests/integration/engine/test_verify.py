@@ -29,8 +29,8 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.objects.checksums import finish_checksum
 from dataplane.objects.settings import ObjectSettings
 from dataplane.shards.frames import frame_head, shard_seed
-from dataplane.shards.inspect import ShardFinding, ShardState
-from dataplane.shards.store_selection import WriteSettings
+from dataplane.shards.maintenance.inspect import ShardFinding, ShardState
+from dataplane.shards.writing.store_selection import WriteSettings
 from tests.support.crashes.damage import flip, shard_file, swap, truncate
 from tests.support.engine import RING, Engine, MemoryBody, running_engine
 from tests.support.metadata import make_bucket

@@ -20,7 +20,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.cluster.member_stores import member_environment
-from dataplane.shards.identity import prepare_store
+from dataplane.shards.store.identity import prepare_store
 from tests.support.programs.local_cluster import free_port_block
 
 pytestmark = pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed")

@@ -14,7 +14,7 @@ from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGu
 from dataplane.contracts.objects import NULL_VERSION, DeleteItem, NewVersion
 from dataplane.errors import PreconditionFailed, TokenReused
 from dataplane.metadata.store import MetadataStore
-from dataplane.metadata.versions import guards
+from dataplane.metadata.versions.preconditions import guards
 from tests.support.metadata import assert_consistent, make_bucket, make_inline, rows
 
 

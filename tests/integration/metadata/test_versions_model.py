@@ -24,8 +24,8 @@ from dataplane.contracts.objects import (
     WriteConditions,
 )
 from dataplane.errors import DomainError, NoSuchKey, NoSuchVersion, ObjectLocked, PreconditionFailed
+from dataplane.metadata.records.version_ids import new_id
 from dataplane.metadata.store import MetadataStore
-from dataplane.metadata.versions.version_ids import new_id
 from tests.support.metadata import (
     assert_consistent,
     make_bucket,

@@ -31,10 +31,10 @@ from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
-from dataplane.shards.identity import NotAStore, prepare_store, read_identity
-from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
+from dataplane.shards.store.identity import NotAStore, prepare_store, read_identity
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.tasks.leased import LeaseManager
 from tests.support.crashes.damage import shard_file
 from tests.support.doubles.memory_tasks import MemoryPassRows

@@ -9,9 +9,9 @@ from pathlib import Path
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
-from dataplane.shards.layout import shard_path
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.store.layout import shard_path
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from tests.support.engine import RING, Stores, make_stores
 
 

@@ -45,12 +45,12 @@ from dataplane.errors import (
     TokenReused,
     VersioningRequired,
 )
-from dataplane.metadata.versions.conditions import require_for_write, require_match
+from dataplane.metadata.records.version_ids import derived_id, is_well_formed
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
-from dataplane.metadata.versions.object_lock import _extends
+from dataplane.metadata.versions.preconditions.conditions import require_for_write, require_match
 from dataplane.metadata.versions.removal import _nothing_to_delete
-from dataplane.metadata.versions.row_updates import require_object, require_unchanged
-from dataplane.metadata.versions.version_ids import derived_id, is_well_formed
+from dataplane.metadata.versions.updates.object_lock import _extends
+from dataplane.metadata.versions.updates.row_updates import require_object, require_unchanged
 from dataplane.ports import Portion
 from tests.support.doubles.memory_listings import listed_as, page_of
 

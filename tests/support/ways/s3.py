@@ -15,7 +15,7 @@ from typing import Any, Final
 from urllib.parse import urlencode, urlsplit
 
 from dataplane.access.exemptions import ExemptWork
-from dataplane.metadata.versions.version_ids import derived_id
+from dataplane.metadata.records.version_ids import derived_id
 from tests.support.requests.upload_form import form_body, post
 from tests.support.s3_node import signed_headers
 from tests.support.text_search import make_index

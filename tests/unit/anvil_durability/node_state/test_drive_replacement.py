@@ -18,8 +18,8 @@ from anvil_durability.node_state.drive_replacement import (
 from anvil_durability.node_state.stores import prepare_stores, store_id_at
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import armed, failing
-from dataplane.shards.identity import NotAStore, prepare_store, read_identity
-from dataplane.shards.layout import TEMPORARY_FAN_OUT
+from dataplane.shards.store.identity import NotAStore, prepare_store, read_identity
+from dataplane.shards.store.layout import TEMPORARY_FAN_OUT
 
 STORE_ID = "0123456789abcdef0123456789abcdef"
 

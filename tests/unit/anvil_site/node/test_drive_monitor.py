@@ -13,8 +13,8 @@ from anvil_durability.node_state import drive_replacement
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.drives.drive_monitor import DriveMonitor
 from dataplane.contracts.storage import StoreRecord
-from dataplane.shards.identity import read_identity
-from dataplane.shards.store_health import StoreFault
+from dataplane.shards.store.identity import read_identity
+from dataplane.shards.store.store_health import StoreFault
 from tests.support.lost_drives import make_store
 
 

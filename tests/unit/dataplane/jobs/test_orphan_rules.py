@@ -10,7 +10,7 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.jobs.scans.orphan_rules import CLOCK_SKEW_SECONDS, OrphanRules
-from dataplane.shards.walk import FoundShard
+from dataplane.shards.store.walk import FoundShard
 
 NOW = 1_000_000_000.0
 RULES = OrphanRules(grace_seconds=100.0, known_since=NOW - 10_000)

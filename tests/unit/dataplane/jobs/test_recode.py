@@ -12,9 +12,9 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.throttle import Throttle
-from dataplane.shards.reader import ShardReader
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from dataplane.tasks.lease_state import HeldLease
 from tests.support.crashes.damage import open_six, write_blob
 from tests.support.doubles.memory_transport import MemoryTransport

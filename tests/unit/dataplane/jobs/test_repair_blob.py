@@ -18,10 +18,10 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
 from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.runtime.failpoints import armed, failing
-from dataplane.shards.inspect import ShardState, inspect_shard
-from dataplane.shards.reader import ShardReader
-from dataplane.shards.store_selection import WriteSettings
-from dataplane.shards.writer import ShardWriter
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.writer import ShardWriter
 from tests.support.crashes.damage import DAMAGE, shard_file, swap
 from tests.support.doubles.blob_row import Rows
 from tests.support.engine import RING, Stores, make_stores

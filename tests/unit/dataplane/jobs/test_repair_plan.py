@@ -10,7 +10,7 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, has_destination, plan_repair
-from dataplane.shards.inspect import ShardState
+from dataplane.shards.maintenance.inspect import ShardState
 
 GOOD, MISSING, CORRUPT, UNREACHABLE = ShardState.GOOD, ShardState.MISSING, ShardState.CORRUPT, ShardState.UNREACHABLE
 BLOB = BlobRecord(UUID(int=7), 1000, ErasureProfile(4, 2), 1 << 20, (1, 2, 3, 4, 5, 6), None)

@@ -8,7 +8,7 @@ import hypothesis.strategies as st
 import pytest
 from hypothesis import given
 
-from dataplane.metadata.versions.version_ids import ID_LENGTH, id_timestamp, new_id
+from dataplane.metadata.records.version_ids import ID_LENGTH, id_timestamp, new_id
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 MOMENTS = st.integers(0, 2**55 - 1).map(lambda microseconds: EPOCH + timedelta(microseconds=microseconds))

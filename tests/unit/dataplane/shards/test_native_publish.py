@@ -11,9 +11,9 @@ import pytest
 
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.runtime import failpoints
-from dataplane.shards import files
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.native_publish import native_publish
+from dataplane.shards.store import files
 from dataplane.transport.base import ShardFailure, StoreFailed
 from dataplane.transport.local import PARALLEL_WRITE_BYTES
 from tests.support.engine import Stores, make_stores

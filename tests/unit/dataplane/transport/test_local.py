@@ -14,9 +14,9 @@ import pytest
 
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
-from dataplane.shards import files
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.native_publish import WholeShard, native_publish
+from dataplane.shards.store import files
 from dataplane.transport.base import ShardFailure, StoreFailed, StoreSpace
 from dataplane.transport.drive_executor import DriveExecutor
 from dataplane.transport.local import PARALLEL_WRITE_BYTES, LocalLimits, LocalTransport

@@ -1,0 +1,72 @@
+"""Formats and parses the `x-anvil-import-of` header, which `anvil import s3` sends to the gateway.
+
+Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip][&noncurrent=true]`,
+encoded as a query string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id, so they reject
+this form instead of ignoring its conditions. Unknown fields are rejected for the same reason.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Final
+from urllib.parse import parse_qsl, urlencode
+
+from dataplane.contracts.guards import ImportedVersion, ObservedVersion
+from dataplane.contracts.objects import NULL_VERSION
+from dataplane.metadata.records.version_ids import can_preserve_id
+
+_FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention", "noncurrent"))
+_EARLIEST: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def format_import_header(imported: ImportedVersion) -> str:
+    fields = {"id": imported.version_id or "null", "created": imported.created.isoformat()}
+    for name, observed in (("current", imported.current), ("replaces", imported.replaces)):
+        if observed is not None:
+            fields[name] = f"{observed.modified.isoformat()}/{observed.etag}"
+    if imported.skips_default_retention:
+        fields["default-retention"] = "skip"
+    if imported.is_noncurrent:
+        fields["noncurrent"] = "true"
+    return urlencode(fields)
+
+
+def parse_import_header(value: str) -> ImportedVersion:
+    """Parse an `x-anvil-import-of` value. If it is invalid, raise ValueError with a message for the client."""
+    pairs = parse_qsl(value, keep_blank_values=True)
+    fields = dict(pairs)
+    if len(fields) < len(pairs) or not {"id", "created"} <= fields.keys() <= _FIELDS:
+        raise ValueError(f"It needs id and created, and may have each of these once: {', '.join(sorted(_FIELDS))}.")
+    if fields.get("default-retention", "skip") != "skip" or fields.get("noncurrent", "true") != "true":
+        raise ValueError("The only value of default-retention is skip, and that of noncurrent is true.")
+    created = _time("created", fields["created"])
+    is_null = fields["id"] == "null"
+    if not is_null and not can_preserve_id(fields["id"], created):
+        raise ValueError("A version with this time cannot have this id.")
+    if not is_null and "replaces" in fields:
+        raise ValueError("Only the null version can be replaced.")
+    return ImportedVersion(
+        NULL_VERSION if is_null else fields["id"],
+        created,
+        _observed(fields, "current"),
+        _observed(fields, "replaces"),
+        skips_default_retention="default-retention" in fields,
+        is_noncurrent="noncurrent" in fields,
+    )
+
+
+def _observed(fields: dict[str, str], name: str) -> ObservedVersion | None:
+    if name not in fields:
+        return None
+    time, _, etag = fields[name].partition("/")
+    return ObservedVersion(_time(name, time), etag)
+
+
+def _time(name: str, text: str) -> datetime:
+    try:
+        time = datetime.fromisoformat(text)
+        if time.tzinfo is not None and time >= _EARLIEST:
+            return time.astimezone(UTC)
+    except (ValueError, OverflowError):
+        pass
+    raise ValueError(f"The field {name} must be an ISO 8601 time since 1970, with a time zone.")

@@ -1,0 +1,69 @@
+"""Looks up a version with only the parts that a byte range or part number needs, in one statement.
+
+A multipart object can have 10,000 parts, and readers of columnar files request many small ranges.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from dataplane.contracts.objects import NULL_VERSION, ObjectVersion
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.tables import BLOB, VERSION_PART, Statement, columns, statement
+from dataplane.metadata.models import BlobRow, VersionPartRow
+from dataplane.metadata.records.lookup import BY_ID, IS_CURRENT, IS_NULL_VERSION, KeyLookup, read_row, version_query
+from dataplane.metadata.records.rows import BLOB_FIELDS, PART_FIELDS, VERSION_FIELDS, read_part
+from dataplane.ports import Portion
+from dataplane.telemetry.metrics import DATABASE_LOOKUP
+
+_FIRST_PART = 1 + len(VERSION_FIELDS) + len(BLOB_FIELDS)
+
+_PARTS = f"""
+    LEFT JOIN LATERAL (
+        SELECT * FROM (
+            SELECT *, (sum(size) OVER so_far)::bigint AS stop, count(*) OVER so_far AS place
+            FROM {VERSION_PART} WHERE version_row_id = v.id AND v.part_count > 0
+            WINDOW so_far AS (ORDER BY number ROWS UNBOUNDED PRECEDING)
+        ) every
+        WHERE coalesce(
+            place = %(place)s::bigint,
+            stop > %(start)s::bigint + CASE WHEN %(start)s::bigint < 0 THEN v.size ELSE 0 END
+                AND stop - size < coalesce(%(stop)s::bigint, v.size)
+        )
+    ) p ON true
+    LEFT JOIN LATERAL (SELECT * FROM {BLOB} WHERE id = p.blob_id LIMIT 1) pb ON true
+    ORDER BY p.number
+    """
+
+
+def _of_range(condition: str) -> Statement:
+    more = f"""p.stop - p.size, {columns(VersionPartRow, *PART_FIELDS, prefix="p.")},
+        {columns(BlobRow, *BLOB_FIELDS, prefix="pb.")}"""
+    return statement(version_query(condition, more_columns=more, more_joins=_PARTS))
+
+
+RANGE_OF_CURRENT = _of_range(IS_CURRENT)
+RANGE_BY_ID = _of_range(BY_ID)
+RANGE_OF_NULL_VERSION = _of_range(IS_NULL_VERSION)
+
+
+async def version_of_range(
+    pool: MetadataPool, item: KeyLookup, version_id: str | None, wanted: Portion
+) -> ObjectVersion | None:
+    """Return a version with only the parts that overlap `wanted`. A `version_id` of None means the current one."""
+    parameters: dict[str, Any] = {"bucket_id": item.bucket_id, "key": item.key, "content": True}
+    place, (start, stop) = (wanted, (0, None)) if isinstance(wanted, int) else (None, wanted)
+    parameters |= {"place": place, "start": start, "stop": stop}
+    text = RANGE_OF_CURRENT
+    if version_id is not None:
+        text = RANGE_OF_NULL_VERSION if version_id == NULL_VERSION else RANGE_BY_ID
+        parameters |= {} if version_id == NULL_VERSION else {"version_id": version_id}
+    rows = await pool.read(text, parameters, timed_as=DATABASE_LOOKUP)
+    if not rows:
+        return None
+    found = read_row(item, rows[0][:_FIRST_PART])
+    begins, number = rows[0][_FIRST_PART : _FIRST_PART + 2]
+    if number is None:
+        return found
+    return replace(found, parts=tuple([read_part(row[_FIRST_PART + 1 :]) for row in rows]), parts_start=begins)

@@ -1,0 +1,1 @@
+"""Verifies, rebuilds, re-encodes and copies the shards of existing blobs, without decrypting them."""

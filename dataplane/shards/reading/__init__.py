@@ -1,0 +1,1 @@
+"""Reads a blob from any k of its shards."""

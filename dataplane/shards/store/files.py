@@ -1,0 +1,498 @@
+"""Creates, publishes, reads and deletes the shard files of one store directory, with blocking I/O.
+
+A shard is written under a temporary name, synced and renamed into place, and then its directory is synced.
+`layout.py` defines the paths. Small shards on one drive are written in one native call (`publish.c`).
+
+This module never creates `tmp` or `shards`. If they are missing, the drive is not mounted, and writes would fill the
+wrong one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import errno
+import os
+import stat
+import threading
+from collections import OrderedDict
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from uuid import UUID
+
+from dataplane.erasure.stripes import SHARD_HEADER_BYTES
+from dataplane.runtime.failpoints import any_armed, hit
+from dataplane.runtime.tracebacks import drop_tracebacks
+from dataplane.shards.native_publish import MAX_BUFFERS, PublishStep, WholeShard, native_publish
+from dataplane.shards.native_read import cached_read
+from dataplane.shards.store.directory_sync import DirectoryChange, DirectorySync
+from dataplane.shards.store.identity import NotAStore, read_identity
+from dataplane.shards.store.layout import TEMPORARY_DIRECTORY, shard_path, temporary_path
+from dataplane.transport.base import (
+    BatchPublisher,
+    Buffer,
+    Extent,
+    PendingShard,
+    ShardFailure,
+    ShardMissing,
+    ShardUnreadable,
+    StoreFailed,
+    StoreFull,
+    StoreReadOnly,
+    StoreSpace,
+)
+
+RESERVE_BYTES = 64 << 20
+"""The space reserved on every store, because a completely full file system may not even allow deletes."""
+
+UNCHECKED_BYTES = 1 << 20
+"""The maximum shard size that is written without a new free space check. The reserve covers the difference."""
+
+WRITEBACK_BYTES = 2 << 20
+"""The number of bytes after which writeback of a growing shard is started, to shorten its final sync."""
+
+MAX_KNOWN_DIRECTORIES = 4096
+
+_SYNC_FILE_RANGE_WRITE = 2
+
+_PUBLISH_FAILPOINTS = frozenset(
+    {"shards.opened", "shards.appended", "shards.synced", "shards.renamed", "shards.published"}
+)
+"""The failpoints that the native code would bypass. It is disabled while any of them is armed."""
+
+_UNREADABLE = frozenset({errno.EIO, errno.EUCLEAN, errno.EBADMSG, errno.EISDIR, errno.ENOTDIR, errno.ELOOP})
+"""The read errors that indicate one damaged file: a bad sector, a file system checksum or a wrong file type."""
+
+
+class StoreDirectory:
+    """The directory of one store. It is thread-safe, and its methods may block."""
+
+    def __init__(
+        self,
+        number: int,
+        path: Path,
+        store_id: str,
+        *,
+        reserve_bytes: int = RESERVE_BYTES,
+        reserve_by_device: Mapping[int, int] | None = None,
+        native: bool = True,
+    ) -> None:
+        """Create a handle for the store whose `store.json` has `store_id`. Another drive at `path` is not written to.
+
+        `native` enables the native writer for small shards, if it was built. `reserve_by_device` overrides
+        `reserve_bytes` while the store is on a device that it shares with other data.
+        """
+        self._number = number
+        self._path = path
+        self._id = store_id
+        self._min_reserve_bytes = reserve_bytes
+        self._reserve_by_device = reserve_by_device or {}
+        self._native = native
+        self._sync = DirectorySync()
+        self._known: OrderedDict[str, None] = OrderedDict()
+        self._known_lock = threading.Lock()
+
+    @property
+    def number(self) -> int:
+        return self._number
+
+    @property
+    def path(self) -> Path:
+        return self._path
+
+    def device(self) -> int:
+        """Return the store's device number, or a unique negative number if the directory is unavailable."""
+        try:
+            return os.stat(self._path).st_dev
+        except OSError:
+            return -1 - self._number
+
+    @property
+    def _reserve_bytes(self) -> int:
+        """The space to leave free. It is not cached, because another drive may be mounted while the node runs."""
+        if not self._reserve_by_device:
+            return self._min_reserve_bytes
+        return self._reserve_by_device.get(self.device(), self._min_reserve_bytes)
+
+    def space(self) -> StoreSpace:
+        """Return the store's capacity and free space. Raises `StoreFailed` if it is missing, replaced or read-only."""
+        with self._translate_errors("look at", "the store"):
+            self.verify_identity()
+            found = os.statvfs(self._path)
+            total_bytes, device = found.f_blocks * found.f_frsize, os.stat(self._path).st_dev
+            if found.f_flag & os.ST_RDONLY:
+                raise StoreReadOnly(f"store {self._number}: {self._path} is mounted read-only", total_bytes, device)
+            temporary = self._path / TEMPORARY_DIRECTORY
+            if not os.access(temporary, os.W_OK | os.X_OK):
+                raise StoreReadOnly(f"store {self._number}: {temporary} cannot be written", total_bytes, device)
+        free = found.f_bavail * found.f_frsize
+        reserve = self._reserve_bytes
+        return StoreSpace(total_bytes, max(0, free - reserve), min(free, reserve), device)
+
+    def verify_identity(self) -> None:
+        """Raise `StoreFailed` if the store is missing or another store is in its place."""
+        try:
+            identity = read_identity(self._path)
+        except NotAStore as error:
+            raise StoreFailed(f"store {self._number}: {error}") from error
+        if identity.id != self._id:
+            raise StoreFailed(f"store {self._number}: {self._path} is the store {identity.id}, not {self._id}")
+
+    def create(
+        self, blob_id: UUID, index: int, expected_bytes: int, *, replacing: bool = False, whole: bool = False
+    ) -> PendingFile:
+        with self._translate_errors("create", f"{blob_id}.{index}"):
+            if expected_bytes > UNCHECKED_BYTES:
+                self.require_space(expected_bytes)
+            pending = PendingFile(self, blob_id, index, replacing=replacing)
+            if not whole:
+                pending.open()
+            return pending
+
+    def together(self) -> BatchPublisher | None:
+        usable = self._native and native_publish() is not None and not any_armed(_PUBLISH_FAILPOINTS)
+        return publish_batch if usable else None
+
+    def require_space(self, needed_bytes: int) -> None:
+        """Raise `StoreFull` if `needed_bytes` would use up the reserve. It can also raise OSError."""
+        found = os.statvfs(self._path)
+        if found.f_bavail * found.f_frsize - self._reserve_bytes < needed_bytes:
+            raise StoreFull(f"store {self._number}: no room for {needed_bytes} more bytes of a shard")
+
+    def open(self, blob_id: UUID, index: int) -> ShardFile:
+        """Open a shard for reading.
+
+        Raises `ShardMissing` (only if the store is present), `ShardUnreadable` or `StoreFailed`.
+        """
+        with self._verify_store_if_missing(), self._translate_errors("open", f"{blob_id}.{index}"):
+            return ShardFile(self, blob_id, index)
+
+    def path_of(self, blob_id: UUID, index: int) -> str:
+        """Return the path of a shard's file, whether or not it exists. This never blocks."""
+        return shard_path(str(self._path), blob_id, index)
+
+    def cached(self, blob_id: UUID, index: int, extents: Sequence[Extent]) -> bytes | None:
+        """Return the joined extents of a shard if all are in the page cache, or None. This never blocks or raises."""
+        read = cached_read()
+        if read is None:
+            return None
+        try:
+            hit("shards.read")
+        except OSError:
+            return None
+        return read(os.fsencode(self.path_of(blob_id, index)), extents)
+
+    def length(self, blob_id: UUID, index: int) -> int:
+        """Return the size of a shard's file. Raises the same errors as `open`."""
+        with self._verify_store_if_missing(), self._translate_errors("open", f"{blob_id}.{index}"):
+            found = os.lstat(shard_path(str(self._path), blob_id, index))
+        if not stat.S_ISREG(found.st_mode):
+            raise ShardUnreadable(f"store {self._number}: {blob_id}.{index} in {self._path} is not a file")
+        return found.st_size
+
+    def delete(self, blob_id: UUID, index: int) -> bool:
+        path = shard_path(str(self._path), blob_id, index)
+        with self._translate_errors("delete", f"{blob_id}.{index}"):
+            hit("shards.delete")
+            try:
+                leaf, name = os.path.split(path)
+                with self._sync.changing(leaf) as change:
+                    os.unlink(name, dir_fd=change.descriptor)
+                    hit("shards.unlinked")
+                    change.sync()
+            except FileNotFoundError:
+                # Either the shard or the whole store is missing. This raises in the second case, so that the delete is
+                # retried.
+                self.space()
+                return False
+            return True
+
+    def publish(self, temporary: str, final: str, *, replacing: bool = False) -> None:
+        """Rename a temporary file to its final path and sync the directory."""
+        leaf = os.path.dirname(final)
+        if replacing and os.path.isdir(final) and not os.path.islink(final):
+            # A file cannot be renamed over a directory. Move it to the temporary area, where it will expire.
+            os.rename(final, f"{temporary}.displaced")
+        self.ensure_directory(leaf)
+        try:
+            self._rename(temporary, final)
+        except OSError as error:
+            if error.errno not in {errno.ENOENT, errno.EXDEV}:
+                raise
+            # The leaf was removed or another drive was mounted over it, so create it again.
+            self._invalidate_directory(leaf)
+            self.ensure_directory(leaf)
+            self._rename(temporary, final)
+
+    def _rename(self, temporary: str, final: str) -> None:
+        leaf, name = os.path.split(final)
+        with self._sync.changing(leaf) as change:
+            os.rename(temporary, name, dst_dir_fd=change.descriptor)
+            hit("shards.renamed")
+            change.sync()
+
+    def ensure_directory(self, leaf: str) -> None:
+        """Create a leaf directory and its parent if needed, and ensure that both are durable."""
+        with self._known_lock:
+            if leaf in self._known:
+                self._known.move_to_end(leaf)
+                return
+        parent = os.path.dirname(leaf)
+        for directory in (parent, leaf):
+            above, name = os.path.split(directory)
+            with self._sync.changing(above) as change:
+                with contextlib.suppress(FileExistsError):
+                    os.mkdir(name, 0o700, dir_fd=change.descriptor)
+                hit("shards.directory_made")
+                self._sync_new(directory, change)
+        with self._known_lock:
+            self._known[leaf] = None
+            if len(self._known) > MAX_KNOWN_DIRECTORIES:
+                self._known.popitem(last=False)
+
+    @staticmethod
+    def _sync_new(directory: str, change: DirectoryChange) -> None:
+        try:
+            change.sync()
+        except OSError:
+            # Remove the directory if it is empty. Otherwise a later successful sync would make it appear durable.
+            with contextlib.suppress(OSError):
+                os.rmdir(directory)
+            raise
+
+    def _invalidate_directory(self, leaf: str) -> None:
+        self._sync.forget(leaf)
+        with self._known_lock:
+            self._known.pop(leaf, None)
+
+    @contextlib.contextmanager
+    def _verify_store_if_missing(self) -> Iterator[None]:
+        """Convert `ShardMissing` to `StoreFailed` if the store itself is absent, as with an empty mount point."""
+        try:
+            yield
+        except ShardMissing:
+            self.verify_identity()
+            raise
+
+    @contextlib.contextmanager
+    def _translate_errors(self, action: str, what: str) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            raise self.failure(action, what, error) from error
+
+    def failure(self, action: str, what: str, error: OSError) -> ShardFailure:
+        """Return the `ShardFailure` that corresponds to an OSError."""
+        message = f"store {self._number}: cannot {action} {what} in {self._path}: {error.strerror or error}"
+        if error.errno in {errno.ENOSPC, errno.EDQUOT}:
+            return StoreFull(message)
+        if error.errno == errno.ENOENT and action == "open":
+            return ShardMissing(message)
+        if error.errno in _UNREADABLE and action in {"open", "read"}:
+            return ShardUnreadable(message)
+        return StoreFailed(message)
+
+
+class PendingFile:
+    """A shard file that is being written. Only one thread may use it at a time."""
+
+    def __init__(self, store: StoreDirectory, blob_id: UUID, index: int, *, replacing: bool) -> None:
+        """Prepare the paths. With `replacing`, an existing shard remains unless the new file is renamed over it."""
+        self._store = store
+        self._replacing = replacing
+        self._name = f"{blob_id}.{index}"
+        self._final = shard_path(str(store.path), blob_id, index)
+        self._temporary = temporary_path(str(store.path), blob_id, index)
+        self._position = SHARD_HEADER_BYTES
+        self._written_back = 0
+        self._renamed = False
+        self._descriptor = -1
+
+    def open(self) -> None:
+        """Create the temporary file unless it is already open. Whole-shard writes can skip this. Raises OSError."""
+        if self._descriptor < 0:
+            self._descriptor = os.open(self._temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+            hit("shards.opened")
+
+    def append(self, buffers: Sequence[Buffer]) -> None:
+        try:
+            self.open()
+            self._position += _write_all(self._descriptor, buffers, self._position)
+            hit("shards.appended")
+            self._write_back()
+        except OSError as error:
+            raise self._store.failure("write", self._name, error) from error
+
+    def publish(self, header: bytes, buffers: Sequence[Buffer] = ()) -> None:
+        if self._position > SHARD_HEADER_BYTES and buffers:
+            self.append(buffers)
+            buffers = ()
+        try:
+            self.open()
+            # A shard of one frame takes one call.
+            _write_all(self._descriptor, [header, *buffers], 0)
+            os.fdatasync(self._descriptor)
+            hit("shards.synced")
+            self._close()
+            self._rename_into_place()
+            hit("shards.published")
+        except OSError as error:
+            raise self._store.failure("publish", self._name, error) from error
+
+    def _rename_into_place(self) -> None:
+        self._renamed = True
+        self._store.publish(self._temporary, self._final, replacing=self._replacing)
+
+    def prepare(self, header: bytes, buffers: Sequence[Buffer]) -> WholeShard:
+        """Return the arguments for `publish.c`, whose outcome must be passed to `settle`. Raises `ShardFailure`."""
+        leaf, name = os.path.split(self._final)
+        try:
+            self._store.ensure_directory(leaf)
+        except OSError as error:
+            raise self._store.failure("publish", self._name, error) from error
+        return os.fsencode(self._temporary), os.fsencode(leaf), os.fsencode(name), (header, *buffers)
+
+    def settle(self, failed: int, error_number: int) -> None:
+        """Handle the outcome of a native write, in which `failed` is the `PublishStep` at which it stopped.
+
+        Raises `ShardFailure` if the shard is not durable.
+        """
+        self._renamed = failed in {PublishStep.DONE, PublishStep.SYNC_NAME}
+        if failed == PublishStep.DONE:
+            return
+        try:
+            if failed != PublishStep.NAME:
+                raise OSError(error_number, os.strerror(error_number))
+            # The data is durable, but the name is taken or the directory has been removed.
+            self._rename_into_place()
+        except OSError as error:
+            raise self._store.failure(
+                "create" if failed == PublishStep.CREATE else "publish", self._name, error
+            ) from error
+
+    def _write_back(self) -> None:
+        if self._position - self._written_back >= WRITEBACK_BYTES:
+            # Concurrent writers each had enough space when they began, but together they may run out.
+            self._store.require_space(0)
+            _start_writeback(self._descriptor, self._written_back, self._position - self._written_back)
+            self._written_back = self._position
+
+    def discard(self) -> None:
+        self.abandon()
+        # If this writer never reached the rename, a file with the final name may belong to a repair.
+        if self._renamed and not self._replacing:
+            _unlink_if_possible(self._final)
+
+    def abandon(self) -> None:
+        self._close()
+        _unlink_if_possible(self._temporary)
+
+    def _close(self) -> None:
+        if self._descriptor >= 0:
+            descriptor, self._descriptor = self._descriptor, -1
+            os.close(descriptor)
+
+
+def publish_batch(
+    pending: Mapping[int, PendingShard], headers: Mapping[int, bytes], frames: Mapping[int, Sequence[Buffer]]
+) -> dict[int, ShardFailure] | None:
+    """Publish several small shards in one native call. See `BatchPublisher` for the result."""
+    native = native_publish()
+    files = {index: shard for index, shard in pending.items() if isinstance(shard, PendingFile)}
+    if native is None or len(files) < len(pending) or any(len(parts) >= MAX_BUFFERS for parts in frames.values()):
+        return None
+    try:
+        hit("shards.native")
+    except OSError:
+        return None
+    failures: dict[int, ShardFailure] = {}
+    prepared: dict[int, WholeShard] = {}
+    for index, file in files.items():
+        try:
+            prepared[index] = file.prepare(headers[index], frames.get(index, ()))
+        except ShardFailure as failure:
+            failures[index] = drop_tracebacks(failure)
+    outcomes = native(tuple(prepared.values()))
+    if outcomes is None:
+        return None
+    for index, (step, error_number) in zip(prepared, outcomes, strict=True):
+        try:
+            files[index].settle(step, error_number)
+        except ShardFailure as failure:
+            failures[index] = drop_tracebacks(failure)
+    return failures
+
+
+def _unlink_if_possible(path: str) -> None:
+    """Remove a file and ignore errors. The expiry of temporary files and the orphan sweep clean up what remains."""
+    with contextlib.suppress(OSError):
+        os.unlink(path)
+
+
+class ShardFile:
+    """A published shard that is open for reading. It is thread-safe until it is closed."""
+
+    def __init__(self, store: StoreDirectory, blob_id: UUID, index: int) -> None:
+        self._store = store
+        self._name = f"{blob_id}.{index}"
+        self._descriptor = os.open(shard_path(str(store.path), blob_id, index), os.O_RDONLY | os.O_CLOEXEC)
+
+    def read(self, extents: Sequence[Extent]) -> list[bytes]:
+        try:
+            hit("shards.read")
+            found = [os.pread(self._descriptor, length, offset) for offset, length in extents]
+        except OSError as error:
+            raise self._store.failure("read", self._name, error) from error
+        for (offset, length), data in zip(extents, found, strict=True):
+            if len(data) != length:
+                raise ShardUnreadable(
+                    f"store {self._store.number}: {self._name} is cut short: {len(data)} of {length} bytes at {offset}"
+                )
+        return found
+
+    def size(self) -> int:
+        try:
+            return os.fstat(self._descriptor).st_size
+        except OSError as error:
+            raise self._store.failure("read", self._name, error) from error
+
+    def fileno(self) -> int:
+        return self._descriptor
+
+    def forget(self, offset: int = 0, length: int = 0) -> None:
+        """Evict a range from the page cache. A `length` of 0 means up to the end of the file.
+
+        The next read then comes from the drive, and data already read does not displace what requests need.
+        """
+        with contextlib.suppress(OSError):
+            os.posix_fadvise(self._descriptor, offset, length, os.POSIX_FADV_DONTNEED)
+
+    def close(self) -> None:
+        os.close(self._descriptor)
+
+
+def _write_all(descriptor: int, buffers: Sequence[Buffer], position: int) -> int:
+    """Write all buffers at `position`, continuing after short writes, and return the number of bytes."""
+    total = sum(len(buffer) for buffer in buffers)
+    written = os.pwritev(descriptor, buffers, position)
+    if written < total:
+        rest = memoryview(b"".join(buffers))
+        while written < total:
+            written += os.pwrite(descriptor, rest[written:], position + written)
+    return total
+
+
+def _find_sync_file_range() -> ctypes._NamedFuncPointer | None:
+    function = getattr(ctypes.CDLL(None, use_errno=True), "sync_file_range", None)
+    if function is not None:
+        function.argtypes = [ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint]
+    return function
+
+
+_sync_file_range = _find_sync_file_range()
+
+
+def _start_writeback(descriptor: int, offset: int, length: int) -> None:
+    """Start the writeback of dirty pages. This is only a hint, so errors are left for the final sync to report."""
+    if _sync_file_range is not None:
+        _sync_file_range(descriptor, offset, length, _SYNC_FILE_RANGE_WRITE)

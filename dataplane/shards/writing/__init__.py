@@ -1,0 +1,1 @@
+"""Chooses the stores for a new blob, and writes its shards to a quorum of them."""

@@ -1,0 +1,224 @@
+"""One attempt at writing a blob, with its id, stores and encryption key and the outcome of each shard.
+
+Each segment is encrypted and erasure coded on the event loop (0.25 ms per MiB). The frames (fragments with checksums)
+are sent to all write groups concurrently, and the write quorum is tracked. A write group is the set of shards that go
+to one drive or peer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
+from dataplane.crypto.envelope import Envelope, SegmentCipher
+from dataplane.erasure.codec import codec_for
+from dataplane.erasure.stripes import StripeLayout
+from dataplane.errors import QuorumNotReached, StorageFull
+from dataplane.placement.domains import node_count, spread
+from dataplane.placement.rendezvous import rank_stores
+from dataplane.shards.blob_ids import new_blob_id
+from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
+from dataplane.shards.plan import QuorumDecision, WritePlan
+from dataplane.shards.writing.store_selection import WriteSettings, shard_bytes
+from dataplane.telemetry import metrics
+from dataplane.transport.base import Buffer, ShardFailure, ShardFailures, ShardTransport, StoreFull, WriteGroup
+
+logger = logging.getLogger(__name__)
+
+Frames = Mapping[int, Sequence[Buffer]]
+Headers = Mapping[int, bytes] | None
+
+
+class WriteAttempt:
+    """The shards of a blob that is being written. Only one task may use it at a time."""
+
+    def __init__(
+        self,
+        transport: ShardTransport,
+        envelope: Envelope | None,
+        settings: WriteSettings,
+        *,
+        profile: ErasureProfile,
+        stores: Sequence[StoreRecord],
+        size: int | None,
+        on_straggler: Callable[[asyncio.Task[ShardFailures]], None],
+    ) -> None:
+        """Choose the blob's id, key and stores.
+
+        `on_straggler` takes ownership of writes that are still running at quorum.
+        """
+        self.plan = WritePlan(profile)
+        self._transport = transport
+        self._settings = settings
+        self._on_straggler = on_straggler
+        self.blob_id = new_blob_id()
+        self._profile = profile
+        self._codec = codec_for(profile)
+        self._encryption: Encryption | None = None
+        self._cipher: SegmentCipher | None = None
+        if envelope is not None:
+            self._encryption, self._cipher = envelope.create(self.blob_id.bytes)
+        self._seeds = [shard_seed(self.blob_id, index) for index in range(profile.shards)]
+        self._expected_bytes = shard_bytes(size, profile, settings)
+        self._ranking = rank_stores(self.blob_id.bytes, stores)
+        self._stores = dict(enumerate(spread(self._ranking, profile.shards)))
+        self._tried = list(self._stores.values())
+        self._failed_nodes: set[str] = set()
+        self._groups: list[WriteGroup] = self._grouped(self._stores)
+        self._started = False
+        self._failures: dict[int, ShardFailure] = {}
+
+    def record(self, size: int, content_hash: bytes) -> BlobRecord:
+        return BlobRecord(
+            id=self.blob_id,
+            size=size,
+            profile=self._profile,
+            segment_bytes=self._settings.segment_bytes,
+            stores=tuple(self._stores[index].number for index in range(self._profile.shards)),
+            encryption=self._encryption,
+            content_hash=content_hash,
+        )
+
+    @property
+    def data_shards(self) -> int:
+        return self._profile.k
+
+    async def send(self, segments: Iterable[tuple[int, bytes]], *, final_size: int | None) -> None:
+        """Send consecutive segments, given with their indexes, to all shards. `final_size` marks the end of the blob.
+
+        If a store fails on the first segment, its shard is retried on the next store in the ranking. Return when every
+        shard has accepted them, failed or exceeded the grace period. Raises `StorageFull` or `QuorumNotReached`
+        if the quorum is lost.
+        """
+        frames: dict[int, list[Buffer]] = {}
+        count = 0
+        for index, segment in segments:
+            count += 1
+            last = index * self._settings.segment_bytes + len(segment) == final_size
+            for shard, frame in self._frames(index, segment, last=last).items():
+                frames.setdefault(shard, []).extend(frame)
+        grace_seconds = max(count, 1) * self._settings.straggler_grace_seconds
+        is_first, self._started = not self._started, True
+        headers = self._headers(final_size) if final_size is not None else None
+        sending = [group for group in self._groups if not self.plan.failed.issuperset(group.indexes)]
+        while sending:
+            failures, late = await self._send_to(sending, frames, headers, grace_seconds)
+            replaced = self._replace(failures) if is_first else {}
+            for shard in (failures.keys() - replaced.keys()) | late:
+                self.plan.fail(shard)
+            sending = self._grouped(replaced) if replaced else []
+            self._groups += sending
+        if headers is not None:
+            for shard in headers.keys() - self.plan.failed:
+                self.plan.ack(shard)
+        self._require_quorum()
+
+    async def discard(self) -> None:
+        """Remove all shards, including published ones. This never raises."""
+        for group in self._groups:
+            await group.discard()
+
+    def _require_quorum(self) -> None:
+        if self.plan.verdict is not QuorumDecision.ABORT:
+            return
+        failures = [self._failures[shard] for shard in self.plan.failed if shard in self._failures]
+        if failures and all(isinstance(failure, StoreFull) for failure in failures):
+            raise StorageFull(self._expected_bytes)
+        reason = "; ".join(sorted({str(failure) for failure in failures})) or "stores are too slow"
+        quorum = self._profile.write_quorum
+        raise QuorumNotReached(self._profile.shards - len(self.plan.failed), quorum, reason)
+
+    def _grouped(self, stores: Mapping[int, StoreRecord]) -> list[WriteGroup]:
+        numbers = {index: store.number for index, store in stores.items()}
+        return self._transport.write_groups(self.blob_id, numbers, self._expected_bytes)
+
+    def _replace(self, failures: ShardFailures) -> dict[int, StoreRecord]:
+        """Assign untried stores to the failed shards, as far as any remain, and return the new assignments.
+
+        In a cluster, a node never takes a second shard, because losing that node could then lose the blob.
+        """
+        replaced: dict[int, StoreRecord] = {}
+        for shard, failure in failures.items():
+            candidates = self._ranking
+            if node_count(candidates) > 1:
+                if failure.affects_node:
+                    self._failed_nodes.add(self._stores[shard].node_id)
+                excluded = self._failed_nodes | {each.node_id for index, each in self._stores.items() if index != shard}
+                candidates = [store for store in candidates if store.node_id not in excluded]
+            for store in spread(candidates, 1, self._tried):
+                self._stores[shard] = replaced[shard] = store
+                self._tried.append(store)
+        return replaced
+
+    def _frames(self, index: int, segment: bytes, *, last: bool) -> dict[int, tuple[Buffer, ...]]:
+        coded = self._cipher.seal(index, segment, last=last) if self._cipher else segment
+        return {
+            shard: (frame_head(self._seeds[shard], index, fragment), fragment)
+            for shard, fragment in enumerate(self._codec.encode(coded))
+        }
+
+    def _headers(self, size: int) -> dict[int, bytes]:
+        stripes = StripeLayout(size, self._settings.segment_bytes, self._profile, self._cipher is not None)
+        return {shard: pack_header(ShardHeader(self.blob_id, shard, stripes)) for shard in range(self._profile.shards)}
+
+    async def _send_to(
+        self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers, grace_seconds: float
+    ) -> tuple[ShardFailures, set[int]]:
+        """Send the frames to the groups, and return the failures and the late shards by index."""
+        late: set[int] = set()
+        if len(groups) == 1:
+            failures = dict(await groups[0].append(frames, headers))
+        else:
+            failures, late = await self._send_to_several(groups, frames, headers, grace_seconds)
+        for index, failure in failures.items():
+            self._failures[index] = failure
+            metrics.SHARD_WRITES_FAILED.inc()
+            logger.warning(
+                "Shard write failed",
+                extra={"blob": str(self.blob_id), "shard": index, "reason": str(failure)},
+            )
+        return failures, late
+
+    async def _send_to_several(
+        self, groups: Sequence[WriteGroup], frames: Frames, headers: Headers, grace_seconds: float
+    ) -> tuple[dict[int, ShardFailure], set[int]]:
+        group_of = {asyncio.create_task(group.append(frames, headers)): group for group in groups}
+        waiting = set(group_of)
+        failures: dict[int, ShardFailure] = {}
+        try:
+            while waiting:
+                grace = grace_seconds if self._has_quorum(group_of, waiting, failures) else None
+                done, waiting = await asyncio.wait(waiting, timeout=grace, return_when=asyncio.FIRST_COMPLETED)
+                if not done:
+                    break
+                for task in done:
+                    failures.update(task.result())
+        except BaseException:
+            for task in waiting:
+                task.cancel()
+            raise
+        late: set[int] = set()
+        for task in waiting:
+            late.update(group_of[task].indexes)
+            if headers is None:
+                # The shard would lack this frame, so it can no longer be completed.
+                task.cancel()
+                await group_of[task].discard()
+            else:
+                # The write may still succeed, but the shard needs repair until that is confirmed.
+                self._on_straggler(task)
+        return failures, late
+
+    def _has_quorum(
+        self,
+        group_of: Mapping[asyncio.Task[ShardFailures], WriteGroup],
+        waiting: Collection[asyncio.Task[ShardFailures]],
+        failures: ShardFailures,
+    ) -> bool:
+        """Return whether the quorum is met without the groups that have not responded yet."""
+        lost = set(self.plan.failed) | set(failures)
+        for task in waiting:
+            lost.update(group_of[task].indexes)
+        return self._profile.shards - len(lost) >= self._profile.write_quorum

@@ -1,0 +1,226 @@
+"""Writes blobs by encrypting and erasure coding their segments and sending them to a quorum of stores.
+
+Each blob has a `BlobWriter`. Call `write` for each segment in order, then `finish` or `discard`. One segment is sent
+while the next is received, and the memory of all writers together is bounded. While memory allows, segments after the
+first are sent in batches, because each call of a store costs a thread handoff or a message.
+
+A store that fails on the first segment is replaced by another. If it fails later, its shard is *owed*, which means left
+for repair. Shards that are still pending at quorum get a short grace period, and are then owed too.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.object_keys import ObjectCipher
+from dataplane.errors import DomainError
+from dataplane.runtime.budget import ByteBudget
+from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
+from dataplane.shards.writing.write_attempt import WriteAttempt
+from dataplane.telemetry import metrics
+from dataplane.transport.base import ShardFailures, ShardTransport
+
+MAX_PLACEMENTS = 3
+"""The maximum number of placements tried for the first segment. Each retry uses the remaining stores."""
+
+COPIES_OF_A_SEGMENT = 3
+"""The memory of an in-flight segment as a multiple of its size: plaintext, ciphertext and fragments.
+
+Parity can make the fragments up to twice as large.
+"""
+COPIES_OF_A_HELD_SEGMENT = 2
+"""The same for a segment that is held back. Its plaintext is released as soon as it has been encoded."""
+
+MAX_BATCH_SEGMENTS = 4
+BATCH_SECONDS = 2.0
+"""The time after a send from which segments are not held back, so that peers see the progress of a slow upload."""
+
+
+@dataclass(frozen=True, slots=True)
+class WrittenBlob:
+    """A blob that is durable at write quorum. The shards in `owed` are not confirmed and need repair."""
+
+    blob: BlobRecord
+    owed: tuple[int, ...]
+
+
+class ShardWriter:
+    """Creates `BlobWriter`s. Each process has one instance. If `envelope` is None, data is stored unencrypted."""
+
+    def __init__(
+        self, transport: ShardTransport, envelope: Envelope | None, settings: WriteSettings | None = None
+    ) -> None:
+        self.transport = transport
+        self.envelope = envelope
+        self.settings = settings or WriteSettings()
+        self.memory = ByteBudget("segments to be written", self.settings.max_bytes_in_flight)
+        self.batch_memory = ByteBudget("segments held back", self.settings.max_batched_bytes)
+        self._stragglers: set[asyncio.Task[ShardFailures]] = set()
+
+    def begin(
+        self, size: int | None = None, key: ObjectCipher | None = None, profile: ErasureProfile | None = None
+    ) -> BlobWriter:
+        """Return a writer for one blob of `size` bytes, if known. No I/O happens before the first segment.
+
+        `key` is an object key that encrypts the plaintext before any other processing. `profile` is the bucket's
+        erasure coding profile, which is used if enough stores are available.
+        """
+        return BlobWriter(self, size, key, profile)
+
+    async def close(self) -> None:
+        """Wait for the shard writes that were still running when their blob reached quorum."""
+        if self._stragglers:
+            await asyncio.wait(self._stragglers)
+
+    def leave(self, task: asyncio.Task[ShardFailures]) -> None:
+        """Hold a reference to a straggling shard write until it finishes."""
+        self._stragglers.add(task)
+        task.add_done_callback(self._stragglers.discard)
+
+
+class BlobWriter:
+    """Writes one blob. Only one task may use it at a time."""
+
+    def __init__(
+        self, owner: ShardWriter, size: int | None, key: ObjectCipher | None, profile: ErasureProfile | None
+    ) -> None:
+        self._owner = owner
+        self._key = key
+        self._profile = profile
+        self._declared_size = size
+        self._placement: WriteAttempt | None = None
+        self._sending: asyncio.Task[None] | None = None
+        """The running send. Keeping a failed one would form a cycle with its traceback, which holds the batch."""
+        self._size = 0
+        self._segments = 0
+        self._ended = False
+        self._held: dict[int, bytes] = {}
+        """The segments that have not been sent yet, by index."""
+        self._held_bytes = 0
+        self._sent_at = 0.0
+
+    @property
+    def segment_bytes(self) -> int:
+        return self._owner.settings.segment_bytes
+
+    async def write(self, segment: bytes, *, last: bool) -> None:
+        """Hold `segment` back for a batch, or wait until the previous batch has been written and start sending it.
+
+        All segments but the last must have `segment_bytes` bytes. Raises `QuorumNotReached` or `StorageFull`.
+        """
+        settings = self._owner.settings
+        if self._ended or not 0 < len(segment) <= settings.segment_bytes:
+            raise ValueError(f"a segment of {len(segment)} bytes cannot follow here")
+        if not last and len(segment) != settings.segment_bytes:
+            raise ValueError(f"only the last segment may have {len(segment)} bytes")
+        self._held[self._segments] = segment
+        self._segments += 1
+        self._size += len(segment)
+        if not last and self._try_hold():
+            return
+        await self.wait_for_send()
+        taken = await self._owner.memory.take(len(segment) * COPIES_OF_A_SEGMENT)
+        batch, held_bytes = self._held, self._held_bytes
+        self._held, self._held_bytes, self._sent_at, self._ended = {}, 0, time.monotonic(), last
+        count = len(batch)
+        metrics.BLOB_SEGMENTS_WRITING.inc(count)
+        self._sending = asyncio.create_task(self._send(batch, last))
+        self._sending.add_done_callback(lambda _task: self._release(count, taken, held_bytes))
+
+    def _try_hold(self) -> bool:
+        """Reserve the memory to hold the latest segment back. Return False if the batch must be sent now."""
+        if self._placement is None or time.monotonic() - self._sent_at > BATCH_SECONDS:
+            return False
+        # With at most k segments, a shard's part of a batch is no larger than one segment.
+        if len(self._held) >= min(MAX_BATCH_SEGMENTS, self._placement.data_shards):
+            return False
+        taken = self._owner.batch_memory.try_take(self.segment_bytes * COPIES_OF_A_HELD_SEGMENT)
+        self._held_bytes += taken
+        return taken > 0
+
+    def _release(self, segments: int, taken_bytes: int, held_bytes: int) -> None:
+        metrics.BLOB_SEGMENTS_WRITING.dec(segments)
+        self._owner.memory.give(taken_bytes)
+        self._owner.batch_memory.give(held_bytes)
+
+    async def finish(self, content_hash: bytes = b"") -> WrittenBlob:
+        """Wait until the blob is durable at quorum and return it. Raises `QuorumNotReached` or `StorageFull`."""
+        await self.wait_for_send()
+        if not self._ended and self._segments:
+            raise ValueError("the last segment has not been written")
+        if self._placement is None:
+            # An empty blob gets header-only shards, so that their loss is still detected.
+            await self._send({}, last=True)
+        placement = self._placement
+        assert placement is not None
+        owed = placement.plan.owed()
+        metrics.BLOB_WRITES_DURABLE.inc()
+        metrics.SHARD_WRITES_DURABLE.inc(placement.plan.durable)
+        metrics.SHARD_OWED.inc(len(owed))
+        blob = placement.record(self._size, content_hash)
+        return WrittenBlob(blob if self._profile is None else replace(blob, wanted_profile=self._profile), owed)
+
+    async def discard(self) -> None:
+        """Remove all shards of the blob after a failure. This also works after `finish`, and never raises."""
+        self._owner.batch_memory.give(self._held_bytes)
+        self._held, self._held_bytes = {}, 0
+        if self._sending is not None:
+            self._sending.cancel()
+            await asyncio.gather(self._sending, return_exceptions=True)
+            self._sending = None
+        if self._placement is not None:
+            await self._placement.discard()
+            metrics.BLOB_WRITES_REFUSED.inc()
+
+    async def wait_for_send(self) -> None:
+        """Wait until the batch that is being sent has been written. Raises `QuorumNotReached` or `StorageFull`."""
+        if self._sending is not None:
+            try:
+                await self._sending
+            except Exception:
+                self._sending = None
+                raise
+            self._sending = None
+
+    async def _send(self, batch: dict[int, bytes], last: bool) -> None:
+        final_size = self._size if last else None
+        if self._placement is not None:
+            await self._placement.send(self._take_encrypted(batch), final_size=final_size)
+            return
+        for attempt in range(1, MAX_PLACEMENTS + 1):
+            self._placement = await self._place()
+            try:
+                await self._placement.send(self._take_encrypted(batch.copy()), final_size=final_size)
+            except DomainError:
+                if attempt == MAX_PLACEMENTS:
+                    raise
+                await self._placement.discard()
+            else:
+                return
+
+    def _take_encrypted(self, batch: dict[int, bytes]) -> Iterator[tuple[int, bytes]]:
+        """Remove the segments from `batch` and yield them, encrypted with the object key if there is one."""
+        assert self._placement is not None
+        for index in list(batch):
+            segment = batch.pop(index)
+            if self._key is not None:
+                segment = self._key.transform(self._placement.blob_id, index * self.segment_bytes)(segment)
+            yield index, segment
+
+    async def _place(self) -> WriteAttempt:
+        owner, settings = self._owner, self._owner.settings
+        stores, profile = await choose_stores(owner.transport, self._declared_size, settings, self._profile)
+        return WriteAttempt(
+            owner.transport,
+            owner.envelope,
+            settings,
+            profile=profile,
+            stores=stores,
+            size=self._declared_size,
+            on_straggler=owner.leave,
+        )

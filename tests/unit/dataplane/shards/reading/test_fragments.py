@@ -1,0 +1,161 @@
+"""Fragments from whichever shards have them: late stores are hedged, damage is told, a bad frame costs no shard."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from dataclasses import replace
+
+import pytest
+
+from dataplane.contracts.storage import BlobRecord, RepairReason
+from dataplane.erasure.stripes import StripeLayout
+from dataplane.errors import ObjectDamaged
+from dataplane.shards.reading.fragments import FragmentTimeouts
+from dataplane.shards.reading.reader import ReadSettings, ShardReader
+from tests.support.doubles.memory_transport import MemoryTransport
+from tests.support.waiting import until
+from tests.unit.dataplane.shards.reading.test_reader import DATA, ENVELOPE, SIZE, flip, metric, stored
+
+HURRIED = FragmentTimeouts(hedge_seconds=0.05, give_up_seconds=60)
+
+
+class Damage:
+    def __init__(self) -> None:
+        self.seen: list[tuple[int, RepairReason]] = []
+
+    def __call__(self, blob: BlobRecord, index: int, reason: RepairReason) -> None:
+        self.seen.append((index, reason))
+
+
+async def read(
+    transport: MemoryTransport, blob: BlobRecord, *, patience: FragmentTimeouts = HURRIED, damage: Damage | None = None
+) -> bytes:
+    reader = ShardReader(transport, ENVELOPE, ReadSettings(patience=patience), on_damage=damage)
+    return b"".join([bytes(piece) async for piece in reader.read(blob, 0, SIZE)])
+
+
+def stall(transport: MemoryTransport, blob: BlobRecord, *indexes: int) -> None:
+    for index in indexes:
+        transport.stores[blob.stores[index]].stalled = asyncio.Event()
+
+
+async def test_a_store_that_hangs_costs_one_hedge() -> None:
+    transport, blob = await stored()
+    stall(transport, blob, 0, 3)
+    late = metric("anvil_shard_frames_total", outcome="late")
+    began = time.monotonic()
+    assert await read(transport, blob) == DATA
+    assert time.monotonic() - began < 30
+    assert metric("anvil_shard_frames_total", outcome="late") >= late + 2
+    # Doubted once, the two are asked no more: three segments at once had begun, no more than that.
+    assert transport.stores[blob.stores[0]].reads <= 3
+    assert asyncio.all_tasks() == {asyncio.current_task()}
+
+
+async def test_hedges_may_hang_as_well() -> None:
+    transport, blob = await stored()
+    stall(transport, blob, 0, 5)
+    assert await read(transport, blob) == DATA
+
+
+async def test_a_store_that_is_slower_than_the_others_is_read_last() -> None:
+    transport, blob = await stored()
+    for store in transport.stores.values():
+        store.latency_seconds = 0.002
+    slow = transport.stores[blob.stores[1]]
+    slow.latency_seconds = 0.2
+    assert await read(transport, blob) == DATA
+    assert slow.reads == 0
+    transport.stores[blob.stores[2]].live = transport.stores[blob.stores[3]].live = False
+    assert await read(transport, blob) == DATA
+    assert slow.reads
+
+
+@pytest.mark.parametrize(
+    ("usual_ms", "late_ms"),
+    [
+        ((0, 0, 0, 0, 0, 0), 50),
+        ((2, 3, 2, 900, 3, 2), 50),
+        ((30, 40, 50, 60, 70, 80), 200),
+        ((2, 900), 50),
+        ((400, 500, 600), 1000),
+        ((), 50),
+    ],
+    ids=["unknown", "one is slow", "all have work", "of two", "all are slow", "none"],
+)
+def test_late_is_what_takes_longer_than_most(usual_ms: tuple[int, ...], late_ms: int) -> None:
+    assert FragmentTimeouts().hedge_delay([each / 1000 for each in usual_ms]) == pytest.approx(late_ms / 1000)
+
+
+async def test_an_answer_that_comes_late_is_taken() -> None:
+    transport, blob = await stored()
+    stall(transport, blob, 0, 4, 5)
+    reading = asyncio.create_task(read(transport, blob, patience=FragmentTimeouts(0.02, 30)))
+    spare = transport.stores[blob.stores[4]]
+    await until(lambda: spare.reads, "the spare is asked")
+    assert not reading.done()
+    assert spare.stalled is not None
+    spare.stalled.set()
+    assert await asyncio.wait_for(reading, 60) == DATA
+
+
+async def test_too_many_that_hang_are_a_clean_failure_in_time() -> None:
+    transport, blob = await stored()
+    stall(transport, blob, 0, 1, 2)
+    began = time.monotonic()
+    with pytest.raises(ObjectDamaged):
+        await read(transport, blob, patience=FragmentTimeouts(hedge_seconds=0.05, give_up_seconds=0.3))
+    assert time.monotonic() - began < 30
+    assert asyncio.all_tasks() == {asyncio.current_task()}
+
+
+async def test_shards_with_one_bad_frame_each_still_make_the_whole() -> None:
+    """Four of six are bad somewhere, and no segment has more than two bad fragments."""
+    transport, blob = await stored()
+    stripes = StripeLayout.of(blob)
+    for index, segment in ((0, 1), (1, 2), (2, 3), (3, 4)):
+        flip(transport, blob, index, stripes.frame_offset(segment) + 30)
+    damage = Damage()
+    assert await read(transport, blob, damage=damage) == DATA
+    assert {index for index, _ in damage.seen} <= {0, 1, 2, 3}
+    assert (0, RepairReason.CORRUPT) in damage.seen
+
+
+async def test_damage_is_told_and_absence_is_not() -> None:
+    transport, blob = await stored()
+    del transport.stores[blob.stores[1]].shards[blob.id, 1]
+    transport.stores[blob.stores[2]].live = False
+    damage = Damage()
+    assert await read(transport, blob, damage=damage) == DATA
+    assert set(damage.seen) == {(1, RepairReason.MISSING)}
+
+
+async def test_a_foreign_file_is_told_as_corrupt() -> None:
+    transport, blob = await stored()
+    other_transport, other = await stored()
+    transport.stores[blob.stores[1]].shards[blob.id, 1] = other_transport.stores[other.stores[1]].shards[other.id, 1]
+    damage = Damage()
+    assert await read(transport, blob, damage=damage) == DATA
+    assert set(damage.seen) == {(1, RepairReason.CORRUPT)}
+
+
+async def test_what_is_left_is_said() -> None:
+    transport, blob = await stored()
+    for index in (0, 3, 5):
+        del transport.stores[blob.stores[index]].shards[blob.id, index]
+    with pytest.raises(ObjectDamaged, match="3 readable shards and needs 4"):
+        await read(transport, blob)
+    with pytest.raises(ObjectDamaged, match="2 readable shards and needs 4"):
+        await read(transport, replace(blob, stores=(99, 98, 97, 96, *blob.stores[4:])))
+
+
+async def test_one_store_alone_is_read_without_hedges() -> None:
+    transport, blob = await stored(1)
+    assert await read(transport, blob) == DATA
+    shards = transport.stores[1].shards
+    del shards[blob.id, 0]
+    damage = Damage()
+    with pytest.raises(ObjectDamaged, match="0 readable shards and needs 1"):
+        await read(transport, blob, damage=damage)
+    assert set(damage.seen) == {(0, RepairReason.MISSING)}

@@ -1,0 +1,52 @@
+"""When a blob is coded anew, and when it is left: never for less, never because stores are away."""
+
+from __future__ import annotations
+
+import pytest
+
+from dataplane.contracts.storage import StoreRecord
+from dataplane.erasure.profile import parse_profile
+from dataplane.shards.writing.store_selection import better_profiles, supported_profiles
+
+
+def best(present: str, stores: int, *, wanted: str = "", floor: str = "", cells: int = 1) -> str:
+    """The profile that the blob gets; "" where it stays."""
+    records = [StoreRecord(number, f"s{number}", f"n{number}", cell=f"c{number % cells}") for number in range(stores)]
+    fitting = supported_profiles(
+        records, floor=parse_profile(floor) if floor else None, wanted=parse_profile(wanted) if wanted else None
+    )
+    better = better_profiles(parse_profile(present), fitting, stores)
+    return str(better[0]) if better else ""
+
+
+@pytest.mark.parametrize(
+    ("present", "stores", "expected"),
+    [
+        ("1+0", 1, ""),
+        ("1+0", 2, "1+1"),
+        ("1+1", 3, "2+1"),
+        ("2+1", 6, "4+2"),
+        ("2+2", 6, "4+2"),
+        ("4+2", 6, ""),
+        ("4+2", 4, ""),
+        ("4+2", 1, ""),
+        ("8+4", 6, ""),
+        ("3+3", 6, ""),
+        ("3+1", 6, "4+2"),
+    ],
+)
+def test_more_stores_make_it_better_and_fewer_never_worse(present: str, stores: int, expected: str) -> None:
+    assert best(present, stores) == expected
+
+
+def test_what_a_bucket_asks_for() -> None:
+    assert best("4+2", 6, wanted="2+2") == "2+2"
+    assert best("4+2", 6, wanted="3+3") == "3+3"
+    assert best("4+2", 6, wanted="2+1") == "", "it would survive less than before"
+    assert best("2+2", 5, wanted="3+3") == "", "there are too few stores"
+    assert best("1+0", 5, wanted="3+3") == "2+2"
+
+
+def test_the_floor_and_cells_count_as_they_do_for_new_objects() -> None:
+    assert best("2+1", 3, floor="2+2") == ""
+    assert best("4+2", 6, cells=2) == "2+2", "4+2 does not survive the loss of one of two cells"
