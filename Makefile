@@ -382,7 +382,7 @@ openapi: $(DEV_STAMP) ## Write docs/reference/openapi.yaml anew from the REST vi
 
 .PHONY: schema
 schema: $(DEV_STAMP) ## Regenerate the SQL that a first start loads instead of running every migration
-	$(BIN)/python -m anvil_durability.databases.initial_schema.generate
+	$(BIN)/python -m anvil_site.generate_schema
 
 .PHONY: blocking-client
 blocking-client: $(DEV_STAMP) ## Generate the blocking Python client from the asyncio client

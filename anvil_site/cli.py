@@ -310,6 +310,7 @@ def needs_database(arguments: Sequence[str]) -> bool:
 
 
 def _connect(command: str) -> None:
+    from anvil_durability.databases.configured_urls import urls_by_alias  # noqa: PLC0415
     from anvil_durability.databases.database_urls import READ_ONLY_VARIABLE  # noqa: PLC0415
     from anvil_durability.databases.postgres import EmbeddedPostgresError, is_initialized  # noqa: PLC0415
     from anvil_durability.node_state.primary_store import find_layout  # noqa: PLC0415
@@ -320,7 +321,6 @@ def _connect(command: str) -> None:
         StorageNotInitialized,
         install_deployment,
         open_databases,
-        urls_by_alias,
     )
 
     try:
@@ -344,7 +344,7 @@ def _connect(command: str) -> None:
     install_deployment(options)
     if given.embedded_database and not is_served and (is_new or command != MIGRATE):
         # The database may be new or from an older version, so migrate it as a node would.
-        from anvil_site.node.start.provisioning import migrate  # noqa: PLC0415
+        from anvil_durability.databases.migrate import migrate  # noqa: PLC0415
 
         migrate(urls_by_alias(options))
 

@@ -26,6 +26,7 @@ from anvil_durability.child_process import make_preexec_fn
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.status import read_cluster_database_status
 from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.postgres import (
     GLOBAL_DATABASE,
     REGIONAL_DATABASE,
@@ -39,7 +40,7 @@ from anvil_site import __version__
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.node.database_access import install_deployment, urls_by_alias, use_embedded
+from anvil_site.node.database_access import install_deployment, use_embedded
 
 HOST = "127.0.0.1"
 MAX_NODES = 12
@@ -347,13 +348,14 @@ def _provision(layout: StorageLayout, first: LocalClusterNode) -> None:
     import django  # noqa: PLC0415 - its settings read the environment
 
     django.setup()
+    from anvil_durability.databases.migrate import migrate  # noqa: PLC0415 - needs Django
     from anvil_site.node.start import provisioning  # noqa: PLC0415 - needs Django
     from control.services.origin import AuditOrigin  # noqa: PLC0415
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
 
     options = load_options(os.environ)
     install_deployment(options)
-    provisioning.migrate(urls_by_alias(options))
+    migrate(urls_by_alias(options))
     endpoints = provisioning.NodeEndpoints(first.url, f"http://{HOST}:{first.ports[1]}/admin/", options.region)
     provisioning.provision(
         layout, endpoints=endpoints, key_ring=KeyRing(*options.secret_keys), origin=AuditOrigin("command:cluster")

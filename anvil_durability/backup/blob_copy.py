@@ -10,11 +10,10 @@ from typing import Final
 from uuid import UUID
 
 from anvil_durability.backup.blob_files import write_blob
+from anvil_durability.backup.cluster_stores import BackupSource, ClusterStores
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.stored_blobs import StoredBlob, remove_mark
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
-from anvil_site.configuration.options import Options
-from anvil_site.node.inspection import Inspection, local_stores, open_inspection
 from dataplane.metadata.redundancy.backup_rows import BackupRows
 from dataplane.shards.reading.fragments import TooFewFragmentsError
 
@@ -36,11 +35,11 @@ class BlobCopyResult:
 
 
 async def copy_missing_blobs(
-    options: Options, target: BackupTarget, blobs: Iterable[StoredBlob], progress: BackupProgress
+    source: BackupSource, target: BackupTarget, blobs: Iterable[StoredBlob], progress: BackupProgress
 ) -> BlobCopyResult:
     """Copy the blobs whose files are missing or damaged in the target."""
     wanted = (blob for blob in blobs if not blob.is_usable)
-    async with open_inspection(options, await asyncio.to_thread(local_stores, options)) as opened:
+    async with source.open_stores() as opened:
         copier = _Copier(target, opened, progress)
         while page := await asyncio.to_thread(lambda: list(islice(wanted, _PAGE_SIZE))):
             waiting = iter(page)
@@ -51,7 +50,7 @@ async def copy_missing_blobs(
 
 
 class _Copier:
-    def __init__(self, target: BackupTarget, opened: Inspection, progress: BackupProgress) -> None:
+    def __init__(self, target: BackupTarget, opened: ClusterStores, progress: BackupProgress) -> None:
         self._target = target
         self._transport = opened.transport
         self._rows = BackupRows(opened.pool)

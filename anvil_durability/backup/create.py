@@ -15,6 +15,7 @@ from typing import Final
 from psycopg import sql
 
 from anvil_durability.backup.blob_copy import copy_missing_blobs
+from anvil_durability.backup.cluster_stores import BackupSource
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import (
     Manifest,
@@ -36,9 +37,8 @@ from anvil_durability.backup.tables import BLOB_LIST, DATABASES, dump_query, tab
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.vault_keys import find_vault_dependencies
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.tasks.lease_state import HeldLease
@@ -64,7 +64,7 @@ class BackupResult:
 
 
 async def create(
-    options: Options,
+    source: BackupSource,
     target: BackupTarget,
     progress: BackupProgress,
     *,
@@ -78,9 +78,9 @@ async def create(
     """
 
     async def work(leases: LeaseRows, lease: HeldLease) -> BackupResult:
-        deployment = await asyncio.to_thread(DeploymentIdentity.of, options)
+        deployment = await asyncio.to_thread(DeploymentIdentity.of, source.options)
         await asyncio.to_thread(claim, target, deployment, adopt=adopt)
-        backup = _Backup(options, target, progress)
+        backup = _Backup(source, target, progress)
         manifest = await backup.copy(leases, lease)
         # Another deployment may have adopted the target while the content was copied.
         holdings = await asyncio.to_thread(claim, target, deployment)
@@ -96,12 +96,12 @@ async def create(
         repaired = backup.replaced + repair.repaired
         return BackupResult(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems)
 
-    return await run_exclusively(options, LEASE_NAME, work)
+    return await run_exclusively(source.options, LEASE_NAME, work)
 
 
 class _Backup:
-    def __init__(self, options: Options, target: BackupTarget, progress: BackupProgress) -> None:
-        self._options = options
+    def __init__(self, source: BackupSource, target: BackupTarget, progress: BackupProgress) -> None:
+        self._source = source
         self._target = target
         self._progress = progress
         self._previous_end = math.inf
@@ -117,10 +117,10 @@ class _Backup:
                 # Hold content before taking the snapshot, so that none of its blobs can be removed.
                 await hold_content(leases, lease, None)
                 manifest, self.vault_keys = await asyncio.to_thread(
-                    write_rows, self._options, self._target, self._progress
+                    write_rows, self._source, self._target, self._progress
                 )
                 await hold_content(leases, lease, manifest.instant)
-                copied = await copy_missing_blobs(self._options, self._target, self._survey(manifest), self._progress)
+                copied = await copy_missing_blobs(self._source, self._target, self._survey(manifest), self._progress)
         except TimeoutError:
             if not limit.expired():
                 raise
@@ -146,7 +146,7 @@ class _Backup:
                 blob.modified is not None and self._previous_end < blob.modified <= self._latest_reused
             )
 
-        return await check_and_repair(self._options, self._target, manifest, BackupProgress(), is_wanted)
+        return await check_and_repair(self._source, self._target, manifest, BackupProgress(), is_wanted)
 
     def _survey(self, manifest: Manifest) -> Iterator[StoredBlob]:
         self._previous_end = max(completion_times(self._target).values(), default=math.inf)
@@ -157,15 +157,18 @@ class _Backup:
 
 
 def write_rows(
-    options: Options, target: BackupTarget, progress: BackupProgress
+    source: BackupSource, target: BackupTarget, progress: BackupProgress
 ) -> tuple[Manifest, list[VaultDependency]]:
     """Write the tables and the blob list from one snapshot. The caller must pass the result to `write_manifest`."""
+    options = source.options
     with consistent_snapshot(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
         backup_id = new_id(instant.moment)
         if backup_id in complete_backups(target):
             raise BackupFailed(f"{target} has a backup of this second already: {backup_id}")
         tables = {alias: tables_of(alias) for alias in DATABASES.values()}
-        manifest = write_tables(options, instant, target, backup_id, tables=tables, progress=progress)
+        manifest = write_tables(
+            options, instant, target, backup_id, version=source.version, tables=tables, progress=progress
+        )
         vault_keys = find_vault_dependencies(options, instant.connections[GLOBAL_ALIAS])
         listed = dump_query(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
         blobs = write_lines(target, f"{backup_folder(backup_id)}/blobs.gz", listed, None)

@@ -18,9 +18,9 @@ from anvil_durability.backup.saved_tables import SavedTables
 from anvil_durability.backup.snapshot import open_connection
 from anvil_durability.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
+from anvil_durability.options import DurabilityOptions
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.tables import LEASE
@@ -38,7 +38,7 @@ _MAY_HAVE_MADE: Final = f"""
     """
 
 
-def regional_database_id(options: Options) -> UUID:
+def regional_database_id(options: DurabilityOptions) -> UUID:
     """Return the random id of the regional database, which is created on first use."""
     with open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
         regional.autocommit = True
@@ -50,10 +50,10 @@ def regional_database_id(options: Options) -> UUID:
 @dataclass(frozen=True, slots=True)
 class DeploymentIdentity:
     id: str
-    options: Options
+    options: DurabilityOptions
 
     @classmethod
-    def of(cls, options: Options) -> DeploymentIdentity:
+    def of(cls, options: DurabilityOptions) -> DeploymentIdentity:
         """Identify the configured deployment.
 
         Raise `BackupFailed` if a database is unreachable or the region is not registered.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from dataclasses import dataclass
 
-from anvil_site.configuration.options import Options
+from anvil_durability.options import DurabilityOptions
 from control.models import BackupSchedule, Remote, Webhook
 from control.services.accounts.destination_pause import resume_command
 
@@ -31,7 +31,7 @@ def paused_work(region: str) -> PausedWork:
     )
 
 
-def resume_instructions(paused: PausedWork, options: Options) -> list[str]:
+def resume_instructions(paused: PausedWork, options: DurabilityOptions) -> list[str]:
     """Return the lines of instructions that are shown to the operator after a restore."""
     commands = [*paused.remotes.values(), *paused.webhooks.values(), *paused.schedules.values()]
     lines = []

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from anvil_durability.backup.blob_copy import copy_missing_blobs
+from anvil_durability.backup.cluster_stores import BackupSource
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest, blob_file
 from anvil_durability.backup.ownership import claim
@@ -15,7 +16,6 @@ from anvil_durability.backup.stored_blobs import StoredBlob, stored_blobs
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.verify import find_damage, verify_content, verify_metadata
-from anvil_site.configuration.options import Options
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME, SNAPSHOT_TIME_KEY
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.tasks.lease_state import HeldLease
@@ -29,7 +29,7 @@ class BackupRepairResult:
 
 
 async def repair(
-    options: Options, target: BackupTarget, manifest: Manifest, progress: BackupProgress
+    source: BackupSource, target: BackupTarget, manifest: Manifest, progress: BackupProgress
 ) -> BackupRepairResult:
     """Verify and repair a backup under the backup lease.
 
@@ -38,10 +38,10 @@ async def repair(
 
     async def work(leases: LeaseRows, lease: HeldLease) -> BackupRepairResult:
         await release_content(leases, lease)
-        await asyncio.to_thread(lambda: claim(target, DeploymentIdentity.of(options)))
-        return await check_and_repair(options, target, manifest, progress)
+        await asyncio.to_thread(lambda: claim(target, DeploymentIdentity.of(source.options)))
+        return await check_and_repair(source, target, manifest, progress)
 
-    return await run_exclusively(options, LEASE_NAME, work)
+    return await run_exclusively(source.options, LEASE_NAME, work)
 
 
 async def hold_content(leases: LeaseRows, lease: HeldLease, before: str | None) -> None:
@@ -55,7 +55,7 @@ async def release_content(leases: LeaseRows, lease: HeldLease) -> None:
 
 
 async def check_and_repair(
-    options: Options,
+    source: BackupSource,
     target: BackupTarget,
     manifest: Manifest,
     progress: BackupProgress,
@@ -72,7 +72,7 @@ async def check_and_repair(
     if not (found := await asyncio.to_thread(lambda: sum(1 for _ in findings))):
         return BackupRepairResult(0, problems)
     written = BackupProgress()
-    copied = await copy_missing_blobs(options, target, stored_blobs(target, manifest.blobs), written)
+    copied = await copy_missing_blobs(source, target, stored_blobs(target, manifest.blobs), written)
     for blob_ids, reason in ((copied.unreadable, "cannot read it either"), (copied.deleted, "no longer has it")):
         problems += [f"{blob_file(each)} is missing or damaged, and the cluster {reason}" for each in blob_ids]
     if (unmarked := found - written.blobs - len(copied.unreadable) - len(copied.deleted)) > 0:

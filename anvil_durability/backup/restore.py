@@ -11,8 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import Any, Final
@@ -21,6 +20,7 @@ from uuid import UUID, uuid4
 from django.db import connections, transaction
 
 from anvil_durability.backup.blob_files import read_blob
+from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.data_migrations import replay_data_migrations
 from anvil_durability.backup.manifest import Manifest, ManifestFile, complete_backups
 from anvil_durability.backup.progress import BackupProgress
@@ -32,15 +32,11 @@ from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, Dam
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.targets.packed_files import lines, read_unpacked
 from anvil_durability.backup.verify import find_damage
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.databases.migration_state import expected_migrations
-from anvil_site.configuration.options import Options
-from anvil_site.node.cluster.membership import Membership
-from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
-from anvil_site.node.database_access import urls_by_alias
-from anvil_site.node.engine import Engine, open_engine, write_settings
-from anvil_site.node.processes.running_node import RunningNode
+from anvil_durability.options import DurabilityOptions
 from control.deployment import get_deployment
 from control.models import AuditEntry, BackupSchedule, Bucket
 from control.services import audit
@@ -57,8 +53,6 @@ from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.tasks.lease_state import HeldLease
 
-_POOL_SIZE: Final = 2
-_MEMBERSHIP_TIMEOUT_SECONDS: Final = 10.0
 _PAGE_SIZE: Final = 64
 _CONCURRENT_BLOBS: Final = 4
 _MAX_DAMAGED: Final = 1000
@@ -93,8 +87,7 @@ class RestoreLosses:
 
 
 async def restore(
-    options: Options,
-    node: RunningNode,
+    destination: RestoreDestination,
     target: BackupTarget,
     manifest: Manifest,
     progress: BackupProgress,
@@ -106,6 +99,7 @@ async def restore(
     Raise `BackupFailed` before anything is written if the cluster, key or version is the wrong one or a table file is
     damaged. Also raise `LeaseLostError`, `DomainError` and `ShardFailure`.
     """
+    options = destination.options
     require_compatible(options, manifest)
     aliases = (REGIONAL_ALIAS,) if request.region_only else (REGIONAL_ALIAS, GLOBAL_ALIAS)
     urls = urls_by_alias(options)
@@ -119,7 +113,7 @@ async def restore(
         cursor = {"backup": manifest.id, "attempt": str(uuid4()), **saved_cursor}
         is_loaded = "losses" in cursor and (request.region_only or await in_thread(_is_audited, cursor["attempt"]))
         held = (lease.name, lease.holder, lease.token)
-        steps = _Restore(options, node, target, manifest, progress, request=request)
+        steps = _Restore(destination, target, manifest, progress, request=request)
         if is_loaded:
             losses = RestoreLosses(**cursor["losses"])
         else:
@@ -162,21 +156,7 @@ def lacks_pgvector(regional_url: str, manifest: Manifest) -> bool:
         return regional.execute("SELECT to_regtype('vector') IS NULL").fetchone() == (True,)
 
 
-@asynccontextmanager
-async def open_cluster_engine(options: Options, node: RunningNode) -> AsyncIterator[Engine]:
-    """Open an engine that can reach the stores of this node and of all live peers."""
-    async with open_engine(options, node, pool_size=_POOL_SIZE) as engine:
-        if node.cluster_addresses:
-            membership = Membership()
-            membership.subscribe(engine.set_peers)
-            membership.show(
-                await asyncio.to_thread(fetch_view, feed_path(node.socket_dir), _MEMBERSHIP_TIMEOUT_SECONDS)
-            )
-            await engine.stores.refresh()
-        yield engine
-
-
-def require_compatible(options: Options, manifest: Manifest) -> None:
+def require_compatible(options: DurabilityOptions, manifest: Manifest) -> None:
     """Raise `BackupFailed` if this cluster's keys, version or region are incompatible with the backup."""
     require_keys(manifest.keys, *options.secret_keys, manifest.id)
     _require_version(manifest)
@@ -233,8 +213,7 @@ class _Row:
 class _Restore:
     def __init__(
         self,
-        options: Options,
-        node: RunningNode,
+        destination: RestoreDestination,
         target: BackupTarget,
         manifest: Manifest,
         progress: BackupProgress,
@@ -242,16 +221,16 @@ class _Restore:
         request: BackupRestoreRequest,
     ) -> None:
         self._request = request
-        self._options = options
-        self._node = node
+        self._options = destination.options
+        self._open_stores = destination.open_stores
         self._target = target
         self._manifest = manifest
         self._progress = progress
         self._losses = RestoreLosses()
         self._unreadable = set(manifest.unreadable)
-        self._envelope = Envelope(KeyRing(*options.secret_keys))
-        self._urls = urls_by_alias(options)
-        self._settings = write_settings(options)
+        self._envelope = Envelope(KeyRing(*self._options.secret_keys))
+        self._urls = urls_by_alias(self._options)
+        self._settings = destination.write_settings
 
     def check_preconditions(self, aliases: Sequence[str]) -> None:
         self._require_no_client_data()
@@ -266,10 +245,10 @@ class _Restore:
     async def load(self, attempt: str) -> RestoreLosses:
         """Restore the content, the regional rows and then the global ones."""
         [blobs] = [table for table in self._manifest.tables if table["table"] == BLOB]
-        async with open_cluster_engine(self._options, self._node) as engine:
+        async with self._open_stores() as stores:
             rows = self._rows(blobs)
             while page := await asyncio.to_thread(lambda: list(islice(rows, _PAGE_SIZE))):
-                await self._put(page, blobs["columns"], engine)
+                await self._put(page, blobs["columns"], stores)
         await asyncio.to_thread(self._load_regional)
         if not self._request.region_only:
             await in_thread(self._load_global, attempt)
@@ -356,7 +335,7 @@ class _Restore:
             )
             yield _Row(values, blob)
 
-    async def _put(self, page: Sequence[_Row], columns: Sequence[str], engine: Engine) -> None:
+    async def _put(self, page: Sequence[_Row], columns: Sequence[str], stores: ClusterStores) -> None:
         """Restore a page of blobs. Shards are written before rows, so a row implies that its shards exist."""
         known = await asyncio.to_thread(self._reference_counts, [row.blob.id for row in page])
         waiting = iter([row for row in page if not known.get(row.blob.id)])
@@ -368,7 +347,7 @@ class _Restore:
                 # The orphan scan may be removing the files of a restore that was killed long ago.
                 blob = replace(row.blob, coded_as=new_blob_id()) if row.blob.id in known else row.blob
                 try:
-                    placed.append((row, await write_content(engine.transport, blob, segments, self._settings)))
+                    placed.append((row, await write_content(stores.transport, blob, segments, self._settings)))
                 except DamagedFile as damage:
                     # An unreadable blob is still tried, because a later backup may have copied it.
                     if str(blob.id) in self._unreadable:

@@ -6,12 +6,12 @@ import logging
 from functools import partial
 from typing import Final
 
+from anvil_durability.backup.cluster_stores import BackupSource
 from anvil_durability.backup.create import create
 from anvil_durability.backup.manifest import backup_time
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.targets.locations import open_target
 from anvil_durability.databases.in_thread import in_thread
-from anvil_site.configuration.options import Options
 from control.deployment import get_deployment
 from control.models import BackupSchedule
 from control.services import backup_schedules
@@ -24,8 +24,9 @@ _INTERVAL_SECONDS: Final = 20.0
 
 
 class ScheduledBackups:
-    def __init__(self, options: Options, node_id: str) -> None:
-        self._options = options
+    def __init__(self, source: BackupSource, node_id: str) -> None:
+        self._source = source
+        self._region = source.options.region
         self._node_id = node_id
 
     def periodic_job(self) -> PeriodicJob:
@@ -34,7 +35,7 @@ class ScheduledBackups:
     async def run(self) -> None:
         """Run all due backups, then re-raise the last failure, if any."""
         failure: Exception | None = None
-        while schedule := await in_thread(lambda: backup_schedules.claim_due(self._options.region, self._node_id)):
+        while schedule := await in_thread(lambda: backup_schedules.claim_due(self._region, self._node_id)):
             try:
                 await self._run_backup(schedule)
             except Exception as error:
@@ -50,7 +51,7 @@ class ScheduledBackups:
     async def _run_backup(self, schedule: BackupSchedule) -> None:
         place = await in_thread(lambda: backup_schedules.destination_of(schedule, get_deployment().key_ring))
         verify = await in_thread(backup_schedules.is_verification_due, schedule)
-        result = await create(self._options, open_target(place), BackupProgress(), keep=schedule.keep, verify=verify)
+        result = await create(self._source, open_target(place), BackupProgress(), keep=schedule.keep, verify=verify)
         manifest = result.manifest
         if verify:
             await in_thread(backup_schedules.mark_verified, schedule)
@@ -76,7 +77,7 @@ class ScheduledBackups:
 
     async def _update_metrics(self) -> None:
         """Update the schedule metrics for the whole region, so that alerts do not depend on the node that failed."""
-        status = await in_thread(lambda: backup_schedules.summarize(self._options.region))
+        status = await in_thread(lambda: backup_schedules.summarize(self._region))
         good = status.schedules - status.failed - status.late
         for state, count in (("failed", status.failed), ("late", status.late), ("good", good)):
             metrics.BACKUP_SCHEDULES.labels(state).set(count)

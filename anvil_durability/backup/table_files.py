@@ -12,18 +12,18 @@ from anvil_durability.backup.tables import DATABASES, columns_of, dump_table, se
 from anvil_durability.backup.targets.base import FileSink
 from anvil_durability.backup.targets.packed_files import PackedFile
 from anvil_durability.databases.migration_state import APPLIED_QUERY
-from anvil_site import __version__
-from anvil_site.configuration.options import Options
+from anvil_durability.options import DurabilityOptions
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 
 
 def write_tables(
-    options: Options,
+    options: DurabilityOptions,
     instant: Snapshot,
     sink: FileSink,
     backup_id: str,
     *,
+    version: str,
     tables: Mapping[str, Sequence[str]],
     progress: BackupProgress,
 ) -> Manifest:
@@ -45,7 +45,7 @@ def write_tables(
         id=backup_id,
         instant=instant.moment.isoformat(),
         region=options.region,
-        version=__version__,
+        version=version,
         keys=key_check_values(options.secret_keys[1], backup_id),
         migrations={name: _migrations(instant.connections[alias]) for name, alias in DATABASES.items()},
         sequences={name: sequence_values(instant.connections[alias]) for name, alias in DATABASES.items()},

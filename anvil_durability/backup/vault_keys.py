@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from anvil_durability.backup.manifest import VaultDependency
 from anvil_durability.backup.snapshot import Connection
-from anvil_site.configuration.options import Options
+from anvil_durability.options import DurabilityOptions
 from dataplane.crypto.vault import transit_version
 
 _NAMED_KEYS = """
@@ -14,7 +14,7 @@ _NAMED_KEYS = """
     """
 
 
-def find_vault_dependencies(options: Options, control: Connection) -> list[VaultDependency]:
+def find_vault_dependencies(options: DurabilityOptions, control: Connection) -> list[VaultDependency]:
     """Return the transit keys that wrap the server keys, and the named keys in the snapshot of the global database."""
     versions = [transit_version(key) for _, key in options.configured_keys if isinstance(key, str)]
     server = [VaultDependency(options.vault_transit_key or "", min(versions), "server keys")] if versions else []

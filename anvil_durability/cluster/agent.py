@@ -16,8 +16,8 @@ from anvil_durability.cluster.certificates import key_fingerprint, load_key
 from anvil_durability.cluster.issuer import Issuer, describe_members
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, MembershipRecord, require_membership
 from anvil_durability.cluster.protocol import EnrollmentServer
+from anvil_durability.cluster.shared_values import JoinPolicy
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.configuration.options import Options
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members
 from control.services.topology.cluster_members import MemberDetails
@@ -33,10 +33,10 @@ _REFRESH_SECONDS = 20.0
 class MemberAgent:
     """The background work of a cluster member. Other parts of the node notice its changes by reading the files."""
 
-    def __init__(self, layout: StorageLayout, options: Options, node_id: str) -> None:
+    def __init__(self, layout: StorageLayout, policy: JoinPolicy, node_id: str) -> None:
         self._layout = layout
         self._files = ClusterFiles(layout)
-        self._options = options
+        self._policy = policy
         self._node_id = node_id
         self._origin = AuditOrigin(f"node:{node_id}")
         self._refresh_at = 0.0
@@ -49,7 +49,7 @@ class MemberAgent:
         self._register(record)
         self._store_initial_tokens()
         endpoint = record.listen_host, record.node.enrollment_port
-        issuer = Issuer(self._layout, self._options, self._origin)
+        issuer = Issuer(self._layout, self._policy, self._origin)
         try:
             self._server = EnrollmentServer(endpoint, self._files, issuer.respond)
         except OSError as error:

@@ -27,6 +27,7 @@ from anvil_durability.cluster.certificates import (
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, MembershipRecord, save_membership
 from anvil_durability.cluster.protocol import ClusterUnavailable, Message
 from anvil_durability.cluster.renewal import with_members
+from anvil_durability.cluster.shared_values import SharedOptions, save_shared_options
 from anvil_durability.cluster.tokens import (
     JoinToken,
     cluster_id_of,
@@ -37,8 +38,6 @@ from anvil_durability.cluster.tokens import (
 )
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.cluster.shared_options import SERVER_KEY, save_shared_options, shared_options
-from anvil_site.configuration.options import Options
 
 MAX_CLOCK_SKEW_SECONDS = 15.0
 _IDENTIFY_TIMEOUT_SECONDS = 10.0
@@ -69,7 +68,7 @@ class Candidate:
 
 def create_cluster(
     candidate: Candidate,
-    options: Options,
+    shared: SharedOptions,
     *,
     database_nodes: int,
     expires_at: datetime,
@@ -82,11 +81,7 @@ def create_cluster(
     _refuse_tokens_of_other_clusters(files, token_files)
     authority = CertificateAuthority.create(files)
     write_private(files.certificate, authority.issue(member, ensure_key(files.key).public_key()))
-    shared = {"CLUSTER_SECRET": secrets.token_hex(32), **shared_options(options, files.layout)}
-    if isinstance(options.secret_encryption_key, str) and files.layout.secret_encryption_key.exists():
-        stored = files.layout.secret_encryption_key.read_text().strip()
-        shared[SERVER_KEY] = stored if stored == shared[SERVER_KEY] else None  # Never overwrite an earlier key.
-    save_shared_options(files.layout, shared)
+    save_shared_options(files.layout, {"CLUSTER_SECRET": secrets.token_hex(32), **shared})
     record = MembershipRecord(
         cluster_id=cluster_id_of(certificate_fingerprint(authority.certificate)),
         node=member,

@@ -15,10 +15,9 @@ from anvil_durability.cluster.addresses import MAX_CLUSTER_PORT, is_loopback, pa
 from anvil_durability.cluster.certificates import CertificateAuthority, key_fingerprint
 from anvil_durability.cluster.membership import PORT_COUNT, ClusterError, ClusterFiles, Member, Role, require_membership
 from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message
+from anvil_durability.cluster.shared_values import JoinPolicy
 from anvil_durability.cluster.tokens import secret_digest
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.cluster.shared_options import options_for_joining_node
-from anvil_site.configuration.options import Options
 from control.models import ClusterMember
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members
@@ -28,9 +27,9 @@ logger = logging.getLogger(__name__)
 
 
 class Issuer:
-    def __init__(self, layout: StorageLayout, options: Options, origin: AuditOrigin) -> None:
+    def __init__(self, layout: StorageLayout, policy: JoinPolicy, origin: AuditOrigin) -> None:
         self._files = ClusterFiles(layout)
-        self._options = options
+        self._policy = policy
         self._origin = origin
 
     def respond(self, message: Message) -> Message:
@@ -68,12 +67,12 @@ class Issuer:
                 )
             if row.role == Role.DATABASE and request["missing_programs"]:
                 raise ClusterError(f"This machine is needed as a database node. {request['missing_programs']}")
-            if request.get("lacks_tls") and self._options.tls_directory is not None and self._options.tls_required:
+            if request.get("lacks_tls") and self._policy.requires_tls:
                 raise ClusterError(
                     f"The node {record.node.name} requires HTTPS, but this machine would serve plain HTTP. Pass "
                     "--tls-directory, or --tls-required=false if plain HTTP is intended."
                 )
-            shared = options_for_joining_node(self._options, self._files.layout, dict(request["option_digests"]))
+            shared = self._policy.options_for(dict(request["option_digests"]))
             response = {**self._credentials(row, key), "database_nodes": record.database_nodes, "options": shared}
         logger.info("A node has joined the cluster", extra={"member": row.name, "address": address, "role": row.role})
         return response

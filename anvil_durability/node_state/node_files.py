@@ -13,8 +13,8 @@ from pathlib import Path
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.durable_files import make_private_directory, write_private
 from anvil_durability.node_state.secret_shares import NodeFiles
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.storage_layout import StorageError, StorageLayout
-from anvil_site.configuration.options import Options
 from dataplane.shards.store.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)
@@ -45,7 +45,7 @@ def install_files(layout: StorageLayout, files: NodeFiles) -> None:
         write_private(layout.root / name, content)
 
 
-def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> None:
+def repair_files(layout: StorageLayout, copies: NodeFiles, options: DurabilityOptions) -> None:
     """Restore a lost identity, server key or list of drives from the copies. Raises `StorageError` or OSError.
 
     A key file that differs from its copy is refused, unless the old key is among the previous keys in `options`: the
@@ -78,7 +78,7 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: Options) -> 
         logger.warning("Restored files from the other stores", extra={"path": str(layout.root), "files": sorted(lost)})
 
 
-def _configured_key_texts(options: Options) -> list[bytes]:
+def _configured_key_texts(options: DurabilityOptions) -> list[bytes]:
     """Return the current and previous keys of `options` in every form that a key file can have, in lower case."""
     keys = [key for _, key in options.secret_encryption_previous_keys]
     if options.secret_encryption_key is not None:

@@ -16,12 +16,12 @@ from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.snapshot import consistent_snapshot
 from anvil_durability.backup.table_files import write_tables
 from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.contents import snapshot_tables
 from anvil_durability.snapshots.descriptor import ListedStore
 from anvil_durability.snapshots.layout import SnapshotLayout
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
 from dataplane.contracts.storage import StoreState
 
 Dump = tuple[Manifest, tuple[ListedStore, ...]]
@@ -33,10 +33,12 @@ _STORES: Final = """
     """
 
 
-async def dump(options: Options, layout: SnapshotLayout, store_piece: Callable[[bytes], Awaitable[None]]) -> Dump:
+async def dump(
+    options: DurabilityOptions, version: str, layout: SnapshotLayout, store_piece: Callable[[bytes], Awaitable[None]]
+) -> Dump:
     """Pass each piece to `store_piece`, in order, and return the manifest and the stores of the region."""
     cutter = _PieceCutter(asyncio.get_running_loop(), layout.piece_bytes)
-    reading = asyncio.ensure_future(asyncio.to_thread(_read_databases, options, layout.name, cutter))
+    reading = asyncio.ensure_future(asyncio.to_thread(_read_databases, options, version, layout.name, cutter))
     reading.add_done_callback(lambda _: cutter.pieces.put_nowait(None))
     try:
         while (piece := await cutter.pieces.get()) is not None:
@@ -49,13 +51,15 @@ async def dump(options: Options, layout: SnapshotLayout, store_piece: Callable[[
         reading.add_done_callback(lambda done: done.cancelled() or done.exception())
 
 
-def _read_databases(options: Options, name: str, cutter: _PieceCutter) -> Dump:
+def _read_databases(options: DurabilityOptions, version: str, name: str, cutter: _PieceCutter) -> Dump:
     regional_database_id(options)  # It must exist by now, so that a recovered cluster still owns its backups.
     tables = snapshot_tables()
     with consistent_snapshot(urls_by_alias(options), tables[GLOBAL_ALIAS]) as instant:
         rows = instant.connections[GLOBAL_ALIAS].execute(_STORES, [options.region, StoreState.REMOVED.value])
         stores = tuple(ListedStore(*row) for row in rows)
-        manifest = write_tables(options, instant, cutter, name, tables=tables, progress=BackupProgress())
+        manifest = write_tables(
+            options, instant, cutter, name, version=version, tables=tables, progress=BackupProgress()
+        )
     cutter.flush()
     return manifest, stores
 

@@ -11,10 +11,10 @@ from typing import Final
 
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog, SnapshotSchedule
 from anvil_durability.snapshots.contents import DatabaseState, read_state
 from anvil_durability.snapshots.maintenance import SnapshotMaintenance
-from anvil_site.configuration.options import Options
 from dataplane.errors import Unavailable
 from dataplane.jobs.scans.passes import PassRows
 from dataplane.tasks.lease_state import HeldLease
@@ -29,15 +29,15 @@ _TIMEOUT_SECONDS: Final = 24 * 3600
 
 
 def snapshot_jobs(
-    options: Options, transport: ShardTransport, rows: PassRows, keeper: LeaseManager
+    options: DurabilityOptions, transport: ShardTransport, rows: PassRows, keeper: LeaseManager, *, version: str
 ) -> list[PeriodicJob]:
-    """Return the jobs, or none if snapshots are switched off.
+    """Return the jobs, or none if snapshots are switched off. Each snapshot records `version`, that of Anvil.
 
     The age has a job of its own, so that it keeps growing while a snapshot hangs.
     """
     if not options.metadata_snapshot_interval_seconds:
         return []
-    job = SnapshotJob(options, transport, rows)
+    job = SnapshotJob(options, transport, rows, version)
     every_seconds = min(_POLL_SECONDS, max(0.5, options.metadata_snapshot_interval_seconds / 4))
     return [
         keeper.periodic(LEASE_NAME, job.work, every_seconds, is_due=job.is_due),
@@ -46,8 +46,9 @@ def snapshot_jobs(
 
 
 class SnapshotJob:
-    def __init__(self, options: Options, transport: ShardTransport, rows: PassRows) -> None:
+    def __init__(self, options: DurabilityOptions, transport: ShardTransport, rows: PassRows, version: str) -> None:
         self._options = options
+        self._version = version
         self._transport = transport
         self._rows = rows
         self._schedule = SnapshotSchedule(
@@ -70,7 +71,14 @@ class SnapshotJob:
         if (since := self._pending_since(catalog, state)) is not None:
             catalog.note_change(since)
         upkeep = SnapshotMaintenance(
-            self._options, self._transport, self._rows, lease, schedule=self._schedule, catalog=catalog, state=state
+            self._options,
+            self._transport,
+            self._rows,
+            lease,
+            version=self._version,
+            schedule=self._schedule,
+            catalog=catalog,
+            state=state,
         )
         try:
             async with asyncio.timeout(_TIMEOUT_SECONDS):

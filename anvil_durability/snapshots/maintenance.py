@@ -8,13 +8,13 @@ from dataclasses import replace
 from typing import Final
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots import storage
 from anvil_durability.snapshots.catalog import SnapshotCatalog, SnapshotSchedule
 from anvil_durability.snapshots.contents import DatabaseState, read_state
 from anvil_durability.snapshots.descriptor import SnapshotContents, SnapshotDescriptor
 from anvil_durability.snapshots.dump import dump
 from anvil_durability.snapshots.layout import SnapshotLayout
-from anvil_site.configuration.options import Options
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.scans.passes import PassRows
 from dataplane.shards.snapshot_ids import new_snapshot_prefix
@@ -33,16 +33,18 @@ class SnapshotMaintenance:
 
     def __init__(
         self,
-        options: Options,
+        options: DurabilityOptions,
         transport: ShardTransport,
         rows: PassRows,
         lease: HeldLease,
         *,
+        version: str,
         schedule: SnapshotSchedule,
         catalog: SnapshotCatalog,
         state: DatabaseState,
     ) -> None:
         self._options = options
+        self._version = version
         self._transport = transport
         self._rows = rows
         self._lease = lease
@@ -140,7 +142,7 @@ class SnapshotMaintenance:
             await self._save()
             await storage.write_blob(self._transport, layout.piece(layout.piece_numbers[-1]), data)
 
-        manifest, stores = await dump(self._options, layout, store_piece)
+        manifest, stores = await dump(self._options, self._version, layout, store_piece)
         ring = KeyRing(*self._options.secret_keys)
         descriptor = SnapshotDescriptor.seal(SnapshotContents(manifest, layout, stores), catalog.lineage, ring)
         return await storage.write_descriptor(self._transport, layout, descriptor.encode())

@@ -13,7 +13,9 @@ from typing import Final
 
 from anvil_durability.backup.snapshot import Connection, open_connection
 from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from anvil_durability.snapshots.introspection import has_table, tables_with_rows
 from anvil_durability.snapshots.layout import snapshot_name
@@ -21,8 +23,6 @@ from anvil_durability.snapshots.local_files import StorePath, find_stores, shard
 from anvil_durability.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_durability.snapshots.recovery.staging import is_in_progress
 from anvil_durability.storage_layout import StorageError
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
 from dataplane.contracts.storage import StoreRecord
 from dataplane.metadata.database.failover_connection import FailoverConnection
 from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
@@ -32,7 +32,7 @@ logger = logging.getLogger(__name__)
 _GUIDE: Final = "docs/operate/recover.md"
 
 
-def refuse_lost_databases(options: Options, paths: Sequence[Path]) -> None:
+def refuse_lost_databases(options: DurabilityOptions, paths: Sequence[Path]) -> None:
     """Raise `StorageError` if the stores hold data and a database is empty, or if a recovery is unfinished.
 
     Log an error if the databases are in use but do not know the data, as after the restore of an older dump.
@@ -53,7 +53,9 @@ def refuse_lost_databases(options: Options, paths: Sequence[Path]) -> None:
         raise StorageError(f"The databases cannot be compared with the stores: {error}") from error
 
 
-def _check_stores(options: Options, stores: Sequence[StorePath], control: Connection, regional: Connection) -> None:
+def _check_stores(
+    options: DurabilityOptions, stores: Sequence[StorePath], control: Connection, regional: Connection
+) -> None:
     known: set[str] = set()
     if has_table(control, "control_store"):
         known = {store_id for (store_id,) in control.execute("SELECT store_id FROM control_store")}

@@ -1,8 +1,38 @@
-"""The entry point of the database agent."""
+"""The entry point of the database agent: `python -m anvil_site.cluster.database ARGUMENTS`.
+
+Keep this module's name and arguments. A running supervisor may restart the agent after its package was upgraded.
+"""
 
 from __future__ import annotations
 
-from anvil_durability.cluster.database.agent import main
+import json
+import logging
+import os
+import resource
+import signal
+import socket
+import sys
+from pathlib import Path
+
+from anvil_durability.child_process import adopting_orphans
+from anvil_durability.cluster.database.agent import DatabaseAgent
+from anvil_durability.storage_layout import StorageLayout
+from anvil_site.observability import logs
+
+
+def main() -> None:
+    given = json.loads(sys.argv[1])
+    layout = StorageLayout(Path(given["store"]))
+    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))  # Each connection of the cluster needs two descriptors.
+    signal.signal(signal.SIGHUP, lambda *_: None)
+    logs.configure(given["log_level"], process="database-agent", form=given["log_format"], folder=layout.logs)
+    with adopting_orphans():
+        agent = DatabaseAgent(layout, given["settings"], is_standalone=given["is_standalone"])
+        status = agent.run(socket.socket(fileno=given["listener"]))
+    logging.shutdown()
+    os._exit(status)  # The router's thread still runs.
+
 
 if __name__ == "__main__":
     main()

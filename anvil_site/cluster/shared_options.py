@@ -9,17 +9,14 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Mapping
+from functools import partial
 
-from anvil_durability.cluster.membership import ClusterError, ClusterFiles
-from anvil_durability.durable_files import make_private_directory, write_private
+from anvil_durability.cluster.membership import ClusterError
+from anvil_durability.cluster.shared_values import SERVER_KEY, JoinPolicy, SharedOptions
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import format_option_value
 from anvil_site.configuration.options import OPTIONS, Options
 
-SharedOptions = Mapping[str, str | None]
-"""Option values by variable. None stands for a value that the operator must configure on every node."""
-
-SERVER_KEY = "ANVIL_SECRET_ENCRYPTION_KEY"
 _KEY_ID = "ANVIL_SECRET_ENCRYPTION_KEY_ID"
 _PREVIOUS_KEYS = "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"
 _KEY_VARIABLES = (SERVER_KEY, _KEY_ID, _PREVIOUS_KEYS)
@@ -28,7 +25,21 @@ COMPARED_VARIABLES = ("REGION", "JWT_SECRET", "CLUSTER_SECRET", "DJANGO_SECRET_K
 _VAULT_AUTH = "ANVIL_VAULT_AUTH"
 
 
-def shared_options(options: Options, layout: StorageLayout) -> dict[str, str | None]:
+def initial_shared_options(options: Options, layout: StorageLayout) -> SharedOptions:
+    """Return the values to store on the node that creates a cluster."""
+    shared = _shared_options(options, layout)
+    if isinstance(options.secret_encryption_key, str) and layout.secret_encryption_key.exists():
+        stored = layout.secret_encryption_key.read_text().strip()
+        shared[SERVER_KEY] = stored if stored == shared[SERVER_KEY] else None  # Never overwrite an earlier key.
+    return shared
+
+
+def join_policy(options: Options, layout: StorageLayout) -> JoinPolicy:
+    requires_tls = options.tls_directory is not None and options.tls_required
+    return JoinPolicy(requires_tls, partial(_options_for_joining_node, options, layout))
+
+
+def _shared_options(options: Options, layout: StorageLayout) -> dict[str, str | None]:
     """Return the values that a node with these options shares with the other members."""
     shared: dict[str, str | None] = {**_values(options, COMPARED_VARIABLES)}
     if options.vault is not None:
@@ -55,9 +66,9 @@ def option_digests(options: Options) -> dict[str, str]:
     return {variable: hashlib.sha256(f"{variable}={text}".encode()).hexdigest() for variable, text in values.items()}
 
 
-def options_for_joining_node(options: Options, layout: StorageLayout, digests: Mapping[str, str]) -> SharedOptions:
+def _options_for_joining_node(options: Options, layout: StorageLayout, digests: Mapping[str, str]) -> SharedOptions:
     """Return the values to send to a node that has set the options in `digests`. Raises `ClusterError`."""
-    shared, expected = shared_options(options, layout), option_digests(options)
+    shared, expected = _shared_options(options, layout), option_digests(options)
     if _VAULT_AUTH in expected and _VAULT_AUTH not in digests:
         raise ClusterError(
             f"The cluster keeps keys in Vault. Set {_VAULT_AUTH}, VAULT_ADDR and the credential for Vault on this "
@@ -74,16 +85,6 @@ def options_for_joining_node(options: Options, layout: StorageLayout, digests: M
             f"copied. Set {', '.join(_KEY_VARIABLES)} as on the other nodes, and repeat the command."
         )
     return {**{name: text for name, text in shared.items() if name not in _KEY_VARIABLES}, SERVER_KEY: None}
-
-
-def save_shared_options(layout: StorageLayout, shared: SharedOptions) -> None:
-    """Write the values. Secrets that a single node generates go into the same files as on such a node."""
-    remaining = dict(shared)
-    make_private_directory(layout.secrets)
-    for variable, path in (("JWT_SECRET", layout.jwt_secret), (SERVER_KEY, layout.secret_encryption_key)):
-        if remaining.get(variable) is not None:
-            write_private(path, f"{remaining.pop(variable)}\n".encode())
-    write_private(ClusterFiles(layout).secrets, json.dumps(remaining, indent=1).encode() + b"\n")
 
 
 def _values(options: Options, variables: tuple[str, ...]) -> dict[str, str]:

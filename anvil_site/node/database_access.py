@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from anvil_durability.cluster.membership import ClusterFiles
-from anvil_durability.databases.database_urls import django_database, to_writable
-from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
+from anvil_durability.databases.configured_urls import urls_by_alias
+from anvil_durability.databases.database_urls import django_database
+from anvil_durability.databases.db_router import REGIONAL_ALIAS, URL_VARIABLES
 from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.databases.postgres import (
     GLOBAL_DATABASE,
@@ -105,15 +106,6 @@ def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> O
     os.environ["REGIONAL_DATABASE_URL"] = regional_url
     os.environ.update(seeds)
     return load_options(os.environ)
-
-
-def urls_by_alias(options: Options) -> dict[str, str]:
-    if options.global_database_url is None or options.regional_database_url is None:
-        raise RuntimeError("the databases are not open: call open_databases first")
-    return {
-        GLOBAL_ALIAS: to_writable(options.global_database_url),
-        REGIONAL_ALIAS: to_writable(options.regional_database_url),
-    }
 
 
 def configure_django_databases(urls: Mapping[str, str]) -> None:

@@ -9,13 +9,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.cluster.option_defaults import CLUSTER_MIN_PROFILE, PENDING_MIN_PROFILE_VARIABLE
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.peers import PeersCallback, region_transport
-from anvil_site.node.database_access import urls_by_alias
 from anvil_site.node.drives.reserved_space import database_space_check, reserves_by_device
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.primary_store import find_layout
@@ -20,7 +21,6 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
 from anvil_site.node.cluster.peers import region_transport
-from anvil_site.node.database_access import urls_by_alias
 from anvil_site.node.processes.running_node import read_running_node
 from control.services.topology import nodes
 from control.services.topology import stores as stores_service

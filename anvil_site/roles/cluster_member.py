@@ -23,6 +23,7 @@ from anvil_durability.snapshots.introspection import tables_with_rows
 from anvil_durability.snapshots.recovery.staging import is_in_progress
 from anvil_durability.snapshots.start_check import hold_unknown_shards
 from anvil_durability.storage_layout import StorageError
+from anvil_site.cluster.shared_options import join_policy
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.member_storage import MemberStorage
@@ -75,7 +76,7 @@ class ClusterMemberStorage(MemberStorage):
         if state.pending == PendingStep.RESET_MEMBERS:
             hold_unknown_shards(self.database_url(REGIONAL_DATABASE), list(nodes.stores_of(options.region)))
             database_roles.make_sole_database_node(name, origin=origin)
-        self._member_agent = MemberAgent(self.layout, options, self.identity.node_id)
+        self._member_agent = MemberAgent(self.layout, join_policy(options, self.layout), self.identity.node_id)
         self._member_agent.start()
         if is_recovered:
             dataclasses.replace(state, pending=PendingStep.NONE).save(self.layout)

@@ -25,6 +25,7 @@ from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.wal_activity import WalActivity
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.snapshots.job import snapshot_jobs
+from anvil_site import __version__
 from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
@@ -36,6 +37,7 @@ from anvil_site.node.drives.repair_pause import RepairProgressReporter
 from anvil_site.node.drives.store_states import StoreHeartbeat
 from anvil_site.node.engine import Engine, open_engine
 from anvil_site.node.features.access_logs import access_log_job
+from anvil_site.node.features.backups import backup_source
 from anvil_site.node.features.embeddings import open_embedding_jobs
 from anvil_site.node.features.lifecycle import lifecycle_job
 from anvil_site.node.features.log_delivery import NodeLogShipper
@@ -133,7 +135,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             *event_jobs,
             KeyUsageJob(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
-            *snapshot_jobs(options, engine.transport, rows, keeper),
+            *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
             *_admin_jobs(options, node, pool, keeper),
             HeapTrimmer().periodic_job(),
         ]
@@ -166,7 +168,7 @@ def _admin_jobs(options: Options, node: RunningNode, pool: MetadataPool, keeper:
     layout = find_layout(options.storage_paths)
     return [
         PeriodicJob("outbox", process_outbox, OUTBOX_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS),
-        ScheduledBackups(options, node.node_id).periodic_job(),
+        ScheduledBackups(backup_source(options), node.node_id).periodic_job(),
         RepairProgressReporter(options.region).periodic_job(),
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),

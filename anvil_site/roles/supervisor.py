@@ -26,7 +26,9 @@ from django.db import DatabaseError, connections
 
 from anvil_durability.child_process import python_environment
 from anvil_durability.cluster.membership import ClusterError
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
+from anvil_durability.databases.migrate import migrate
 from anvil_durability.databases.mirrors.primary import reports_damage
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError
 from anvil_durability.drive_calls import call_on_drive
@@ -44,7 +46,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.cluster.member_stores import is_member
-from anvil_site.node.database_access import configure_django_databases, install_deployment, urls_by_alias, use_embedded
+from anvil_site.node.database_access import configure_django_databases, install_deployment, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
 from anvil_site.node.processes.load_table import create_load_table
@@ -332,7 +334,7 @@ class Supervisor:
         refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
         configure_django_databases(urls)
         install_deployment(self._options)
-        changed = provisioning.migrate(urls)
+        changed = migrate(urls)
         if changed:
             logger.info("Database migrations applied", extra={"databases": changed})
 

@@ -19,6 +19,7 @@ from typing import Any
 
 from starlette.types import ASGIApp
 
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.database_urls import to_writable
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migration_state import expected_migrations
@@ -37,7 +38,7 @@ from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
-from anvil_site.node.database_access import install_deployment, urls_by_alias
+from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_access_logs
 from anvil_site.node.engine import Engine, open_engine, write_settings
 from anvil_site.node.features.accounts import build_accounts

@@ -17,9 +17,9 @@ from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
 from anvil_durability.backup.snapshot import consistent_snapshot
 from anvil_durability.backup.tables import tables_of
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.node.database_access import urls_by_alias
 from anvil_site.s3_requests import send_json_request
 from anvil_site.smoke.context import ORIGIN, SmokeContext, create_client, new_app
 from anvil_site.smoke.runner import NotConfigured, SmokeCheckFailed

@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 from anvil_durability.databases.initial_schema import dump_path, load_initial_schema
-from anvil_durability.databases.initial_schema.generate import dump, run_migrations
+from anvil_site.generate_schema import dump, run_migrations
 from tests.support.postgres import test_cluster
 
 RELATIONS = """

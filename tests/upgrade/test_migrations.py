@@ -16,7 +16,7 @@ from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.operations.base import Operation
 
 from anvil_durability.databases import lock_waits
-from anvil_site.node.start import provisioning
+from anvil_durability.databases.migrate import migrate
 from tests.support.postgres import Databases, django_connected_to
 from tests.support.waiting import wait_until
 from tests.upgrade.checkout import released_paths_or_skip, releases
@@ -116,9 +116,9 @@ def test_what_is_objected_to(operation: Operation, is_safe: bool) -> None:
 def test_requests_do_not_queue_behind_a_migration_that_waits_for_a_backup(
     databases: Databases, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    def migrate() -> list[str]:
+    def migrate_in_thread() -> list[str]:
         try:
-            return provisioning.migrate({"default": databases.global_url, "regional": databases.regional_url})
+            return migrate({"default": databases.global_url, "regional": databases.regional_url})
         finally:
             connections.close_all()
 
@@ -133,7 +133,7 @@ def test_requests_do_not_queue_behind_a_migration_that_waits_for_a_backup(
     ):
         call_command("migrate", "metadata", "0028", database="regional", verbosity=0)  # 0029 adds a column
         backup.execute("SELECT FROM object_version")
-        migrating = thread.submit(migrate)
+        migrating = thread.submit(migrate_in_thread)
         wait_until(lambda: migrating.done() or "A migration waits" in caplog.text, "the migration gives way")
         request.execute("SET lock_timeout = '60s'")
         request.execute("SELECT FROM object_version")

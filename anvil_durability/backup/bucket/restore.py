@@ -28,20 +28,18 @@ from anvil_durability.backup.bucket.rows import (
     resolve_destination,
 )
 from anvil_durability.backup.bucket.rules import BucketRules
+from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.restore import open_cluster_engine, require_compatible, require_intact
+from anvil_durability.backup.restore import require_compatible, require_intact
 from anvil_durability.backup.saved_tables import SavedTables
 from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
 from anvil_durability.backup.tables import load
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
-from anvil_site.node.engine import Engine, tenant_buckets_lookup, write_settings
-from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import load_bucket
 from control.services import audit
 from dataplane.contracts.buckets import BucketRecord
@@ -80,22 +78,22 @@ _REQUIRED_TABLES: Final = (
 class BucketRestore:
     def __init__(
         self,
-        options: Options,
-        node: RunningNode,
+        destination: RestoreDestination,
         target: BackupTarget,
         manifest: Manifest,
         progress: BackupProgress,
         *,
         report: BucketRestoreReport,
     ) -> None:
-        self._options = options
-        self._node = node
+        self._options = destination.options
+        self._open_stores = destination.open_stores
+        self._buckets_of = destination.buckets_of
         self._target = target
         self._manifest = manifest
-        self._tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
+        self._tables = SavedTables(target, manifest, Envelope(KeyRing(*self._options.secret_keys)))
         self._progress = progress
         self._report = report
-        self._settings = write_settings(options)
+        self._settings = destination.write_settings
 
     async def run(self, request: BucketRestoreRequest) -> None:
         """Restore the keys that the destination lacks. May raise `BackupFailed`, `ShardFailure` or `DomainError`."""
@@ -106,14 +104,14 @@ class BucketRestore:
             await asyncio.to_thread(rules.apply_to_all, connection, self._report)
             for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
                 self._report.notify(notice)
-            async with open_cluster_engine(self._options, self._node) as engine:
-                quotas = QuotaEnforcer(UsageRows(engine.metadata.pool), tenant_buckets_lookup(self._options.region))
+            async with self._open_stores() as stores:
+                quotas = QuotaEnforcer(UsageRows(stores.pool), self._buckets_of)
                 _, versions, size = await asyncio.to_thread(objects.totals, connection)
                 try:
                     async with quotas.reserve_quota(bucket, objects=versions, size=size) as reservation:
                         reservation.release()
                     await in_thread(self._record, request, bucket, versions)
-                    await self._restore_keys(connection, bucket, rules, engine, quotas)
+                    await self._restore_keys(connection, bucket, rules, stores, quotas)
                 except StorageQuotaExceeded as error:
                     raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
         await in_thread(self._report_other_rows, saved, bucket)
@@ -162,24 +160,29 @@ class BucketRestore:
             audit.record(request.origin, "backup.restore_bucket", bucket.name, tenant=bucket.tenant_name, after=details)
 
     async def _restore_keys(
-        self, connection: Connection, bucket: BucketRecord, rules: BucketRules, engine: Engine, quotas: QuotaEnforcer
+        self,
+        connection: Connection,
+        bucket: BucketRecord,
+        rules: BucketRules,
+        stores: ClusterStores,
+        quotas: QuotaEnforcer,
     ) -> None:
         after = ""
         while keys := await asyncio.to_thread(objects.next_keys, connection, after):
             await asyncio.to_thread(rules.apply_to_keys, connection, keys, self._report)
             _, versions, size = await asyncio.to_thread(objects.totals, connection, keys)
             async with quotas.reserve_quota(bucket, objects=versions, size=size):
-                await self._put(connection, keys, bucket.id, engine)
+                await self._put(connection, keys, bucket.id, stores)
             self._report.keys += (await asyncio.to_thread(objects.totals, connection, keys))[0]
             after = keys[-1]
 
-    async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, engine: Engine) -> None:
+    async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores) -> None:
         written: dict[UUID, BlobRecord] = {}
         for _ in range(_ATTEMPTS):
             _, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
             for blob in (blob for blob in missing if blob.id not in written):
                 try:
-                    written[blob.id] = await self._write(blob, engine)
+                    written[blob.id] = await self._write(blob, stores)
                 except DamagedFile as damage:
                     arguments = (connection, keys, blob.id, str(damage), self._report)
                     await asyncio.to_thread(objects.exclude_blob, *arguments)
@@ -189,10 +192,10 @@ class BucketRestore:
                 return
         raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
 
-    async def _write(self, blob: BlobRecord, engine: Engine) -> BlobRecord:
+    async def _write(self, blob: BlobRecord, stores: ClusterStores) -> BlobRecord:
         """Write a blob's shards under a new id, because its old shards may be in the process of being deleted."""
         blob = replace(blob, coded_as=new_blob_id())
-        written = await write_content(engine.transport, blob, read_blob(self._target, blob), self._settings)
+        written = await write_content(stores.transport, blob, read_blob(self._target, blob), self._settings)
         self._progress.blobs += 1
         self._progress.bytes += blob.size
         return written

@@ -21,9 +21,9 @@ from anvil_durability.backup.saved_tables import Row, SavedTables
 from anvil_durability.backup.snapshot import Connection, open_connection
 from anvil_durability.backup.tables import advance_sequences, sequence_values
 from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
+from anvil_durability.options import DurabilityOptions
 from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
@@ -94,7 +94,7 @@ class SavedBucket:
 
 
 def resolve_destination(
-    options: Options, saved: SavedBucket, request: BucketRestoreRequest, report: Callable[[str], None]
+    options: DurabilityOptions, saved: SavedBucket, request: BucketRestoreRequest, report: Callable[[str], None]
 ) -> Bucket:
     """Return the bucket to restore into, recreating it if necessary.
 
@@ -147,7 +147,7 @@ def _created(row: Row) -> datetime:
 
 
 def _recreate_bucket(
-    options: Options, saved: SavedBucket, tenant: Tenant, origin: AuditOrigin, report: Callable[[str], None]
+    options: DurabilityOptions, saved: SavedBucket, tenant: Tenant, origin: AuditOrigin, report: Callable[[str], None]
 ) -> Bucket:
     name = saved.row["name"] or ""
     keeps_destinations = saved.is_own_backup and tenant.created_at == _created(saved.tenant)

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
-from anvil_site.configuration.options import Options
+from anvil_durability.options import DurabilityOptions
 from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
@@ -22,7 +22,7 @@ _PAUSE_SECONDS: Final = 1.0
 
 
 async def run_exclusively(
-    options: Options, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]
+    options: DurabilityOptions, name: str, work: Callable[[LeaseRows, HeldLease], Awaitable[Result]]
 ) -> Result:
     """Run `work` under the named lease and return its result.
 

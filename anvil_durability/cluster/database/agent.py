@@ -8,21 +8,15 @@ them at once.
 from __future__ import annotations
 
 import dataclasses
-import json
 import logging
-import os
-import resource
 import signal
 import socket
-import sys
 import time
 from collections.abc import Mapping
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import psycopg
 
-from anvil_durability.child_process import adopting_orphans
 from anvil_durability.cluster.database.agent_process import REOPEN_STATUS
 from anvil_durability.cluster.database.clients import ServiceError
 from anvil_durability.cluster.database.report import AgentReport, find_primary, summarize
@@ -40,7 +34,6 @@ from anvil_durability.cluster.database.status import ClusterDatabaseStatus
 from anvil_durability.cluster.database.tunnel import TlsContexts, TunnelServer
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
 from anvil_durability.storage_layout import StorageError, StorageLayout
-from anvil_site.observability import logs
 
 if TYPE_CHECKING:
     from anvil_durability.cluster.database.host import DatabaseHost
@@ -223,17 +216,3 @@ class DatabaseAgent:
         is_joining = self._record.role == Role.DATABASE and not self._state.generation
         will_restart = primary.is_standalone and (is_joining or self._record.node in primary.hosts)
         return self._is_standalone or not (primary.is_recovering or will_restart)
-
-
-def main() -> None:
-    given = json.loads(sys.argv[1])
-    layout = StorageLayout(Path(given["store"]))
-    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))  # Each connection of the cluster needs two descriptors.
-    signal.signal(signal.SIGHUP, lambda *_: None)
-    logs.configure(given["log_level"], process="database-agent", form=given["log_format"], folder=layout.logs)
-    with adopting_orphans():
-        agent = DatabaseAgent(layout, given["settings"], is_standalone=given["is_standalone"])
-        status = agent.run(socket.socket(fileno=given["listener"]))
-    logging.shutdown()
-    os._exit(status)  # The router's thread still runs.

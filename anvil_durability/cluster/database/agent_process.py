@@ -25,9 +25,10 @@ class AgentProcess:
     """The agent's process. It has a thread because it must also be restarted while the supervisor awaits a query."""
 
     def __init__(
-        self, arguments: Mapping[str, object], inherited: Sequence[int], on_reopen: Callable[[], None]
+        self, module: str, arguments: Mapping[str, object], inherited: Sequence[int], on_reopen: Callable[[], None]
     ) -> None:
-        self._command = [sys.executable, "-P", "-m", "anvil_site.cluster.database", json.dumps(arguments)]
+        """Start `python -m module`, which receives the `arguments` as JSON."""
+        self._command = [sys.executable, "-P", "-m", module, json.dumps(arguments)]
         self._environment = python_environment()
         self._inherited = inherited
         self._on_reopen = on_reopen

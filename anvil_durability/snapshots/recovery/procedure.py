@@ -16,15 +16,15 @@ from psycopg import IsolationLevel
 
 from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
 from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.descriptor import ListedStore
 from anvil_durability.snapshots.local_files import StorePath
 from anvil_durability.snapshots.reader import LocalShardFiles, finished_prefixes
 from anvil_durability.snapshots.recovery import preconditions, staging
 from anvil_durability.snapshots.recovery.restoration import LostObjectsCallback, RecoveryResult, SnapshotRestore
 from anvil_durability.snapshots.recovery.selection import newest_contents, select_snapshot
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
 from control.services.origin import AuditOrigin
 
 
@@ -61,7 +61,7 @@ class SnapshotRecovery:
 
     def __init__(
         self,
-        options: Options,
+        options: DurabilityOptions,
         node_id: str,
         stores: Sequence[StorePath],
         request: RecoveryRequest,

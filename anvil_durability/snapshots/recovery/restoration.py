@@ -15,7 +15,10 @@ from anvil_durability.backup.data_migrations import replay_data_migrations
 from anvil_durability.backup.restore import lacks_pgvector, make_missing_bucket_states
 from anvil_durability.backup.snapshot import disable_timeouts, open_connection
 from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.migrate import migrate
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.catalog import SnapshotCatalog
 from anvil_durability.snapshots.descriptor import SnapshotDescriptor
 from anvil_durability.snapshots.reader import ShardFiles
@@ -23,9 +26,6 @@ from anvil_durability.snapshots.recovery import loader, staging
 from anvil_durability.snapshots.recovery.blobs import BlobCounts, LostObject, adopt_shards, lost_objects
 from anvil_durability.snapshots.recovery.preconditions import AUDIT_ACTION
 from anvil_durability.snapshots.recovery.selection import SnapshotSelection, read_descriptors
-from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import urls_by_alias
-from anvil_site.node.start.provisioning import migrate
 from control.models import Bucket, Node, Store
 from control.services import audit
 from control.services.origin import AuditOrigin
@@ -63,7 +63,7 @@ class RecoveryResult:
 class SnapshotRestore:
     def __init__(
         self,
-        options: Options,
+        options: DurabilityOptions,
         files: ShardFiles,
         choice: SnapshotSelection,
         reported: Sequence[staging.ReportedNode],

@@ -8,10 +8,10 @@ from anvil_durability.backup.restore import unknown_migrations
 from anvil_durability.backup.server_keys import first_unusable_key
 from anvil_durability.backup.targets.base import BackupFailed, DamagedFile
 from anvil_durability.backup.targets.packed_files import read_verified
+from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.descriptor import SnapshotContents, SnapshotDescriptor
 from anvil_durability.snapshots.layout import snapshot_name
 from anvil_durability.snapshots.reader import ShardFiles, SnapshotSource, finished_prefixes, read_descriptor
-from anvil_site.configuration.options import Options
 from dataplane.crypto.keys import KeyRing
 
 
@@ -34,7 +34,7 @@ def read_descriptors(files: ShardFiles) -> dict[str, SnapshotDescriptor | Damage
     return found
 
 
-def newest_contents(options: Options, files: ShardFiles, wanted: str | None) -> SnapshotContents | None:
+def newest_contents(options: DurabilityOptions, files: ShardFiles, wanted: str | None) -> SnapshotContents | None:
     """Return the newest readable descriptor's contents, whether or not all of its pieces are there.
 
     Raise `BackupFailed` if the keys, the region or the version do not fit it.
@@ -46,7 +46,7 @@ def newest_contents(options: Options, files: ShardFiles, wanted: str | None) -> 
 
 
 def select_snapshot(
-    options: Options, files: ShardFiles, wanted: str | None, *, resumed: str | None = None
+    options: DurabilityOptions, files: ShardFiles, wanted: str | None, *, resumed: str | None = None
 ) -> SnapshotSelection:
     """Return the newest snapshot of which every byte can be read. Raise `BackupFailed` if there is none.
 
@@ -90,7 +90,7 @@ def _candidates(files: ShardFiles, wanted: str | None) -> dict[str, SnapshotDesc
     return found
 
 
-def _open(options: Options, descriptor: SnapshotDescriptor) -> SnapshotContents:
+def _open(options: DurabilityOptions, descriptor: SnapshotDescriptor) -> SnapshotContents:
     name = snapshot_name(descriptor.prefix)
     if descriptor.region != options.region:
         raise BackupFailed(

@@ -36,10 +36,12 @@ class Command(BackupCommand):
         from anvil_durability.backup.create import create
         from anvil_durability.backup.progress import BackupProgress
         from anvil_site.configuration.option_sources import load_options
+        from anvil_site.node.features.backups import backup_source
 
         target, progress = target_from_argument(given["target"]), BackupProgress()
         chosen = {name: given[name] for name in ("keep", "verify", "adopt")}
-        result = run_with_progress(create(load_options(os.environ), target, progress, **chosen), progress)
+        source = backup_source(load_options(os.environ))
+        result = run_with_progress(create(source, target, progress, **chosen), progress)
         manifest = result.manifest
         self.show(
             {

@@ -90,15 +90,14 @@ class Command(BackupCommand):
         from anvil_durability.backup.bucket.restore import BucketRestore
         from anvil_durability.backup.bucket.rows import BucketRestoreRequest
         from anvil_site.management.local_node import require_local_node
+        from anvil_site.node.features.backups import restore_destination
 
         progress, report = BackupProgress(), BucketRestoreReport(self.stderr.write)
         request = BucketRestoreRequest(
             given["bucket"], self.origin(given), **{name: given[name] for name in _BUCKET_OPTIONS}
         )
-        run_with_progress(
-            BucketRestore(options, require_local_node(), target, manifest, progress, report=report).run(request),
-            progress,
-        )
+        destination = restore_destination(options, require_local_node())
+        run_with_progress(BucketRestore(destination, target, manifest, progress, report=report).run(request), progress)
         self.show(
             {
                 "restored": manifest.id,
@@ -125,14 +124,14 @@ class Command(BackupCommand):
         from anvil_durability.backup.paused_work import paused_work, resume_instructions
         from anvil_durability.backup.restore import BackupRestoreRequest, restore
         from anvil_site.management.local_node import require_local_node
+        from anvil_site.node.features.backups import restore_destination
 
         progress, request = (
             BackupProgress(),
             BackupRestoreRequest(self.origin(given), given["region_only"], given["without_pgvector"]),
         )
-        losses = run_with_progress(
-            restore(options, require_local_node(), target, manifest, progress, request=request), progress
-        )
+        destination = restore_destination(options, require_local_node())
+        losses = run_with_progress(restore(destination, target, manifest, progress, request=request), progress)
         for damage in losses.damaged:
             self.stderr.write(damage)
         paused = paused_work(options.region)

@@ -42,8 +42,10 @@ class Command(BackupCommand):
         if given["repair"]:
             from anvil_durability.backup.repair import repair
             from anvil_site.configuration.option_sources import load_options
+            from anvil_site.node.features.backups import backup_source
 
-            outcome = run_with_progress(repair(load_options(os.environ), target, manifest, progress), progress)
+            source = backup_source(load_options(os.environ))
+            outcome = run_with_progress(repair(source, target, manifest, progress), progress)
             findings, repaired = outcome.problems, outcome.repaired
         for finding in findings:
             damaged += 1

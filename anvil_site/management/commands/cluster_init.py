@@ -51,13 +51,15 @@ class Command(MemberCommand):
 
     def enroll(self, layout: StorageLayout, options: Options, flags: Flags) -> None:
         from anvil_durability.cluster.enrollment import create_cluster
+        from anvil_site.cluster.shared_options import initial_shared_options
 
         candidate = self.candidate(layout, options, flags)
         if candidate.missing_programs:
             raise ClusterError(f"This machine cannot run the cluster's database. {candidate.missing_programs}")
         expires_at, files = datetime.now(UTC) + timedelta(seconds=flags["ttl"]), flags["token_file"] or ()
+        shared = initial_shared_options(options, layout)
         tokens = create_cluster(
-            candidate, options, database_nodes=flags["database_nodes"] or 3, expires_at=expires_at, token_files=files
+            candidate, shared, database_nodes=flags["database_nodes"] or 3, expires_at=expires_at, token_files=files
         )
         member = candidate.member
         arguments = [f"--token-file {shlex.quote(str(path))}" for path in files] or [each.encode() for each in tokens]

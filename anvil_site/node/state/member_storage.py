@@ -144,7 +144,9 @@ class MemberStorage(NodeStorage):
         }
         failure = StorageFailure("The cluster's database continues from a single copy.")
         inherited = [self._listener.fileno(), *self._lock.descriptors]
-        self._agent = AgentProcess(arguments, inherited, lambda: self._on_failure(failure))
+        self._agent = AgentProcess(
+            "anvil_site.cluster.database", arguments, inherited, lambda: self._on_failure(failure)
+        )
 
     def _stop_agent(self, *, gracefully: bool) -> None:
         if self._closing is not None:

@@ -28,9 +28,10 @@ from anvil_durability.cluster.membership import (
 )
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved, Message
 from anvil_durability.cluster.renewal import refresh_before_start
+from anvil_durability.cluster.shared_values import SERVER_KEY
 from anvil_durability.cluster.tokens import JoinToken, new_token, secret_digest
 from anvil_durability.storage_layout import StorageError, StorageLayout
-from anvil_site.cluster.shared_options import SERVER_KEY, option_digests
+from anvil_site.cluster.shared_options import initial_shared_options, join_policy, option_digests
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
@@ -79,12 +80,14 @@ class Machines:
 
     def init(self, **environ: str) -> list[JoinToken]:
         expires_at = datetime.now(UTC) + HOUR
-        tokens = create_cluster(self.candidate(0), load_options(environ), database_nodes=3, expires_at=expires_at)
+        shared = initial_shared_options(load_options(environ), self.files(0).layout)
+        tokens = create_cluster(self.candidate(0), shared, database_nodes=3, expires_at=expires_at)
         self.start(0, **environ)
         return tokens
 
     def start(self, number: int, **environ: str) -> None:
-        self.agents[number] = MemberAgent(self.files(number).layout, self.options(number, **environ), f"id{number}")
+        layout = self.files(number).layout
+        self.agents[number] = MemberAgent(layout, join_policy(self.options(number, **environ), layout), f"id{number}")
         self.agents[number].start()
 
     def token(self, number: int = 0, lifetime: timedelta = HOUR) -> JoinToken:
@@ -293,7 +296,13 @@ def test_no_secret_is_sent_despite_clock_skew_or_a_wrong_server_certificate(
 ) -> None:
     machines, options, now = Machines(tmp_path), load_options({}), datetime.now(UTC)
     token, _ = (
-        create_cluster(machines.candidate(each), options, database_nodes=3, expires_at=now)[0] for each in (0, 1)
+        create_cluster(
+            machines.candidate(each),
+            initial_shared_options(options, machines.files(each).layout),
+            database_nodes=3,
+            expires_at=now,
+        )[0]
+        for each in (0, 1)
     )
     authorities = "".join(machines.files(number).ca_certificate.read_text() for number in (0, 1))
     received = []

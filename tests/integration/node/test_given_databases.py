@@ -11,8 +11,8 @@ import psycopg
 import pytest
 from psycopg import sql
 
+from anvil_durability.databases import migrate
 from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
-from anvil_site.node.start import provisioning
 from tests.support.postgres import Cluster, Databases
 from tests.support.programs.pgbouncer import pgbouncer
 from tests.support.waiting import wait_until
@@ -139,15 +139,15 @@ def test_nodes_that_wait_for_anothers_migrations_leave_it_the_pooler(
         looks.append(alias)
         return not migrated.is_set()
 
-    monkeypatch.setattr(provisioning, "_missing", is_missing)
+    monkeypatch.setattr(migrate, "_missing", is_missing)
     with (
         pgbouncer(tmp_path, databases.global_url, size=2) as through,
         ThreadPoolExecutor(6) as nodes,
         psycopg.connect(databases.global_url) as migrating,
     ):
-        migrating.execute("SELECT pg_advisory_xact_lock(%s)", [provisioning._MIGRATION_LOCK])
+        migrating.execute("SELECT pg_advisory_xact_lock(%s)", [migrate._MIGRATION_LOCK])
         urls = {"default": through(databases.global_url), "regional": through(databases.regional_url)}
-        waiting = [nodes.submit(provisioning.migrate, urls) for _ in range(6)]
+        waiting = [nodes.submit(migrate.migrate, urls) for _ in range(6)]
         wait_until(lambda: len(looks) == 12, "all have seen that something is missing")
         with psycopg.connect(urls["default"], autocommit=True, prepare_threshold=None) as connection:
             for _ in range(200):

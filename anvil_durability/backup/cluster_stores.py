@@ -1,0 +1,45 @@
+"""Defines how backups and restores reach the stores of a cluster. The node supplies the functions that open them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+
+from anvil_durability.options import DurabilityOptions
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.transport.base import ShardTransport
+from dataplane.usage.quotas import BucketsOf
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStores:
+    """The regional database, and the transport to the stores of this node and its live peers."""
+
+    pool: MetadataPool
+    transport: ShardTransport
+
+
+OpenStores = Callable[[], AbstractAsyncContextManager[ClusterStores]]
+
+
+@dataclass(frozen=True, slots=True)
+class BackupSource:
+    """The cluster that is backed up, as one of its nodes sees it. That node may be stopped."""
+
+    options: DurabilityOptions
+    version: str
+    """The version of Anvil, which the manifest records."""
+    open_stores: OpenStores
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreDestination:
+    """The running cluster into which a backup is restored."""
+
+    options: DurabilityOptions
+    open_stores: OpenStores
+    write_settings: WriteSettings
+    buckets_of: BucketsOf
+    """The lookup of a tenant's buckets, for its quota."""

@@ -1,0 +1,50 @@
+"""Connects backups and restores to the node's options and to the stores of its cluster."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import Final
+
+from anvil_durability.backup.cluster_stores import BackupSource, ClusterStores, RestoreDestination
+from anvil_site import __version__
+from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.membership import Membership
+from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
+from anvil_site.node.engine import open_engine, tenant_buckets_lookup, write_settings
+from anvil_site.node.inspection import local_stores, open_inspection
+from anvil_site.node.processes.running_node import RunningNode
+
+_POOL_SIZE: Final = 2
+_MEMBERSHIP_TIMEOUT_SECONDS: Final = 10.0
+
+
+def backup_source(options: Options) -> BackupSource:
+    return BackupSource(options, __version__, partial(_open_for_reading, options))
+
+
+def restore_destination(options: Options, node: RunningNode) -> RestoreDestination:
+    open_stores = partial(_open_for_writing, options, node)
+    return RestoreDestination(options, open_stores, write_settings(options), tenant_buckets_lookup(options.region))
+
+
+@asynccontextmanager
+async def _open_for_reading(options: Options) -> AsyncIterator[ClusterStores]:
+    async with open_inspection(options, await asyncio.to_thread(local_stores, options)) as opened:
+        yield ClusterStores(opened.pool, opened.transport)
+
+
+@asynccontextmanager
+async def _open_for_writing(options: Options, node: RunningNode) -> AsyncIterator[ClusterStores]:
+    """Open an engine that can reach the stores of this node and of all live peers."""
+    async with open_engine(options, node, pool_size=_POOL_SIZE) as engine:
+        if node.cluster_addresses:
+            membership = Membership()
+            membership.subscribe(engine.set_peers)
+            membership.show(
+                await asyncio.to_thread(fetch_view, feed_path(node.socket_dir), _MEMBERSHIP_TIMEOUT_SECONDS)
+            )
+            await engine.stores.refresh()
+        yield ClusterStores(engine.metadata.pool, engine.transport)
