@@ -23,7 +23,8 @@ from benchmarks.bench.signing import Signer
 from benchmarks.bench.storage import Guarantees, Storage
 from benchmarks.bench.target import Target, TargetRefused
 from tests.support.cluster.namespace import Namespace
-from tests.support.node_process import ROOT, free_ports
+from tests.support.node_process import ROOT
+from tests.support.ports import free_ports
 
 ACCESS_KEY, SECRET_KEY = "GK" + "be" * 12, "be" * 32
 """The credentials of every peer, in the format that Garage requires."""

@@ -21,7 +21,7 @@ from selenium.webdriver.support.wait import WebDriverWait
 from tests.browser.conftest import DEADLINE_SECONDS
 from tests.browser.test_console import PAGES, await_text
 from tests.browser.test_objects import await_names
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.oidc_provider import PASSWORD, OidcProvider, oidc_provider
 from tests.support.tls import Authority, TlsNode, running_tls_node
 from tests.support.waiting import wait_until

@@ -20,7 +20,8 @@ from tests.support.console_person import ConsolePerson
 from tests.support.crashes.crash_load import content
 from tests.support.first_app import TENANT, app_of, first_app
 from tests.support.metadata import rows
-from tests.support.node_process import RunningNode, free_ports
+from tests.support.node_process import RunningNode
+from tests.support.ports import free_ports
 from tests.support.postgres import Cluster, Databases
 from tests.support.s3_node import App, refusal
 from tests.support.snapshots import POLL_SECONDS, recover

@@ -23,7 +23,7 @@ from anvil.client import (
     Unauthenticated,
     Unavailable,
 )
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.installed_client import InstalledClient
 from tests.support.programs.personaldb import SCHEMA, Device, unprotected
 from tests.support.s3_node import S3Node

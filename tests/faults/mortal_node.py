@@ -10,7 +10,8 @@ from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABA
 from tests.faults.crash_targets import TARGETS, Target, kill
 from tests.integration.node.conftest import Node
 from tests.support.crashes.crash_judgement import RECOVERY_SECONDS
-from tests.support.node_process import free_ports, is_alive
+from tests.support.node_process import is_alive
+from tests.support.ports import free_ports
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 

@@ -23,7 +23,7 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.timeout_connection import RESPONSE_TIMEOUT_SECONDS
 from dataplane.search.postgres.passage_rows import ASYNC_COMMIT
 from tests.support.metadata import rows
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.server_pair import ServerPair, server_pair
 from tests.support.waiting import until, wait_until
 

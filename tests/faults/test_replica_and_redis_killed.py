@@ -22,7 +22,7 @@ import pytest
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from tests.integration.node.conftest import Node
 from tests.support.first_app import app_of, first_app
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.redis_server import redis_server
 from tests.support.programs.server_pair import ServerPair, server_pair
 from tests.support.s3_node import App

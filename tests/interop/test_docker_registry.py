@@ -15,7 +15,8 @@ from typing import Any
 import pytest
 
 from tests.interop.material import digests
-from tests.support.node_process import free_ports, read_credentials
+from tests.support.node_process import read_credentials
+from tests.support.ports import free_ports
 from tests.support.programs.clients import Clients
 from tests.support.programs.foreign_programs import accepts, installed, running
 

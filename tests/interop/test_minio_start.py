@@ -16,7 +16,8 @@ from botocore.exceptions import ClientError
 
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
 from anvil_site.node.start.minio_directories import OWN_DIRECTORIES
-from tests.support.node_process import PRESENT, READY_SECONDS, STOP_SECONDS, free_ports, node_environment
+from tests.support.node_process import PRESENT, READY_SECONDS, STOP_SECONDS, node_environment
+from tests.support.ports import free_ports
 from tests.support.postgres import Cluster
 from tests.support.programs.other_stores import program
 from tests.support.s3_node import App

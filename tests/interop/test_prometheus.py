@@ -17,7 +17,8 @@ import pytest
 import yaml
 
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
-from tests.support.node_process import ROOT, RunningNode, free_ports
+from tests.support.node_process import ROOT, RunningNode
+from tests.support.ports import free_ports
 from tests.support.programs.dashboard import dashboard, queries
 from tests.support.programs.foreign_programs import running
 from tests.support.s3_node import S3Node

@@ -27,7 +27,8 @@ from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc, objects_pb2, objects_pb2_grpc
 from tests.support.bucket_policies import hold_policy, statement
-from tests.support.node_process import ROOT, RunningNode, free_ports, running_node
+from tests.support.node_process import ROOT, RunningNode, running_node
+from tests.support.ports import free_ports
 from tests.support.programs.caddy import caddy as plain_caddy
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.foreign_programs import Program, accepts, installed, running

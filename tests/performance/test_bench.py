@@ -24,7 +24,8 @@ from benchmarks.bench.peers import PEERS, PeerMissing, running_peer
 from benchmarks.bench.process_cost import listeners, measure
 from benchmarks.bench.signing import EMPTY_SHA256, Signer, quote_path, quote_query
 from benchmarks.bench.target import Target
-from tests.support.node_process import ROOT, free_ports
+from tests.support.node_process import ROOT
+from tests.support.ports import free_ports
 
 REPLIES = {
     "/b/sized": b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello",

@@ -11,7 +11,6 @@ import functools
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -24,6 +23,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.native_path import native_options
+from tests.support.ports import free_ports
 
 ROOT = Path(__file__).resolve().parents[2]
 BYTECODE = ROOT / ".cache" / "bytecode"
@@ -101,18 +101,6 @@ def _empty_database(software: Software) -> Path:
 
 class NodeFailed(Exception):
     """The node did not come up; the text is the end of its log."""
-
-
-def free_ports(count: int) -> list[int]:
-    """Ports that were free a moment ago, all different."""
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [one.getsockname()[1] for one in sockets]
-    finally:
-        for one in sockets:
-            one.close()
 
 
 @dataclass(frozen=True, slots=True)

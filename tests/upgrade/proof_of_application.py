@@ -24,7 +24,8 @@ from tests.cluster.proof_of_losses import wait_whole
 from tests.support.cluster.cluster import Cluster, running_cluster
 from tests.support.cluster.member import Member
 from tests.support.crashes.crash_load import content
-from tests.support.node_process import PRESENT, ROOT, free_ports
+from tests.support.node_process import PRESENT, ROOT
+from tests.support.ports import free_ports
 from tests.support.programs.foreign_programs import accepts, running
 from tests.support.programs.wagtail_site import Ledger, Person, Site, wagtail_site
 from tests.support.requests.client_threads import ClientThreads

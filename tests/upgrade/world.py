@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.integration.node.conftest import Node
-from tests.support.node_process import Software, free_ports
+from tests.support.node_process import Software
+from tests.support.ports import free_ports
 from tests.support.programs.open_id import OpenIdIssuer
 from tests.support.programs.webhook_receiver import Receiver
 from tests.support.s3_node import App

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from anvil_site.web.redis_cache import RedisCache
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.redis_server import redis_server
 
 

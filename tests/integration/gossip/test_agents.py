@@ -13,7 +13,7 @@ from gossip.addresses import ClusterAddress
 from gossip.core.metadata import MemberMetadata
 from gossip.view import MemberView
 from tests.support.gossip_agents import SECRET, AgentProcess
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.waiting import until
 
 OTHER_SECRET = "a secret that another cluster has"

@@ -20,7 +20,8 @@ import pytest
 from anvil_site import __version__
 from tests.integration.installed.conftest import Installed
 from tests.support.git_repository import git
-from tests.support.node_process import free_ports, give_database, read_credentials
+from tests.support.node_process import give_database, read_credentials
+from tests.support.ports import free_ports
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 

@@ -14,7 +14,8 @@ from tests.support.manual.blocks import inline_command, shell_block
 from tests.support.manual.deployment import has_photo, upload_photo
 from tests.support.manual.machine import Machine, temporary_machine
 from tests.support.metadata import rows
-from tests.support.node_process import ROOT, free_ports, give_database
+from tests.support.node_process import ROOT, give_database
+from tests.support.ports import free_ports
 from tests.support.programs.otlp_spans import collector, spans
 from tests.support.programs.webhook_receiver import Receiver
 from tests.support.s3_node import App

@@ -9,7 +9,7 @@ import pytest
 
 from anvil.s3.request_signing import Credential
 from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client, RemoteUnreachable
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 
 
 @pytest.mark.parametrize("is_exempt", [False, True])

@@ -15,7 +15,7 @@ from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.settings import GatewaySettings
 from tests.support.gateway import Fixture, gateway_over
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.requests.asgi_client import exchange
 from tests.support.requests.signing import signed
 

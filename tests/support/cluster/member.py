@@ -22,7 +22,8 @@ from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
 from gossip.view import MemberView
 from tests.integration.node.conftest import Node
 from tests.support.cluster.network import Host
-from tests.support.node_process import PRESENT, free_ports, is_alive
+from tests.support.node_process import PRESENT, is_alive
+from tests.support.ports import free_ports
 from tests.support.s3_node import App
 from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until

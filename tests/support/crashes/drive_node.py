@@ -16,7 +16,8 @@ from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABA
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.storage_layout import StorageLayout
 from tests.integration.node.conftest import Node
-from tests.support.node_process import PRESENT, Software, free_ports, is_alive, read_credentials
+from tests.support.node_process import PRESENT, Software, is_alive, read_credentials
+from tests.support.ports import free_ports
 from tests.support.postgres import Databases
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until

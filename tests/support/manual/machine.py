@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import os
-import random
 import re
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.node_process import READY_SECONDS, STOP_SECONDS, compile_once, read_credentials
+from tests.support.ports import free_ports
 from tests.support.postgres import postgres_programs
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
@@ -23,15 +22,6 @@ from tests.support.waiting import wait_until
 COMMAND_SECONDS = 900
 _SYSTEM_PATH = re.compile(r"(?<![\w./}-])(?=/(?:backup|etc|mnt|opt|run|srv|usr|var)/)")
 _NOT_LOCAL = re.compile(r"\b(?:sudo|systemctl|useradd|apt|docker|helm|kubectl|u?mount) |example\.com|:5005[12]\b")
-_PORTS = iter(random.sample(range(10_000, 20_000), 1000))
-
-
-def unused_port() -> int:
-    """Return a port below the ephemeral range, so that the kernel does not assign it while its node is stopped."""
-    while True:
-        port = next(_PORTS)
-        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
-            return port
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +56,7 @@ class Machine:
 
     def __init__(self, root: Path) -> None:
         self.root = root
-        port, self.admin_port, self.cluster_port = (unused_port() for _ in range(3))
+        port, self.admin_port, self.cluster_port = free_ports(3)
         self.address = f"127.0.0.1:{port}"
         self.url = f"http://{self.address}"
         self.options_file = root / "anvil.env"

@@ -21,7 +21,7 @@ import aiomqtt
 import nats
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.foreign_programs import Program, accepts, installed, running
 

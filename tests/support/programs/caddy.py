@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
 CADDY = Path(sys.executable).with_name("caddy")
@@ -33,12 +34,6 @@ http://127.0.0.1:{port} {{
 """
 
 
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port: int = probe.getsockname()[1]
-        return port
-
-
 def _accepts(port: int) -> bool:
     try:
         socket.create_connection(("127.0.0.1", port), timeout=1).close()
@@ -50,7 +45,7 @@ def _accepts(port: int) -> bool:
 @contextmanager
 def caddy(*upstream_ports: int, port: int = 0, scheme: str = "h2c", health_path: str = "") -> Iterator[int]:
     """Its port; HTTP/1.1 and h2c on the outside. With `health_path` it looks there which upstreams to use."""
-    port = port or _free_port()
+    port = port or free_ports(1)[0]
     upstreams = " ".join(f"{scheme}://127.0.0.1:{upstream}" for upstream in upstream_ports)
     health = f"health_uri {health_path}\n        health_interval 50ms" if health_path else ""
     with tempfile.TemporaryDirectory() as directory:

@@ -5,9 +5,7 @@ Like `node_process`, it relies only on the command, its output and `credentials.
 
 from __future__ import annotations
 
-import random
 import signal
-import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.node_process import PRESENT, Software, node_environment, read_credentials
+from tests.support.ports import free_port_range
 from tests.support.waiting import wait_until
 
 START_SECONDS = 400
@@ -72,13 +71,5 @@ def local_cluster(
 
 
 def free_port_block(nodes: int) -> int:
-    """The first of the ports that so many nodes take, all free, and none that the kernel gives to others."""
-    while True:
-        first = random.randrange(20_000, 30_000, 200)
-        try:
-            for port in (first + PORTS_APART * number + more for number in range(nodes) for more in range(PORTS_APART)):
-                with socket.socket() as one:
-                    one.bind(("127.0.0.1", port))
-        except OSError:
-            continue
-        return first
+    """Return the first of the consecutive ports that this many nodes need."""
+    return free_port_range(nodes * PORTS_APART)

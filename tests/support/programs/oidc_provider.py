@@ -11,7 +11,7 @@ from pathlib import Path
 
 import trustme
 
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.foreign_programs import Program, accepts, installed, running
 
 CLIENT_ID = "anvil-console"

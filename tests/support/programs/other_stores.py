@@ -25,7 +25,8 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.support.node_process import ROOT, free_ports
+from tests.support.node_process import ROOT
+from tests.support.ports import free_ports
 from tests.support.programs.foreign_programs import accepts, running
 from tests.support.waiting import wait_until
 

@@ -19,7 +19,7 @@ import psycopg
 
 from anvil_durability.child_process import make_preexec_fn, unprivileged_account
 from anvil_durability.databases.postgres import create_databases, find_binaries
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
 START_SECONDS: Final = 120

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from psycopg.conninfo import conninfo_to_dict
 
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.foreign_programs import Program, accepts, installed, running
 
 _SETTINGS = """\

@@ -14,7 +14,8 @@ import psycopg
 from psycopg import sql
 
 from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases, find_binaries
-from tests.support.node_process import free_ports, give_database, is_alive
+from tests.support.node_process import give_database, is_alive
+from tests.support.ports import free_ports
 from tests.support.postgres import TEST_SETTINGS
 from tests.support.waiting import wait_until
 

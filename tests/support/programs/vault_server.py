@@ -21,7 +21,8 @@ import trustme
 
 from anvil_site.configuration.option_sources import load_options
 from dataplane.crypto.vault import VaultTransit, require_vault
-from tests.support.node_process import ROOT, free_ports
+from tests.support.node_process import ROOT
+from tests.support.ports import free_ports
 from tests.support.programs.foreign_programs import Program, accepts, running
 from tests.support.programs.other_stores import program
 from tests.support.waiting import PATIENCE_SECONDS, wait_until

@@ -20,7 +20,7 @@ from typing import Any
 
 import httpx
 
-from tests.support.node_process import free_ports
+from tests.support.ports import free_ports
 from tests.support.programs.foreign_programs import accepts, running
 
 NAME, PASSWORD = "editor", "an editor's password"

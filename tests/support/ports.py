@@ -1,0 +1,66 @@
+"""Ports on 127.0.0.1 for the servers that tests start.
+
+A server binds its port seconds after the test chose it, and again after each restart. Meanwhile, the kernel could
+assign a port of the ephemeral range to any other socket. These ports therefore lie below that range, in blocks that
+one process reserves for as long as it runs.
+"""
+
+from __future__ import annotations
+
+import itertools
+import socket
+import threading
+from collections.abc import Iterator
+
+BLOCK_SIZE = 200
+_BLOCKS = range(10_000, 32_600, BLOCK_SIZE)
+"""Linux's ephemeral range begins at 32768."""
+
+
+def _reserve(first_port: int) -> bool:
+    """Claim a block by binding an abstract socket, which the kernel releases when this process exits."""
+    with socket.socket(socket.AF_UNIX) as claim:
+        try:
+            claim.bind(f"\0anvil-test-ports-{first_port}")
+        except OSError:
+            return False
+        claim.detach()
+        return True
+
+
+def _is_free(port: int) -> bool:
+    try:
+        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            with socket.socket(type=kind) as probe:
+                probe.bind(("127.0.0.1", port))
+    except OSError:
+        return False
+    return True
+
+
+def _reserved_ports() -> Iterator[int]:
+    for first in filter(_reserve, _BLOCKS):
+        yield from range(first, first + BLOCK_SIZE)
+    raise RuntimeError(
+        f"Test processes have used up the ports from {_BLOCKS.start} to {_BLOCKS.stop}. Run fewer at once."
+    )
+
+
+_unused = filter(_is_free, _reserved_ports())
+_lock = threading.Lock()
+
+
+def free_ports(count: int) -> list[int]:
+    """Return ports that are free for TCP and UDP, and that no other test receives."""
+    with _lock:
+        return list(itertools.islice(_unused, count))
+
+
+def free_port_range(count: int) -> int:
+    """Return the first of `count` consecutive free ports."""
+    with _lock:
+        first = previous = next(_unused)
+        while previous - first + 1 < count:
+            port = next(_unused)
+            first, previous = (first if port == previous + 1 else port), port
+        return first
