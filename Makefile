@@ -151,7 +151,7 @@ other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vaul
 # the files in their order: both suites end with short files, so that neither process waits long for the other.
 IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
 
-# tests/conftest.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
+# tests/support/tiers.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 # `make test` leaves tests/tidy to `make check`.
 QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
 SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) system-packages
@@ -168,18 +168,37 @@ endif
 .PHONY: test-tools
 test-tools: $(SLOW_TEST_TOOLS) ## Install the clients and programs that the slow tests need
 
+# Proofs have their own targets, except for their tests that are marked `long`.
+WITH_PROOFS := -o "python_files=test_*.py proof_of_*.py"
+# Each run of the slow tests includes one of 16 slices of the long tests: that of the commit, or SLICE=0 to SLICE=f.
+SLICE ?= $(or $(shell git rev-parse HEAD 2>/dev/null),0)
+
 .PHONY: test-slow
-test-slow: $(DEV_STAMP) test-tools ## Run the slow tests, after installing the clients and programs that they need
+test-slow: $(DEV_STAMP) test-tools ## Run the slow tests and a slice of the long ones, after installing the programs that they need
 ifdef ARGS
 	$(BIN)/pytest -m "slow and not long" $(ARGS)
 else
-	$(BIN)/pytest $(IN_PARALLEL) -m "slow and not long" --durations=40 --durations-min=5 \
-		|| { test $$? -eq 1 && $(BIN)/python -m tests.second_try; }
+	$(BIN)/pytest $(IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
 endif
 
 .PHONY: test-long
-test-long: $(DEV_STAMP) test-tools ## Run the long variants of slow tests, which CI leaves out
-	$(BIN)/pytest $(IN_PARALLEL) -m long --durations=20 $(ARGS)
+test-long: $(DEV_STAMP) test-tools ## Run all long tests and short proofs, or one slice of them: ARGS="--slice 7"
+	$(BIN)/pytest $(IN_PARALLEL) $(WITH_PROOFS) -m long --durations=20 $(ARGS)
+
+COVERAGE := .cache/coverage
+
+# Each Python process that inherits COVERAGE_PROCESS_START measures itself. The report is written after a failure too.
+.PHONY: coverage
+coverage: $(DEV_STAMP) test-tools ## Report branch coverage, subprocesses included, and overlap of test files: ARGS=tests/conformance
+	rm -rf $(COVERAGE) && mkdir -p $(COVERAGE)
+	export COVERAGE_ROOT=$(CURDIR); status=0; \
+	COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml $(BIN)/pytest -p tests.support.coverage_contexts \
+		$(IN_PARALLEL) -m "not long" --ignore tests/tidy $(ARGS) || status=$$?; \
+	$(BIN)/coverage combine --quiet; \
+	$(BIN)/coverage report --skip-covered --sort=cover; \
+	$(BIN)/python -m tests.coverage_overlap $(COVERAGE)/data; \
+	$(BIN)/coverage html; \
+	exit $$status
 
 .PHONY: test-manual
 test-manual: $(DEV_STAMP) test-tools ## Run the commands of the start, deploy and operate pages as they are printed

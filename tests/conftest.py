@@ -1,14 +1,10 @@
-"""Fixtures every tier shares: a real PostgreSQL, fresh databases, Django connected to a pair of its own.
-
-This module also marks every test outside the quick tiers as `slow`.
-"""
+"""Fixtures every tier shares: a real PostgreSQL, fresh databases, Django connected to a pair of its own."""
 
 from __future__ import annotations
 
 import gc
 import os
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from django.test import override_settings
@@ -18,15 +14,15 @@ from pytest_django import DjangoDbBlocker
 from tests.support.node_process import compile_once
 from tests.support.postgres import Cluster, Databases, django_connected_to, test_cluster
 
-QUICK_TIERS = ("conformance", "property", "tidy", "unit")
-"""The directories of quick tests. The Makefile lists them too, and a tidy test compares the two lists."""
-_QUICK_DIRECTORIES = tuple(Path(__file__).parent / tier for tier in QUICK_TIERS)
+pytest_plugins = ["tests.support.seeds", "tests.support.tiers"]
 
 compile_once(os.environ)
 # Collected tests and loaded modules are long-lived. The default threshold makes the collector scan them too often.
 gc.set_threshold(20_000)
-# Hypothesis must not fail a test because the machine is busy.
-settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
+# Hypothesis must not fail a test because the machine is busy, and its examples depend only on the run's seed.
+settings.register_profile(
+    "untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=False, database=None
+)
 settings.load_profile("untimed")
 _kill = os.kill
 
@@ -37,17 +33,6 @@ def _kill_one(pid: int, sign: int) -> None:
 
 
 os.kill = _kill_one
-
-
-def pytest_itemcollected(item: pytest.Item) -> None:
-    """Marks a test outside the quick tiers as slow, before `-m` selects by marker."""
-    if not any(item.path.is_relative_to(directory) for directory in _QUICK_DIRECTORIES):
-        item.add_marker(pytest.mark.slow)
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Starts the long upgrade tests first: two processes take the files in order, and the last ones must be short."""
-    items.sort(key=lambda item: "upgrade" not in item.path.parts)
 
 
 @pytest.fixture(scope="session", autouse=True)

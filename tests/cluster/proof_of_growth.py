@@ -1,6 +1,6 @@
-"""One node becomes three: what it held without a spare is coded anew while it is read, and outlives the first node.
+"""One node grows to three. Its objects are re-encoded while they are read, and survive the loss of that node.
 
-Takes minutes: `make cluster-proof`, not `make test`.
+It is part of `make cluster-proof` and of the long tests.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from tests.support.cluster.cluster import Cluster, empty_cluster
 from tests.support.crashes.crash_load import content
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 SECONDS = 300
 SIZES = (300_000, 1 << 20, (3 << 20) + 7)
@@ -33,7 +33,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
-def test_what_one_node_held_survives_it_when_there_are_three(cluster: Cluster) -> None:
+def test_objects_survive_the_first_node_after_growing_to_three(cluster: Cluster) -> None:
     [first] = cluster.members
     assert first.app.raw("PUT", "/held").status == 200
     for path, body in OBJECTS.items():

@@ -194,8 +194,8 @@ def wait_found_dead(victims: Sequence[tuple[str, float]], others: Sequence[Membe
     assert max(dead.values()) <= DEAD_SECONDS, dead
 
 
-def test_any_two_may_die_at_once(cluster: Cluster, ledgers: Ledgers) -> None:
-    victims = random.sample(cluster.members, 2)
+def test_any_two_nodes_may_die_at_once(cluster: Cluster, ledgers: Ledgers, seed: str) -> None:
+    victims = random.Random(seed).sample(cluster.members, 2)
     others = cluster.others(*victims)
     clients = Clients(shared_out(cluster, victims), ledgers, "dead")
     with clients.busy():
@@ -229,7 +229,7 @@ def refusal(app: App, method: str, path: str, body: bytes = b"", *, within: floa
     return reply.xml.findtext("Message", "")
 
 
-def test_a_third_loss_takes_only_what_has_too_few_shards(cluster: Cluster) -> None:
+def test_a_third_lost_node_affects_only_objects_with_too_few_shards(cluster: Cluster) -> None:
     strict, *others = cluster.members
     strict.stop()
     strict.options["MIN_PROFILE"] = "4+2"
@@ -270,7 +270,7 @@ def test_a_third_loss_takes_only_what_has_too_few_shards(cluster: Cluster) -> No
         assert strict.app.raw("DELETE", path).status == 204
 
 
-def test_two_cut_off_from_four(cluster: Cluster, ledgers: Ledgers) -> None:
+def test_a_partition_of_two_nodes_from_four_loses_no_write(cluster: Cluster, ledgers: Ledgers) -> None:
     """All still reach the databases and their clients. What one side writes lies on its own stores, so the other side
     has to wait for it until they are together again."""
     few, many = cluster.members[:2], cluster.members[2:]
@@ -293,7 +293,7 @@ def test_two_cut_off_from_four(cluster: Cluster, ledgers: Ledgers) -> None:
 
 
 @pytest.mark.parametrize("count", [2, 1])
-def test_who_is_cut_off_from_the_databases_refuses(cluster: Cluster, ledgers: Ledgers, count: int) -> None:
+def test_nodes_cut_off_from_the_databases_refuse_requests(cluster: Cluster, ledgers: Ledgers, count: int) -> None:
     """Two with all others, who keep the databases; and one that still reaches its peers."""
     few, many = cluster.members[:count], cluster.members[count:]
     hosts = [member.host for member in few]

@@ -1,12 +1,11 @@
 """Objects are linearizable registers, whatever happens to the nodes: single keys, any node, conditions too.
 
-Takes as long as one likes: `make linearizability SECONDS=600`, not `make test`.
+The long tests include a short run. For a longer one, use `make linearizability SECONDS=600`.
 """
 
 from __future__ import annotations
 
 import os
-import secrets
 from pathlib import Path
 
 import pytest
@@ -15,25 +14,23 @@ from tests.support.cluster.cluster import running_cluster
 from tests.support.cluster.nemesis import Nemesis
 from tests.support.cluster.register_clients import BUCKET, RegisterClients
 
-SECONDS = float(os.environ.get("LINEARIZABILITY_SECONDS", "60"))
-SEED = os.environ.get("LINEARIZABILITY_SEED") or secrets.token_hex(4)
+SECONDS = float(os.environ.get("LINEARIZABILITY_SECONDS", "30"))
 NODES = 5
 CLIENTS = 10
 PATIENCE_SECONDS = 6.0
 """Of a client with one request: then it does not know what became of it."""
 
-pytestmark = pytest.mark.timeout(SECONDS * 2 + 900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(SECONDS * 2 + 900)]
 
 OPTIONS = {"LOG_LEVEL": "warning", "DELETE_GRACE_SECONDS": "1", "REPAIR_GRACE_SECONDS": "5"}
 
 
-def test_every_history_has_an_order(tmp_path: Path) -> None:
-    print(f"\nseed {SEED}")
+def test_the_history_of_every_key_is_linearizable(tmp_path: Path, seed: str) -> None:
     with running_cluster(tmp_path / "cluster", nodes=NODES, options=OPTIONS) as cluster:
         first = cluster.members[0].app
         assert first.raw("PUT", f"/{BUCKET}").status == 200
         apps = [member.app_of(member.access, timeout_seconds=PATIENCE_SECONDS) for member in cluster.members]
-        clients, nemesis = RegisterClients(apps, SEED, count=CLIENTS), Nemesis(cluster, SEED)
+        clients, nemesis = RegisterClients(apps, seed, count=CLIENTS), Nemesis(cluster, seed)
         clients.start()
         try:
             nemesis.torment(SECONDS)

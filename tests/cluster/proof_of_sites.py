@@ -1,13 +1,12 @@
 """Two clusters that replicate to each other agree exactly after any faults, and lack nothing that was acknowledged.
 
-Takes as long as one likes: `make site-proof MINUTES=60`, not `make test`.
+The long tests include a short run. For a longer one, use `make site-proof MINUTES=60`.
 """
 
 from __future__ import annotations
 
 import os
 import random
-import secrets
 import threading
 import time
 from collections import Counter
@@ -21,8 +20,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from tests.support.sites import BUCKET, Site
 from tests.support.waiting import wait_until
 
-SECONDS = 60 * float(os.environ.get("SITE_MINUTES", "5"))
-SEED = os.environ.get("SITE_SEED") or secrets.token_hex(4)
+SECONDS = 60 * float(os.environ.get("SITE_MINUTES", "0.5"))
 ROUND_SECONDS = 120.0
 """After each, both sites must come to agree."""
 CALM_SECONDS = 5.0
@@ -32,7 +30,7 @@ KEYS = 40
 WRITERS = 2
 """Of each site."""
 
-pytestmark = pytest.mark.timeout(SECONDS * 3 + 3600)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(SECONDS * 3 + 3600)]
 
 
 class Load:
@@ -73,9 +71,8 @@ class Load:
                 self.answers["done"] += 1
 
 
-def test_both_agree_after_every_round_of_faults(tmp_path: Path) -> None:
-    print(f"\nseed {SEED}")
-    chance = random.Random(SEED)
+def test_both_sites_agree_after_every_round_of_faults(tmp_path: Path, seed: str) -> None:
+    chance = random.Random(seed)
     sites: list[Site] = []
     try:
         for name in ("berlin", "madrid"):
@@ -85,7 +82,7 @@ def test_both_agree_after_every_round_of_faults(tmp_path: Path) -> None:
         there.replicate_to(here)
         until, acknowledged, struck = time.monotonic() + SECONDS, set[str](), Counter[str]()
         while (left := until - time.monotonic()) > 0:
-            loads = [Load(site, f"{SEED}/{site.name}/{left}") for site in sites]
+            loads = [Load(site, f"{seed}/{site.name}/{struck.total()}") for site in sites]
             with loads[0].running(), loads[1].running():
                 end = time.monotonic() + min(left, ROUND_SECONDS)
                 while time.monotonic() < end:

@@ -1,13 +1,12 @@
 """Watches miss no change and keep the order within a key, whatever happens to the nodes and to the watching programs.
 
-Takes as long as one likes: `make watch-proof MINUTES=60`, not `make test`. `PACE=0.2` leaves most of the machine to
-others: clients pause between requests, faults and deaths of watching programs are rarer.
+The long tests include a short run. For a longer one, use `make watch-proof MINUTES=60`.
+`PACE=0.2` leaves most of the machine to others: clients pause between requests, and faults are rarer.
 """
 
 from __future__ import annotations
 
 import os
-import secrets
 import shutil
 import time
 from collections import Counter, defaultdict
@@ -26,8 +25,7 @@ from tests.support.crashes.crash_load import PLAIN, VERSIONED, Ledgers, Load
 from tests.support.metadata import rows
 from tests.support.waiting import wait_until
 
-SECONDS = 60 * float(os.environ.get("WATCH_MINUTES", "5"))
-SEED = os.environ.get("WATCH_SEED") or secrets.token_hex(4)
+SECONDS = 60 * float(os.environ.get("WATCH_MINUTES", "0.5"))
 PACE = float(os.environ.get("WATCH_PACE") or "1")
 PAUSE_SECONDS = 0.25 * (1 / PACE - 1)
 ROUND_SECONDS = 300.0
@@ -39,7 +37,7 @@ WHOLE, VERSIONS = f"s3://{PLAIN}", f"s3://{VERSIONED}"
 TARGETS = WHOLE, VERSIONS, f"s3://{PLAIN}/key-1", f"{NATIVE}://{PLAIN}/key-"
 CATCH_UP_SECONDS = 300.0
 
-pytestmark = pytest.mark.timeout(SECONDS * 2 + 1800)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(SECONDS * 2 + 1800)]
 
 OPTIONS = {"LOG_LEVEL": "warning", "DELETE_GRACE_SECONDS": "1", "REPAIR_GRACE_SECONDS": "5"}
 COMMITTED = """
@@ -47,20 +45,19 @@ COMMITTED = """
     """
 
 
-def test_every_change_is_told_in_order(tmp_path: Path) -> None:
-    print(f"\nseed {SEED}")
+def test_every_change_is_delivered_in_order(tmp_path: Path, seed: str) -> None:
     with running_cluster(tmp_path / "cluster", nodes=NODES, options=OPTIONS) as cluster:
         few_tools = not cluster.network.is_isolated or shutil.which("faketime") is None
         host = cluster.network.host("watchers")
         ledgers = Ledgers()
-        nemesis = Nemesis(cluster, SEED, only_processes=few_tools, clients=host, pace=PACE)
+        nemesis = Nemesis(cluster, seed, only_processes=few_tools, clients=host, pace=PACE)
         judge = Judge(cluster.members[0].app, ledgers)
         judge.prepare()
         before = {target: max(committed(cluster, target), default=0) for target in TARGETS}
-        watchers = WatchClients(cluster.members, host, TARGETS, SEED, pace=PACE)
+        watchers = WatchClients(cluster.members, host, TARGETS, seed, pace=PACE)
         loads = [
             Load(
-                *(member.app, ledgers, f"{SEED}/{member.host.name}"),
+                *(member.app, ledgers, f"{seed}/{member.host.name}"),
                 writers=CLIENTS,
                 reads=40,
                 pause_seconds=PAUSE_SECONDS,

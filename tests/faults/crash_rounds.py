@@ -23,6 +23,7 @@ from tests.faults.mortal_node import MortalNode
 from tests.support.crashes.crash_judgement import Judge
 from tests.support.crashes.crash_load import PLAIN, Ledgers, Load
 from tests.support.metadata import assert_consistent, rows
+from tests.support.seeds import run_seed
 from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until
 
@@ -153,10 +154,11 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=50)
     parser.add_argument("--stores", type=int, default=6)
     parser.add_argument("--writers", type=int, default=16)
-    parser.add_argument("--seed", default=str(random.SystemRandom().randrange(1 << 32)))
+    parser.add_argument("--seed", default=run_seed())
     parser.add_argument("--directory", help="where the stores are made; default: the directory for temporary files")
     given = parser.parse_args()
-    print(f"seed {given.seed}, {given.rounds} rounds, {given.stores} stores, {given.writers} writers", flush=True)
+    flags = f"--seed {given.seed} --rounds {given.rounds} --stores {given.stores} --writers {given.writers}"
+    print(f"To repeat this run: .venv/bin/python -m tests.faults.crash_rounds {flags}", flush=True)
     began = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="anvil-crash-", dir=given.directory) as directory:
         Path(directory).chmod(0o755)

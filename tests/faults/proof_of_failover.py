@@ -13,7 +13,7 @@ import pytest
 from tests.faults.database_failover import survivor
 from tests.support.programs.patroni_pair import patroni_pair
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 
 def test_no_acknowledged_write_is_lost(tmp_path: Path) -> None:

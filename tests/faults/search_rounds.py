@@ -31,6 +31,7 @@ from tests.support.crashes.crash_load import Ledgers
 from tests.support.crashes.index_judgement import REMAINS, IndexJudge
 from tests.support.crashes.search_load import BRIEF, BUCKETS, PLAIN, SHORT_LIVED, VERSIONED, SearchLoad, prepare
 from tests.support.metadata import rows, take_lease
+from tests.support.seeds import run_seed
 from tests.support.text_search import wait_for_index, wait_until_fresh
 from tests.support.waiting import wait_until
 
@@ -132,9 +133,10 @@ def main() -> int:
     parser.add_argument("--minutes", type=float, default=30)
     parser.add_argument("--stores", type=int, default=1)
     parser.add_argument("--writers", type=int, default=8)
-    parser.add_argument("--seed", default=str(random.SystemRandom().randrange(1 << 32)))
+    parser.add_argument("--seed", default=run_seed())
     given = parser.parse_args()
-    print(f"seed {given.seed}", flush=True)
+    flags = f"--seed {given.seed} --minutes {given.minutes:g} --stores {given.stores} --writers {given.writers}"
+    print(f"To repeat this run: .venv/bin/python -m tests.faults.search_rounds {flags}", flush=True)
     with tempfile.TemporaryDirectory(prefix="anvil-search-") as directory:
         Path(directory).chmod(0o755)
         paths = store_paths(Path(directory), given.stores)

@@ -86,16 +86,15 @@ def test_a_drive_forgets_what_was_not_synced(tmp_path: Path) -> None:
         drive.remove()
 
 
-def test_what_was_acknowledged_survives_power_losses(drives: list[CrashableDrive]) -> None:
-    seed = str(random.SystemRandom().randrange(1 << 32))
+def test_acknowledged_writes_survive_power_losses(drives: list[CrashableDrive], seed: str) -> None:
     report = run(PowerCuts(drives, seed=seed), ROUNDS)
-    assert not report.problems, f"seed {seed}: " + "\n".join(report.problems)
+    assert not report.problems, "\n".join(report.problems)
     assert report.kills == {"the power": ROUNDS}
     assert report.acknowledged() > 0
 
 
 @pytest.mark.long
-def test_a_node_that_does_not_sync_is_found_out(drives: list[CrashableDrive], tmp_path: Path) -> None:
+def test_a_node_that_does_not_sync_fails_the_proof(drives: list[CrashableDrive], tmp_path: Path) -> None:
     forgetful = tmp_path / "forgetful"
     forgetful.mkdir()
     (forgetful / "sitecustomize.py").write_text(FORGETFUL)

@@ -1,8 +1,7 @@
-"""The search proof in short; `make search-proof` runs it long. The seed that a failure names draws the same."""
+"""A short run of the search proof. `make search-proof` runs more rounds."""
 
 from __future__ import annotations
 
-import random
 from pathlib import Path
 
 import pytest
@@ -13,10 +12,9 @@ from tests.faults.search_rounds import SearchRounds
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 
-def test_index_and_bucket_agree_after_kills(tmp_path: Path) -> None:
-    seed = str(random.SystemRandom().randrange(1 << 32))
+def test_index_and_bucket_agree_after_kills(tmp_path: Path, seed: str) -> None:
     with SearchRounds([tmp_path / "d1"], seed=seed) as proof:
         proof.round(1, [Target.WORKER, Target.POSTGRES], loses=False)
         proof.round(2, [Target.BACKEND], loses=True)
-        assert not proof.report.problems, f"seed {seed}: " + "\n".join(proof.report.problems)
+        assert not proof.report.problems, "\n".join(proof.report.problems)
         assert proof.report.acknowledged() > 0

@@ -21,7 +21,7 @@ TARGETS = (Target.WORKER, Target.POSTGRES, Target.SUPERVISOR, Target.BACKEND)
 
 
 class SharedFiles(MortalNode):
-    def __init__(self, folder: Path, seed: int) -> None:
+    def __init__(self, folder: Path, seed: str) -> None:
         super().__init__([folder / "d1"])
         self._chance = random.Random(seed)
         self._written: set[str] = set()
@@ -66,14 +66,11 @@ class SharedFiles(MortalNode):
         self._node.kill()
 
 
-def test_nothing_is_lost(tmp_path: Path) -> None:
-    seed = random.SystemRandom().randrange(1 << 32)
+def test_no_edit_is_lost_when_processes_are_killed(tmp_path: Path, seed: str) -> None:
     files = SharedFiles(tmp_path, seed)
     try:
         for target in TARGETS:
             files.round(target)
         files.check()
-    except AssertionError as error:
-        raise AssertionError(f"seed {seed}: {error}") from error
     finally:
         files.close()

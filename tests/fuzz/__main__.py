@@ -10,7 +10,6 @@ from __future__ import annotations
 import argparse
 import importlib.util
 import os
-import random
 import re
 import shutil
 import subprocess
@@ -24,6 +23,7 @@ from tests.fuzz import corpus
 from tests.fuzz.mutation import Mutator
 from tests.fuzz.registry import TARGETS
 from tests.fuzz.target import MAX_INPUT_BYTES, Target, check_time
+from tests.support.seeds import SEED_VARIABLE, run_seed
 
 ROOT = Path(__file__).resolve().parents[2]
 MAX_KEPT = 30
@@ -61,8 +61,8 @@ def run_guided(target: Target, seconds: int, directory: Path) -> Result:
 
 def run_unguided(target: Target, seconds: int, _directory: Path) -> Result:
     result = Result()
-    seed = random.randrange(1 << 32)
-    print(f"{target.name}: seed {seed}")
+    seed = run_seed()
+    print(f'To repeat this search: {SEED_VARIABLE}={seed} make fuzz SECONDS={seconds} ARGS="--target {target.name}"')
     mutator = Mutator(seed, target.words, [*target.seeds(), *corpus.load(target.name)], MAX_INPUT_BYTES)
     stop_at = time.monotonic() + seconds
     while time.monotonic() < stop_at:

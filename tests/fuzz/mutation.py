@@ -16,7 +16,7 @@ _INTERESTING = (
 
 
 class Mutator:
-    def __init__(self, seed: int, words: Sequence[bytes], pool: Sequence[bytes], max_bytes: int) -> None:
+    def __init__(self, seed: int | str, words: Sequence[bytes], pool: Sequence[bytes], max_bytes: int) -> None:
         self._random = random.Random(seed)
         self._words = [*words, *_INTERESTING]
         self._pool = list(pool) or [b""]

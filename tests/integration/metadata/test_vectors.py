@@ -92,7 +92,7 @@ async def test_what_a_deleted_index_held_goes(
 ) -> None:
     await vectors.buckets.delete_index(large)
     with pytest.raises(NoSuchResource):
-        await vectors.items.put(large, [NewVector("late", embedding(random.Random()), {}, {})])
+        await vectors.items.put(large, [NewVector("late", embedding(random.Random(0)), {}, {})])
     await VectorJob(VectorUpkeep(store.pool)).run(LEASE)
     with psycopg.connect(regional_url) as connection:
         left = "SELECT (SELECT count(*) FROM vector_item WHERE index_id = %(id)s), "

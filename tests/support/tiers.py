@@ -1,0 +1,66 @@
+"""A pytest plugin that decides which target runs a test, and in which order.
+
+Tests outside the quick tiers are marked `slow`. The `long` tests are dealt into slices, and `--slice` keeps one of
+them. A file named `proof_of_*.py` has its own make target, and only its tests that are marked `long` also run here.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+
+QUICK_TIERS = ("conformance", "property", "tidy", "unit")
+"""The directories of quick tests. The Makefile lists them too, and a tidy test compares the two lists."""
+SLICES = 16
+_QUICK_DIRECTORIES = tuple(Path(__file__).parents[1] / tier for tier in QUICK_TIERS)
+
+
+def slice_of(tests: Iterable[str], number: int) -> list[str]:
+    """Deal the tests in turn, which spreads those of an expensive file over the slices."""
+    return sorted(tests)[number::SLICES]
+
+
+def _slice_number(text: str) -> int:
+    try:
+        return int(text, 16) % SLICES
+    except ValueError:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not hexadecimal. Give a commit hash or a digit from 0 to f."
+        ) from None
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--slice",
+        type=_slice_number,
+        metavar="HASH",
+        help=f"of the long tests, run only the one slice in {SLICES} that this hexadecimal number selects",
+    )
+
+
+def pytest_report_header(config: pytest.Config) -> list[str]:
+    number = config.getoption("slice")
+    return [] if number is None else [f"slice of the long tests: SLICE={number:x}"]
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark slow tests before `-m` selects by marker."""
+    is_quick = any(item.path.is_relative_to(directory) for directory in _QUICK_DIRECTORIES)
+    if item.get_closest_marker("long") or not (is_quick or item.path.name.startswith("proof_of_")):
+        item.add_marker(pytest.mark.slow)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Keep one slice of the long tests, and move the files that take longest to the front."""
+    if (number := config.getoption("slice")) is not None:
+        long = {item.nodeid for item in items if item.get_closest_marker("long")}
+        others = long.difference(slice_of(long, number))
+        config.hook.pytest_deselected(items=[item for item in items if item.nodeid in others])
+        items[:] = [item for item in items if item.nodeid not in others]
+    # Parallel processes take the files in order. If the last ones are short, neither waits long for the other.
+    first = {item.path for item in items if item.get_closest_marker("long") or "upgrade" in item.path.parts}
+    items.sort(key=lambda item: item.path not in first)
