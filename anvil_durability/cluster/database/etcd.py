@@ -11,6 +11,7 @@ import logging
 import platform
 import shutil
 import signal
+import subprocess
 
 from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, peer_url
@@ -22,6 +23,7 @@ from dataplane.shards.store.durable_directory import sync_directory
 
 logger = logging.getLogger(__name__)
 
+_HELP_SECONDS = 30.0
 _MAX_FAILURES = 5
 """The number of failed starts after which the local data is considered damaged."""
 
@@ -45,6 +47,26 @@ def _write_identity(files: DatabaseFiles, member_id: str, initial_cluster: str) 
     write_private(files.etcd_identity, content, inherit_owner=True)
 
 
+def skip_san_flag(program: str) -> str:
+    """Return this etcd's name for the flag that accepts a peer's certificate from any source address.
+
+    etcd 3.4 and 3.5 know only the name with the prefix `experimental-`, and 3.7 only the one without. Raises OSError.
+    """
+    name = "peer-skip-client-san-verification"
+    try:
+        usage = subprocess.run(  # noqa: S603 - the etcd that this node runs
+            [program, "--help"], capture_output=True, env=_environment(), timeout=_HELP_SECONDS, check=False
+        )
+    except subprocess.TimeoutExpired as error:
+        raise TimeoutError(f"`{program} --help` did not finish within {_HELP_SECONDS:g} s") from error
+    return name if f"--{name}".encode() in usage.stdout + usage.stderr else f"experimental-{name}"
+
+
+def _environment() -> dict[str, str]:
+    # etcd 3.4 starts on ARM only with this variable.
+    return {"ETCD_UNSUPPORTED_ARCH": "arm64"} if platform.machine() == "aarch64" else {}
+
+
 class EtcdServer:
     def __init__(self, files: DatabaseFiles, record: MembershipRecord, scope: str, client: EtcdClient) -> None:
         self.program = Program("etcd", files.directory, signal.SIGKILL)
@@ -65,9 +87,7 @@ class EtcdServer:
     def keep_running(self) -> None:
         self.program.has_exited()
         if self.program.is_due and self.is_member:
-            # etcd 3.4 starts on ARM only with this variable.
-            environment = {"ETCD_UNSUPPORTED_ARCH": "arm64"} if platform.machine() == "aarch64" else {}
-            self.program.start(self._command(), environment)
+            self.program.start(self._command(), _environment())
 
     def finish_founding(self) -> None:
         _write_identity(self._files, self._client.members()[0].id, "")
@@ -104,6 +124,7 @@ class EtcdServer:
 
     def _command(self) -> list[str]:
         files, node, host = self._files, self._record.node, self._record.listen_host
+        program = shutil.which("etcd") or "etcd"
         tls = {
             "cert-file": files.certificate,
             "key-file": files.certificate,
@@ -123,7 +144,7 @@ class EtcdServer:
             **tls,
             **{f"peer-{name}": value for name, value in tls.items()},
             # A machine with several addresses may connect from one that its certificate does not name.
-            "experimental-peer-skip-client-san-verification": "true",
+            skip_san_flag(program): "true",
             "pre-vote": "true",  # A member that returns from a partition must not force an election.
             "heartbeat-interval": 200,
             "election-timeout": 1500,
@@ -133,4 +154,4 @@ class EtcdServer:
             "logger": "zap",
             "log-level": "warn",
         }
-        return [shutil.which("etcd") or "etcd", *(f"--{name}={value}" for name, value in flags.items())]
+        return [program, *(f"--{name}={value}" for name, value in flags.items())]
