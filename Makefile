@@ -311,6 +311,13 @@ upgrade: $(DEV_STAMP) ## Fill a node of each released version, upgrade it, compa
 rolling-upgrade: $(DEV_STAMP) system-packages ## Upgrade three nodes of a released version under load, one after the other
 	@UPGRADE_FROM=$(FROM) $(BIN)/pytest -q -s tests/upgrade/proof_of_rolling_upgrade.py $(ARGS)
 
+.cache/postgresql:
+	micromamba create --quiet --yes --prefix $(CURDIR)/$@ --override-channels --channel conda-forge postgresql=18 pgvector
+
+.PHONY: postgres-builds
+postgres-builds: $(DEV_STAMP) .cache/postgresql ## Move a node's data between the wheel's PostgreSQL and conda-forge's (needs micromamba)
+	$(BIN)/pytest -q tests/upgrade/test_postgres_builds.py $(ARGS)
+
 # A virtual environment with Wagtail, made where there is none.
 WAGTAIL ?= .cache/wagtail-$(call checksum,tests/upgrade/wagtail.txt)
 

@@ -83,6 +83,7 @@ nav:
       - deploy/tls.md
       - deploy/reverse-proxy.md
       - deploy/cluster.md
+      - deploy/postgresql-programs.md
       - deploy/postgresql.md
       - deploy/regions.md
   - Operate:

@@ -310,9 +310,10 @@ def needs_database(arguments: Sequence[str]) -> bool:
 
 
 def _connect(command: str) -> None:
+    from anvil_durability.databases.binaries import EmbeddedPostgresError  # noqa: PLC0415
     from anvil_durability.databases.configured_urls import urls_by_alias  # noqa: PLC0415
     from anvil_durability.databases.database_urls import READ_ONLY_VARIABLE  # noqa: PLC0415
-    from anvil_durability.databases.postgres import EmbeddedPostgresError, is_initialized  # noqa: PLC0415
+    from anvil_durability.databases.postgres import is_initialized  # noqa: PLC0415
     from anvil_durability.node_state.primary_store import find_layout  # noqa: PLC0415
     from anvil_durability.storage_layout import StorageError  # noqa: PLC0415
     from anvil_site.configuration.option_definition import InvalidOptions  # noqa: PLC0415

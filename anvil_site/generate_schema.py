@@ -9,15 +9,10 @@ import sys
 import tempfile
 from pathlib import Path
 
+from anvil_durability.databases.binaries import find_binaries
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.initial_schema import dump_path
-from anvil_durability.databases.postgres import (
-    GLOBAL_DATABASE,
-    REGIONAL_DATABASE,
-    EmbeddedPostgres,
-    create_databases,
-    find_binaries,
-)
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres, create_databases
 
 _HEADER = "-- Generated from the migrations by `make schema`. Do not edit.\nSET LOCAL check_function_bodies = false;\n"
 _DUMP_FLAGS = ("--no-owner", "--no-privileges", "--no-comments", "--rows-per-insert=1000", "-T", "journal_2*")

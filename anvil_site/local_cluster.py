@@ -26,14 +26,10 @@ from anvil_durability.child_process import make_preexec_fn
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.status import read_cluster_database_status
 from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.databases.binaries import OPTION as BINARIES_OPTION
+from anvil_durability.databases.binaries import EmbeddedPostgresError, find_binaries, select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
-from anvil_durability.databases.postgres import (
-    GLOBAL_DATABASE,
-    REGIONAL_DATABASE,
-    EmbeddedPostgres,
-    EmbeddedPostgresError,
-    create_databases,
-)
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres, create_databases
 from anvil_durability.durable_files import create_private, make_private_directory, write_private
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site import __version__
@@ -337,8 +333,9 @@ def choose_cluster(directory: Path, nodes: int, first_port: int, *, shared_datab
 
 
 def _variables() -> set[str]:
-    """Return the environment variables of all options except the LOG_ options."""
+    """Return the environment variables of all options except those that apply to the whole machine."""
     names = {variable for option in OPTIONS for variable in option.variables if not variable.startswith("LOG_")}
+    names.remove(BINARIES_OPTION)
     return names | {f"{name}_FILE" for name in names}
 
 
@@ -380,6 +377,9 @@ def main(argv: Sequence[str] | None = None) -> int:
     arguments = parser.parse_args(argv)
     directory, shared = arguments.directory.absolute(), arguments.shared_database
     try:
+        if binaries := os.environ.get(BINARIES_OPTION, "").strip():
+            select_binaries(Path(binaries).expanduser().absolute())
+        find_binaries()
         choose_cluster(directory, arguments.nodes, arguments.first_port, shared_database=shared).run()
     except (ClusterStartFailed, EmbeddedPostgresError, InvalidOptions) as error:
         sys.stderr.write(f"anvil: {error}\n")

@@ -14,11 +14,11 @@ from pathlib import Path
 
 import psycopg
 
+from anvil_durability.databases.binaries import EmbeddedPostgresError
 from anvil_durability.databases.mirrors import wal
 from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
 from anvil_durability.databases.mirrors.placement import MirrorPlacement
 from anvil_durability.databases.mirrors.restore import RestorePoint, restore, restore_points
-from anvil_durability.databases.postgres import EmbeddedPostgresError
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
 from anvil_durability.node_state.node_files import install_files, read_all_files, retire_primary, set_aside
 from anvil_durability.node_state.record import NodeRecord

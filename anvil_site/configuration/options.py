@@ -420,6 +420,13 @@ class Options(SignInOptions):
         "change takes some 200 bytes and its key.",
         unit="bytes",
     )
+    embedded_database_binaries: Path | None = _option(
+        "EMBEDDED_DATABASE_BINARIES",
+        kinds.PATH,
+        "",
+        "Directory with the programs of PostgreSQL 18 and pgvector, such as /usr/lib/postgresql/18/bin, to run the "
+        "embedded database with. By default, the programs come from the extra 'embedded'.",
+    )
     embedded_database_settings: tuple[str, ...] = _option(
         "EMBEDDED_DATABASE_SETTINGS",
         kinds.list_of(kinds.SERVER_SETTING),

@@ -24,6 +24,7 @@ from anvil_durability.cluster.membership import (
     load_membership,
     save_membership,
 )
+from anvil_durability.databases.binaries import EmbeddedPostgresError, find_binaries, select_binaries
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.cluster.option_defaults import remembered_flags
 from anvil_site.configuration import option_kinds as kinds
@@ -102,7 +103,7 @@ class MemberCommand(anvil_serve.Command, ABC):
             self._prepare(flags)
         except InvalidOptions as error:
             raise CommandError(str(error), returncode=EXIT_USAGE) from error
-        except (ClusterError, StorageError, BindFailed, TlsFileError, DomainError) as error:
+        except (ClusterError, StorageError, BindFailed, TlsFileError, DomainError, EmbeddedPostgresError) as error:
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         except OSError as error:
             message = f"The stores cannot be prepared: {error}. Correct this and repeat the command."
@@ -153,6 +154,9 @@ class MemberCommand(anvil_serve.Command, ABC):
                 "GLOBAL_DATABASE_URL is set, but this command is for a cluster that runs its own database. Unset the "
                 "database URLs, or start the node with `anvil serve` as described in docs/deploy/cluster.md."
             )
+        select_binaries(options.embedded_database_binaries)
+        if options.embedded_database_binaries is not None:
+            find_binaries()  # Otherwise, the node would become a member and then refuse to start.
         lock = StorageLock(options.storage_paths)
         try:
             survey = survey_storage(options.storage_paths, START_TIMEOUT_SECONDS)

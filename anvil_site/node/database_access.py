@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.databases.binaries import select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.database_urls import django_database
 from anvil_durability.databases.db_router import REGIONAL_ALIAS, URL_VARIABLES
@@ -55,6 +56,7 @@ def open_databases(options: Options, *, may_create: bool = False) -> Options:
     if not options.embedded_database:
         os.environ.update(_urls_by_variable(options))
         return options
+    select_binaries(options.embedded_database_binaries)
     survey = survey_for_command(options.storage_paths)
     layout = StorageLayout(survey.primary or options.storage_paths[0])
     if is_replicated(survey):

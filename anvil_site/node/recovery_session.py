@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
+from anvil_durability.databases.binaries import find_binaries, select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.external_checks import check_external_databases
 from anvil_durability.node_state.primary_store import survey_for_command
@@ -40,6 +41,9 @@ def open_recovery(
     if not stores or (is_standalone and not finished_prefixes(LocalShardFiles(stores))):
         raise no_snapshot_error(options.storage_paths)
     options.open_configured_keys()  # If Vault is unavailable, fail before anything is changed.
+    if options.embedded_database:
+        select_binaries(options.embedded_database_binaries)
+        find_binaries()  # The same goes for unsuitable programs.
     lock = StorageLock(options.storage_paths)
     try:
         layout = abandon_lost_database(

@@ -26,11 +26,12 @@ from django.db import DatabaseError, connections
 
 from anvil_durability.child_process import python_environment
 from anvil_durability.cluster.membership import ClusterError
+from anvil_durability.databases.binaries import EmbeddedPostgresError, find_binaries, select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_durability.databases.migrate import migrate
 from anvil_durability.databases.mirrors.primary import reports_damage
-from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgresError
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.drive_calls import call_on_drive
 from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.mirrored_server import MirroredServer
@@ -112,6 +113,7 @@ class Supervisor:
     def __init__(self, options: Options, *, accept_loss: bool = False) -> None:
         """Create the supervisor. `accept_loss` applies only to the first time the stores are opened."""
         self._options = options
+        select_binaries(options.embedded_database_binaries)  # It must be in the environment that a restart restores.
         self._environ = dict(os.environ)
         self._accept_loss = accept_loss
         self._storage: NodeStorage | None = None
@@ -211,8 +213,12 @@ class Supervisor:
         if problems:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
             raise NodeStartFailed("\n  ".join(["The node refuses to start:", *lines]))
+        options, member = self._options, is_member(self._options)
+        # A member that only stores shards needs no PostgreSQL.
+        if options.embedded_database and (options.embedded_database_binaries or not member):
+            find_binaries()
         self._lock = StorageLock(self._options.storage_paths)
-        if is_member(self._options):
+        if member:
             from anvil_site.roles.cluster_member import ClusterMemberStorage  # noqa: PLC0415 - only for members
 
             self._storage_type = ClusterMemberStorage

@@ -19,8 +19,9 @@ from pathlib import Path
 import psycopg
 from psycopg import sql
 
+from anvil_durability.databases.binaries import find_binaries
 from anvil_durability.databases.database_urls import django_database
-from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres, find_binaries
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
 from tests.support.node_process import give_database
 
 TEST_SETTINGS = {

@@ -8,7 +8,8 @@ from typing import Any
 from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.database.state import SERVER_PORT, DatabaseFiles, peer_ports
 from anvil_durability.cluster.membership import Member, MembershipRecord
-from anvil_durability.databases.postgres import SERVER_SETTINGS, find_binaries
+from anvil_durability.databases.binaries import find_binaries
+from anvil_durability.databases.postgres import SERVER_SETTINGS
 
 _PLANNED_NODES = 6
 """Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from anvil_durability.child_process import can_traverse, make_preexec_fn, unprivileged_account
-from anvil_durability.databases.postgres import find_binaries, program_environment
+from anvil_durability.databases.binaries import find_binaries, program_environment
 from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger(__name__)

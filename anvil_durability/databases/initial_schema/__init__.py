@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from anvil_durability.databases.postgres import MAJOR_VERSION
+from anvil_durability.databases.binaries import MAJOR_VERSION
 from dataplane.metadata.database.failover_connection import FailoverConnection
 
 _IS_LOADABLE = """

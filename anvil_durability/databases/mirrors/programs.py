@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_durability.child_process import UnixAccount, make_preexec_fn
-from anvil_durability.databases.postgres import find_binaries, program_environment
+from anvil_durability.databases.binaries import find_binaries, program_environment
 
 _MAX_MESSAGE_BYTES = 4096
 

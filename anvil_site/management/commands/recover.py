@@ -48,8 +48,8 @@ class Command(ControlCommand):
         import psycopg
 
         from anvil_durability.backup.targets.base import BackupFailed
+        from anvil_durability.databases.binaries import EmbeddedPostgresError
         from anvil_durability.databases.external_checks import UnsuitableDatabase
-        from anvil_durability.databases.postgres import EmbeddedPostgresError
         from anvil_durability.snapshots.local_files import find_stores
         from anvil_durability.storage_layout import StorageError
         from anvil_site.configuration.option_definition import InvalidOptions

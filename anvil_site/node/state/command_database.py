@@ -6,6 +6,7 @@ import atexit
 from collections.abc import Sequence
 from pathlib import Path
 
+from anvil_durability.databases.binaries import find_binaries
 from anvil_durability.databases.postgres import PostgresStartFailed, create_databases, running_socket_dir
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
 from anvil_durability.node_state import startup_checks
@@ -28,6 +29,7 @@ def run_database(paths: Sequence[Path]) -> tuple[StorageLayout, Path]:
 
     Raises `StorageError` or `EmbeddedPostgresError`. Call it from the main thread.
     """
+    find_binaries()  # Refuse unsuitable programs before the stores are changed.
     survey = survey_for_command(paths)
     try:
         atexit.register(StorageLock(survey.paths).release)

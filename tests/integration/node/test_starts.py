@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from anvil_durability.databases.postgres import find_binaries
+from anvil_durability.databases.binaries import find_binaries
 from tests.integration.node.conftest import StartNode
 from tests.support.node_process import is_alive
 from tests.support.waiting import wait_until

@@ -18,7 +18,8 @@ from urllib.request import urlopen
 import psycopg
 
 from anvil_durability.child_process import make_preexec_fn, unprivileged_account
-from anvil_durability.databases.postgres import create_databases, find_binaries
+from anvil_durability.databases.binaries import find_binaries
+from anvil_durability.databases.postgres import create_databases
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 

@@ -13,7 +13,8 @@ from pathlib import Path
 import psycopg
 from psycopg import sql
 
-from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases, find_binaries
+from anvil_durability.databases.binaries import find_binaries
+from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases
 from tests.support.node_process import give_database, is_alive
 from tests.support.ports import free_ports
 from tests.support.postgres import TEST_SETTINGS

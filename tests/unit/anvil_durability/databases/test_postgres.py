@@ -12,12 +12,11 @@ import psycopg
 import pytest
 
 from anvil_durability.databases import postgres
+from anvil_durability.databases.binaries import MAJOR_VERSION, EmbeddedPostgresError
 from anvil_durability.databases.postgres import (
     GLOBAL_DATABASE,
-    MAJOR_VERSION,
     REGIONAL_DATABASE,
     EmbeddedPostgres,
-    EmbeddedPostgresError,
     create_databases,
     running_socket_dir,
 )
