@@ -1,4 +1,7 @@
-"""Data that an earlier wheel's PostgreSQL wrote moves to the current wheel, to a distribution's build, and back."""
+"""Data that an earlier wheel's PostgreSQL wrote moves to the current wheel, to a distribution's build, and back.
+
+DISTRIBUTION_POSTGRES names the bin directory of another build than the one that `make postgres-builds` installs.
+"""
 
 from __future__ import annotations
 

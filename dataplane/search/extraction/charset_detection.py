@@ -166,14 +166,14 @@ def _character_cost(excerpt: bytes, encoding: str) -> float:
 
 def _language_cost(language: _Language, characters: Counter[str], text: str) -> float:
     cost = language.rarity + _total(characters, functools.partial(_letter_cost, language.letters))
-    cost += min(3.0, sum(map(text.count, language.rare_ascii)))
+    cost += min(3, sum(text.count(letter) for letter in language.rare_ascii))
     return cost + (4.0 * len(re.findall(language.misspelling, text)) if language.misspelling else 0.0)
 
 
 def _context_cost(text: str) -> float:
     """Return the cost of the neighbors of non-ASCII characters, such as a change of case or script within a word."""
     pairs = Counter(re.findall(r"(?=([^\x00-\x7f].|.[^\x00-\x7f]))", f" {text} ", re.DOTALL))
-    symbols = re.findall(r"(?<=[^\W\d])[^\w\x00-\x7f](?=[^\W\d])", text)
+    symbols: list[str] = re.findall(r"(?<=[^\W\d])[^\w\x00-\x7f](?=[^\W\d])", text)
     misplaced = sum(each < "\u2e80" and each not in _INSIDE_WORDS and not _script(each) for each in symbols)
     return _total(pairs, _pair_cost) + 5.0 * misplaced
 
@@ -217,7 +217,7 @@ def _other_cost(character: str) -> float:
 @functools.lru_cache(maxsize=1 << 14)
 def _pair_cost(pair: str) -> float:
     """Return the cost of two adjacent characters, of which at least one is not ASCII."""
-    first, second = pair
+    first, second = pair[0], pair[1]
     scripts = _script(first), _script(second)
     if not any(scripts):
         return 0.0
