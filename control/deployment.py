@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from control.apps import ControlConfig
     from control.embedded_database import ClusterDatabase, EmbeddedDatabase
     from control.explanations import Explainer
-    from control.object_access.port import StoreAccess
+    from control.store_access import StoreAccess
     from dataplane.contracts.storage import ErasureProfile
     from dataplane.crypto.keys import KeyRing
     from dataplane.crypto.vault import VaultTransit

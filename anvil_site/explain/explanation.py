@@ -44,7 +44,7 @@ from s3gateway.authorization.condition_values import ConditionValues, ExtraValue
 from s3gateway.authorization.relationships import PERMISSIONS, granting_objects, relationships_apply
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.request import S3Request
-from s3gateway.operations.extensions.links import is_link
+from s3gateway.operations.links import is_link
 from s3gateway.settings import GatewaySettings
 from s3gateway.vectors.call import SERVICE, read_vector_policy
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from control.object_access.port import UserTls, user_tls
+from control.store_access import UserTls, user_tls
 from dataplane.contracts.connection import TLS_VERSION
 
 

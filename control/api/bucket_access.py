@@ -13,7 +13,7 @@ from control.deployment import get_deployment
 from control.models import AdminUser, Bucket
 from control.object_access.client import BucketClient, GatewayError
 from control.object_access.identities import ActingIdentity, get_identity, list_identities, signing_key
-from control.object_access.port import StoreTimeout
+from control.store_access import StoreTimeout
 from dataplane.errors import NoSuchResource, Unavailable
 
 SIGNED_SECONDS: Final = 60

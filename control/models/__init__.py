@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from control.models.admin_user import AdminUser, Role
-from control.models.app import App
 from control.models.audit import AuditEntry
 from control.models.backup_schedule import BackupSchedule
 from control.models.bucket import Bucket, BucketPhase
@@ -15,6 +14,7 @@ from control.models.cluster_member import ClusterMember, ClusterToken, MemberRol
 from control.models.credential import Credential
 from control.models.encryption_key import EncryptionKey, EncryptionKeyVersion
 from control.models.grant import Grant
+from control.models.iam.app import App
 from control.models.iam.group import IamGroup
 from control.models.iam.inline_policy import IamInlinePolicy
 from control.models.iam.open_id_provider import OpenIdProvider

@@ -9,8 +9,8 @@ from django.apps import apps
 from django.contrib.auth.models import UserManager
 from django.db import models, transaction
 
-from control.models.app import App
 from control.models.credential import Credential
+from control.models.iam.app import App
 from control.models.second_factor import MARKER_CONSTRAINT, SecondFactorUser
 from control.models.tenant import Tenant
 

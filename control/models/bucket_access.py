@@ -5,8 +5,8 @@ from __future__ import annotations
 from django.db import models
 from django.db.models.functions import Now
 
-from control.models.app import App
 from control.models.bucket import Bucket
+from control.models.iam.app import App
 
 
 class AccessLevel(models.TextChoices):

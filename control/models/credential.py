@@ -10,7 +10,7 @@ from django.db import models
 from django.db.models.functions import Now
 from django.utils import timezone
 
-from control.models.app import App
+from control.models.iam.app import App
 
 SERVICE_ACCOUNT_MARKER = "(upgrade this node)"
 """The `key_id` of service accounts. It stops older versions, which would ignore the limits, from reading the secret."""

@@ -17,8 +17,8 @@ from typing import Final, NamedTuple
 
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.listings import Entry
-from control.object_access.port import StoreResponse, StoreTimeout
 from control.object_access.zip_format import EntryNames, ZipWriter, read_spool
+from control.store_access import StoreResponse, StoreTimeout
 from dataplane.runtime.backoff import Backoff
 
 REPORT_NAME: Final = "MISSING-FILES.txt"

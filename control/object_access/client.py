@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from anvil.s3 import protocol
 from anvil.s3.protocol import ObjectPage, VersionPage
-from control.object_access.port import StoreAccess, StoreRequest, StoreResponse
 from control.object_access.signing import SigningKey, object_path, presign
+from control.store_access import StoreAccess, StoreRequest, StoreResponse
 
 SIGNED_ORIGIN = "x-anvil-origin"
 """The presigned URL parameter naming the origin that may read the response. See `s3gateway/cors.py`."""

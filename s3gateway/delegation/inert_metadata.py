@@ -9,7 +9,7 @@ from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
 from dataplane.errors import BrokenLink
 from dataplane.objects.delegation import IsReplicated
 from s3gateway.http.headers import EXTRACT_METADATA
-from s3gateway.operations.extensions.links import is_link, target_name
+from s3gateway.operations.links import is_link, target_name
 
 INERT_PREFIX: Final = "anvil-inert-"
 

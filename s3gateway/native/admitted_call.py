@@ -23,9 +23,9 @@ from s3gateway.native.errors import raise_domain_error, to_domain_error, transla
 from s3gateway.operations.buckets import delete_bucket, usable_buckets
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_link_target
-from s3gateway.operations.extensions.links import is_link, linked_version
 from s3gateway.operations.extensions.personaldb import RequestGroup
 from s3gateway.operations.extensions.search import check_readable, require_search_service, search_page
+from s3gateway.operations.links import is_link, linked_version
 from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_copy import plan_copy
 from s3gateway.operations.object_delete import refused_deletions

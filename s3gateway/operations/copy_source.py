@@ -23,7 +23,7 @@ from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.headers import Header, parse_version_id, version_header
 from s3gateway.http.preconditions import COPY_SOURCE_PREFIX, check_source, read_conditions
 from s3gateway.operations.call import Call
-from s3gateway.operations.extensions.links import is_link, target_name
+from s3gateway.operations.links import is_link, target_name
 from s3gateway.operations.object_headers import includes_version_id
 from s3gateway.operations.sse import unseal_version
 from s3gateway.operations.subrequest_log import failed_subrequest, log_subrequests, read_subrequest

@@ -13,7 +13,7 @@ from dataplane.errors import BrokenLink, NotFound
 from s3gateway.http.errors import S3Error
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_source
-from s3gateway.operations.extensions.links import target_name
+from s3gateway.operations.links import target_name
 from s3gateway.operations.request_acl import new_attributes
 from s3gateway.operations.sse import needs_seal, seal_attributes
 

@@ -26,7 +26,7 @@ from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.bucket_replication import replication_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_link_target
-from s3gateway.operations.extensions.links import is_link, linked_version
+from s3gateway.operations.links import is_link, linked_version
 from s3gateway.operations.object_headers import checksum_headers, object_headers, read_version_headers, restore_headers
 from s3gateway.operations.object_restore import require_restored
 from s3gateway.operations.sse import unseal_version

@@ -36,7 +36,7 @@ from s3gateway.operations.copy_source import (
     require_tagging,
     source_candidates,
 )
-from s3gateway.operations.extensions.links import is_link
+from s3gateway.operations.links import is_link
 from s3gateway.operations.new_object import require_link_target
 from s3gateway.operations.sse import reseal_version
 from s3gateway.routing.addressing import check_key

@@ -12,10 +12,10 @@ import pytest
 from control.object_access.client import BucketClient
 from control.object_access.listings import START, Cursor, Entry, Scanner, take
 from control.object_access.name_filter import NameFilter, Stage
-from control.object_access.port import StoreAccess, StoreRequest, StoreResponse
 from control.object_access.selections import parse_selection
 from control.object_access.signing import SigningKey
 from control.object_access.uploads import BrowserUploads
+from control.store_access import StoreAccess, StoreRequest, StoreResponse
 from tests.support.node_process import RunningNode
 from tests.support.waiting import wait_until
 

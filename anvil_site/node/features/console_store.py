@@ -10,7 +10,7 @@ from starlette.types import ASGIApp, Message
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
-from control.object_access.port import StoreAccess, StoreRequest, StoreResponse, StoreTimeout, user_tls
+from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreTimeout, user_tls
 from dataplane.contracts.connection import TLS_VERSION
 
 TIMEOUT_SECONDS = 60.0

@@ -26,10 +26,10 @@ from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_metrics import RepairMetricsJob
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.losses import LossSearch
 from dataplane.jobs.scans.passes import PassProgress, PassRunner
 from dataplane.jobs.scans.store_scans import StoreScanScheduler
+from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.redundancy.profile_marks import ProfileMarks
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows

@@ -22,9 +22,9 @@ from control.models import AdminUser
 from control.object_access.client import GatewayError
 from control.object_access.identities import member_identity
 from control.object_access.member_folders import MemberFolders, member_principal, tenant_buckets
-from control.object_access.port import StoreTimeout
 from control.services import audit
 from control.services.accounts import bucket_access
+from control.store_access import StoreTimeout
 from dataplane.errors import DomainError
 
 BUCKETS_PER_PAGE: Final = 50

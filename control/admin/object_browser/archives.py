@@ -24,9 +24,9 @@ from control.object_access.archives import ArchiveAborted, stream_archive, unrea
 from control.object_access.client import GatewayError
 from control.object_access.file_names import attachment
 from control.object_access.listings import SCAN_LIMIT, Cursor, Scanner, take
-from control.object_access.port import StoreTimeout
 from control.object_access.previews import download_name
 from control.object_access.selections import parse_selection
+from control.store_access import StoreTimeout
 from dataplane.runtime.tracebacks import drop_tracebacks
 
 CHECKS_PER_STEP: Final = 200

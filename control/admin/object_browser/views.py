@@ -20,8 +20,8 @@ from control.models import AdminUser, Bucket, BucketPhase
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.identities import ActingIdentity, get_identity, list_identities, member_identity, signing_key
 from control.object_access.member_folders import MemberFolders, member_principal, tenant_buckets
-from control.object_access.port import StoreAccess, StoreTimeout, browser_endpoint
 from control.object_access.signing import SigningKey
+from control.store_access import StoreAccess, StoreTimeout, browser_endpoint
 from dataplane.errors import NoSuchResource
 
 logger = logging.getLogger(__name__)

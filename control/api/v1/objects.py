@@ -13,7 +13,7 @@ from control.api.bucket_access import IDENTITY_HELP, bucket_client, resolve_iden
 from control.api.strict_fields import StrictFieldsMixin
 from control.models import Bucket
 from control.object_access import audit_trail
-from control.object_access.port import browser_endpoint
+from control.store_access import browser_endpoint
 
 PRESIGNED_LIMIT_SECONDS: Final = 7 * 86400
 """The maximum lifetime of a presigned URL, which is the same as on AWS."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from django.db import models
 from django.db.models.functions import Now
 
-from control.models.app import App
+from control.models.iam.app import App
 from control.models.iam.links import IamGroupMember, IamGroupPolicy
 from control.models.iam.policy import IamPolicy
 from control.models.tenant import Tenant

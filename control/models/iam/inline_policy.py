@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import models
 
-from control.models.app import App
+from control.models.iam.app import App
 from control.models.iam.group import IamGroup
 from control.models.iam.role import IamRole
 

@@ -21,9 +21,9 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreConditi
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.recode import BlobRecoder
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState
+from dataplane.jobs.throttle import Throttle
 from dataplane.placement.balance import rebalance_targets
 from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
 from dataplane.runtime.failpoints import hit

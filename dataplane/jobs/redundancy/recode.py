@@ -19,7 +19,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, OperationAborted
-from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.jobs.throttle import Throttle
 from dataplane.objects.digests import ContentHash
 from dataplane.placement.domains import domain_count, node_count, spread
 from dataplane.placement.rendezvous import rank_stores

@@ -18,7 +18,7 @@ from uuid import UUID
 from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, plan_repair
-from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.jobs.throttle import Throttle
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_shard

@@ -14,10 +14,10 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import scrub_name
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState, store_pass_job
+from dataplane.jobs.throttle import Throttle
 from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_source
 from dataplane.shards.store.files import ShardFile, StoreDirectory
 from dataplane.shards.store.walk import FoundShard, StoreWalk, batched, parse_shard

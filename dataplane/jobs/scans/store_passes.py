@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Protocol
 
 from dataplane.contracts.storage import StoreRecord
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.findings import DamageReporter
 from dataplane.jobs.scans.losses import LossRows, LossSweep
 from dataplane.jobs.scans.orphan_rules import OrphanRules
 from dataplane.jobs.scans.orphans import OrphanRows, OrphanSweep
 from dataplane.jobs.scans.passes import PassRows, PassRunner
 from dataplane.jobs.scans.scrub import StoreScrub
+from dataplane.jobs.throttle import Throttle
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.walk import StoreWalk

@@ -21,7 +21,7 @@ from dataplane.native.servicers.streams import StreamServicer
 from dataplane.native.services import NativeService
 from dataplane.native.v1 import leases_pb2, links_pb2, objects_pb2, streams_pb2
 from dataplane.objects.bytes_body import BytesBody
-from s3gateway.operations.extensions.links import target_name
+from s3gateway.operations.links import target_name
 from tests.fuzz.target import Target
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.doubles.memory_leases import NOW, MemoryLeases

@@ -30,12 +30,12 @@ from control.models import (
     Role,
     Tenant,
 )
-from control.object_access.port import StoreAccess
 from control.services.accounts import admin_users, apps, bucket_access, credentials, external_users, grants, tenants
 from control.services.accounts.bucket_access import GivenAccess, RecipientKind
 from control.services.accounts.credentials import IssuedCredential
 from control.services.accounts.external_users import ExternalPerson
 from control.sign_in_config import LDAP_ISSUER
+from control.store_access import StoreAccess
 from dataplane.errors import AccessDenied, InvalidArgument
 from tests.integration.control_admin.test_tenant_admins import APP_PAGES, PARAMETER, fill, routes, silent
 from tests.support import console

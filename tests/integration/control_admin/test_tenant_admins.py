@@ -31,11 +31,11 @@ from control.models import (
     Tenant,
     Webhook,
 )
-from control.object_access.port import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
 from control.services.accounts import apps, encryption_keys, grants, remotes, tenants, webhooks
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
 from control.services.iam import groups, identity_policies, managed_policies, roles
+from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
 from tests.support import console
 from tests.support.console import KEY_RING, ORIGIN
 

@@ -14,7 +14,7 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
-from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.jobs.throttle import Throttle
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter

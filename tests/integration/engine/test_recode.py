@@ -22,9 +22,9 @@ from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.rebalance import INTERVAL_SECONDS, OUTAGE_INTERVAL_SECONDS, RebalanceJob
 from dataplane.jobs.redundancy.recode import BlobRecoder
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRunner
+from dataplane.jobs.throttle import Throttle
 from dataplane.jobs.verify.blob_check import BlobVerifier
 from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyTotals
 from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket

@@ -17,7 +17,7 @@ from dataplane.contracts.seals import CustomerKey
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
-from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore

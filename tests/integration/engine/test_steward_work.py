@@ -13,8 +13,8 @@ import psycopg
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.steward_jobs import node_periodic_jobs, steward_tasks
+from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows

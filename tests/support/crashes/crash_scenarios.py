@@ -23,8 +23,8 @@ from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.rebalance import RebalanceJob
 from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.scans.passes import PassRunner
+from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import RepairScanRows

@@ -7,8 +7,8 @@ import pytest
 from anvil.s3 import protocol
 from anvil.s3.errors import MalformedResponse
 from control.object_access.client import BucketClient, GatewayError
-from control.object_access.port import StoreAccess, StoreResponse
 from control.object_access.signing import SigningKey
+from control.store_access import StoreAccess, StoreResponse
 
 ERROR = b"<Error><Code>SlowDown</Code><Message>Wait.</Message></Error>"
 

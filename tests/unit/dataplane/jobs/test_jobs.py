@@ -18,9 +18,9 @@ from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
 from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
-from dataplane.jobs.redundancy.throttle import Throttle
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.jobs.store_metrics import StoreMetricsJob
+from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.journal.journal import Journal
 from dataplane.runtime import failpoints
 from dataplane.tasks.lease_state import HeldLease

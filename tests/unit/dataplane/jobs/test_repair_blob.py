@@ -16,7 +16,7 @@ from prometheus_client import REGISTRY
 from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
-from dataplane.jobs.redundancy.throttle import Throttle
+from dataplane.jobs.throttle import Throttle
 from dataplane.runtime.failpoints import armed, failing
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.reading.reader import ShardReader
