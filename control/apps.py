@@ -2,13 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING
-
 from django.apps import AppConfig
-
-if TYPE_CHECKING:
-    from control.deployment import Deployment
 
 
 class ControlConfig(AppConfig):
@@ -16,6 +10,3 @@ class ControlConfig(AppConfig):
     label = "control"
     verbose_name = "Control plane"
     default_auto_field = "django.db.models.BigAutoField"
-
-    deployment: Deployment | Callable[[], Deployment] | None = None
-    """The installed deployment, or a factory for it. Access it through `control.deployment`."""

@@ -8,15 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, cast
-
-from django.apps import apps
+from typing import TYPE_CHECKING, Any
 
 from control.sign_in_config import SignInConfig
 from dataplane.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from control.apps import ControlConfig
     from control.embedded_database import ClusterDatabase, EmbeddedDatabase
     from control.explanations import Explainer
     from control.store_access import StoreAccess
@@ -86,14 +83,23 @@ class Deployment:
         return self.server_keys() if callable(self.server_keys) else self.server_keys
 
 
+@dataclass(slots=True)
+class _Installed:
+    deployment: Deployment | Callable[[], Deployment] | None = None
+    """The deployment of this process, or a factory for it."""
+
+
+_installed = _Installed()
+
+
 def install(deployment: Deployment | None) -> None:
     """Install the deployment for this process. Tests pass None to remove it."""
-    _config().deployment = deployment
+    _installed.deployment = deployment
 
 
 def install_factory(factory: Callable[[], Deployment]) -> None:
     """Install a factory that creates the deployment on first use. Commands that only list rows never need it."""
-    _config().deployment = factory
+    _installed.deployment = factory
 
 
 def get_deployment() -> Deployment:
@@ -104,11 +110,6 @@ def get_deployment() -> Deployment:
 
 
 def get_deployment_or_none() -> Deployment | None:
-    config = _config()
-    if config.deployment is not None and not isinstance(config.deployment, Deployment):
-        config.deployment = config.deployment()
-    return config.deployment
-
-
-def _config() -> ControlConfig:
-    return cast("ControlConfig", apps.get_app_config("control"))
+    if _installed.deployment is not None and not isinstance(_installed.deployment, Deployment):
+        _installed.deployment = _installed.deployment()
+    return _installed.deployment

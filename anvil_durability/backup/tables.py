@@ -20,7 +20,9 @@ from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
     BLOB,
     INDEX_DOCUMENT,
+    INDEX_ENTRY,
     INDEX_PASSAGE,
+    INDEX_RETRY,
     JOURNAL,
     JOURNAL_CURSOR,
     LEASE,
@@ -30,8 +32,6 @@ from dataplane.metadata.database.tables import (
 )
 from dataplane.metadata.models.trace import LogLineRow
 from dataplane.metadata.tasks.kinds import TaskKind
-from dataplane.search.postgres.entry_rows import INDEX_ENTRY
-from dataplane.search.postgres.retry_rows import INDEX_RETRY
 
 DATABASES: Final = {"global": GLOBAL_ALIAS, "regional": REGIONAL_ALIAS}
 """The database aliases, by the names used in a manifest."""

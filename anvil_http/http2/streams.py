@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from h2.errors import ErrorCodes
 
 from anvil_http.errors import ClientGone
+from anvil_http.http2.connection import ServerConnection
 from anvil_http.http2.receive_buffer import StreamReceiveBuffer
 from anvil_http.http2.request_head import RequestHead
-
-if TYPE_CHECKING:
-    from anvil_http.http2.protocol import Http2Protocol
+from anvil_http.http2.write_scheduler import WriteScheduler
+from anvil_http.limits import ListenerLimits
 
 Headers = Sequence[tuple[bytes, bytes]] | bytes
 """A header list, or a block already encoded with `encode_literals`."""
@@ -26,8 +26,33 @@ COPY_THRESHOLD_BYTES = 16 * 1024
 """The size below which copying a payload is cheaper than sending its prefix in a separate frame."""
 
 
+class StreamOwner(Protocol):
+    """The part of a connection that its streams use. `Http2Protocol` implements it."""
+
+    connection: ServerConnection
+    write_scheduler: WriteScheduler
+    limits: ListenerLimits
+    loop: asyncio.AbstractEventLoop
+    now: Callable[[], float]
+    scheme: str
+    tls_version: str
+
+    @property
+    def client_address(self) -> str: ...
+
+    def raise_stream_limit(self) -> None: ...
+
+    def expect_uploads(self) -> None: ...
+
+    def flush_response(self) -> None: ...
+
+    def reset(self, stream: Http2Stream, code: int) -> None: ...
+
+    def settle(self, stream: Http2Stream) -> None: ...
+
+
 class Http2Stream:
-    def __init__(self, owner: Http2Protocol, stream_id: int, head: RequestHead) -> None:
+    def __init__(self, owner: StreamOwner, stream_id: int, head: RequestHead) -> None:
         self.id = stream_id
         self.head = head
         self._owner = owner

@@ -5,18 +5,15 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from anvil_site.configuration.env_file import has_comment
+from anvil_site.configuration.option_definition import ADVICE_FOR_SECRETS
+from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import root_user_problems
-from anvil_site.configuration.sign_in_options import sign_in_problems
+from anvil_site.configuration.sign_in_setup import sign_in_problems
 from gossip.core.metadata import MAX_ADDRESSES
 
-if TYPE_CHECKING:
-    from anvil_site.configuration.options import Options
-
 MINIMUM_SECRET_CHARACTERS = 16
-ADVICE_FOR_SECRETS = "a node with database URLs generates no secrets; set it, or name a file that holds it with _FILE"
 
 
 def find_option_conflicts(options: Options) -> list[str]:

@@ -8,6 +8,8 @@ from typing import Any
 
 from anvil_site.configuration.option_kinds import OptionKind
 
+ADVICE_FOR_SECRETS = "a node with database URLs generates no secrets; set it, or name a file that holds it with _FILE"
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Option:

@@ -18,7 +18,7 @@ from anvil_site.configuration.option_checks import find_option_conflicts
 from anvil_site.configuration.option_definition import InvalidOptions, Option, flag
 from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.configuration.options import OPTIONS, Options
-from anvil_site.configuration.sign_in_options import without_unused_minio_variables
+from anvil_site.configuration.sign_in_setup import without_unused_minio_variables
 from anvil_site.configuration.vault_options import without_vault_cli_variables
 
 _MAX_DEFAULT_WORKERS = 8

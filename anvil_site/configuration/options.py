@@ -12,8 +12,7 @@ import dataclasses
 from pathlib import Path
 
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.option_checks import ADVICE_FOR_SECRETS
-from anvil_site.configuration.option_definition import InvalidOptions, Option
+from anvil_site.configuration.option_definition import ADVICE_FOR_SECRETS, InvalidOptions, Option
 from anvil_site.configuration.option_definition import option as _option
 from anvil_site.configuration.option_kinds import ListenAddress, Network
 from anvil_site.configuration.sign_in_options import SignInOptions

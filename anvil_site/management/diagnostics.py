@@ -21,8 +21,8 @@ from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
-from anvil_site.management.commands.config import option_row
 from anvil_site.management.local_node import local_url, open_without_proxy
+from anvil_site.management.option_rows import option_row
 from anvil_site.management.redaction import redact_log_line, redact_text
 from anvil_site.observability.logs import redact_secrets
 from control.management.cluster_rows import cluster_document

@@ -31,7 +31,7 @@ from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import environment_with_flags, is_option_set, load_options
 from anvil_site.configuration.options import OPTIONS, Options
-from anvil_site.management.commands import anvil_serve
+from anvil_site.management.serve_command import ServeCommand
 from control.management.output import EXIT_FAILURE, EXIT_USAGE
 from dataplane.errors import DomainError
 
@@ -64,7 +64,7 @@ def argument_type(parse: Callable[[str], Any]) -> Callable[[str], Any]:
     return convert
 
 
-class MemberCommand(anvil_serve.Command, ABC):
+class MemberCommand(ServeCommand, ABC):
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument(
             "--address",

@@ -30,7 +30,7 @@ from anvil_durability.node_state.startup_checks import refuse_lost_membership
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.configuration.sign_in_options import sign_in_config
+from anvil_site.configuration.sign_in_setup import sign_in_config
 from anvil_site.node.cluster.member_stores import export_member_options, is_replicated
 
 if TYPE_CHECKING:

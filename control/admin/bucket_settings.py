@@ -9,7 +9,7 @@ import hashlib
 import json
 from functools import partial
 from http import HTTPStatus
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from django.contrib import messages
@@ -17,7 +17,7 @@ from django.contrib.admin import ModelAdmin
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
-from django.urls import URLPattern, path, reverse
+from django.urls import URLPattern, path
 from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
@@ -26,7 +26,8 @@ from control.admin.confirmation import (
     confirmation_page,
     is_confirmed,
 )
-from control.admin.object_browser.views import FOLDER, IDENTITY_PARAM, BucketView, may_write
+from control.admin.object_browser.bucket_tabs import tab_links, url_name
+from control.admin.object_browser.views import IDENTITY_PARAM, BucketView, may_write
 from control.admin.setting_confirmations import confirmation_for
 from control.bucket_settings.cli_json import is_json, json_to_xml, unwrap
 from control.bucket_settings.elements import UnreadableDocument
@@ -41,7 +42,7 @@ from control.bucket_settings.fields import (
 )
 from control.bucket_settings.quotas import parse_quota
 from control.bucket_settings.tabs import POLICY, QUOTA, TABS
-from control.models import Bucket, Webhook
+from control.models import Webhook
 from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
@@ -71,16 +72,6 @@ _OPTIONAL_DOCUMENTS: Final = {
 """The documents for which S3 responds with 404 until they are set, by tab."""
 
 
-class TabLink(NamedTuple):
-    title: str
-    url: str
-    current: bool
-
-
-def url_name(tab: str) -> str:
-    return f"control_bucket_{tab}"
-
-
 def settings_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
     """Return the URL patterns of the settings tabs, to be mounted under `admin`."""
     return [
@@ -90,21 +81,6 @@ def settings_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
             name=url_name(tab.name),
         )
         for tab in TABS.values()
-    ]
-
-
-def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
-    """Return the links to a bucket's tabs. `query` is the query string that selects the acting identity."""
-    overview = TabLink("Overview", reverse("admin:control_bucket_change", args=[bucket.pk]), current == "")
-    objects = TabLink("Objects", reverse(f"admin:{FOLDER}", args=[bucket.name]) + query, False)
-    return [
-        overview,
-        objects,
-        TabLink("Access", reverse("admin:control_give_access", args=[bucket.name]), current == "access"),
-        *(
-            TabLink(tab.title, reverse(f"admin:{url_name(tab.name)}", args=[bucket.name]) + query, tab.name == current)
-            for tab in TABS.values()
-        ),
     ]
 
 

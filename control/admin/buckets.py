@@ -14,13 +14,14 @@ from django.utils.html import format_html
 from unfold.widgets import UnfoldAdminIntegerFieldWidget, UnfoldBooleanSwitchWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
-from control.admin.bucket_settings import settings_urls, tab_links
+from control.admin.bucket_settings import settings_urls
 from control.admin.charts import ChartedAdmin
 from control.admin.confirmation import (
     Confirmation,
     require_confirmation,
 )
 from control.admin.members.urls import member_urls
+from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.folders import object_urls
 from control.admin.object_browser.views import FOLDER
 from control.admin.tenancy import tenant_of

@@ -1,4 +1,4 @@
-"""The table of leases for global jobs. `dataplane.leases` implements the logic."""
+"""The table of leases for global jobs. `dataplane.tasks.leased` implements the logic."""
 
 from __future__ import annotations
 

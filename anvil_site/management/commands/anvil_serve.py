@@ -2,67 +2,10 @@
 
 from __future__ import annotations
 
-import os
-import sys
-from argparse import ArgumentParser
-from typing import Any
-
-from anvil_durability.storage_layout import StorageError
-from anvil_site.configuration.option_definition import InvalidOptions
-from anvil_site.configuration.option_sources import add_flags, environment_with_flags, load_options
-from control.management.command import AnvilCommand
-
-USAGE = 2
+from anvil_site.management.serve_command import ServeCommand
 
 
-class Command(AnvilCommand):
+class Command(ServeCommand):
     help = (
         "Start a node: S3 and gRPC on one port, the console on another. Every option is also an environment variable."
     )
-    usage = "%(prog)s [FLAGS]"
-
-    def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> Any:
-        """Create a parser with a one-line usage, because a list of all flags would bury the error message."""
-        kwargs.setdefault("usage", self.usage)
-        parser = super().create_parser(prog_name, subcommand, **kwargs)
-        report = parser.error
-
-        def report_with_advice(message: str) -> None:
-            if message.startswith(("unrecognized arguments: /", "unrecognized arguments: .")):
-                message += ". Give --storage-path one value, with commas or with three dots as in /mnt/disk{1...4}."
-            report(message)
-
-        parser.error = report_with_advice
-        return parser
-
-    def add_arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument(
-            "--accept-data-loss",
-            action="store_true",
-            help="start from the newest database or mirror on the stores that are present, even if it may lack "
-            "acknowledged writes. Give it for one start only, after the node has refused to start and named it",
-        )
-        add_flags(parser)
-
-    def handle(self, *_: Any, **flags: Any) -> None:
-        from anvil_site.node.cluster.member_stores import member_environment
-        from anvil_site.roles.supervisor import Supervisor
-        from anvil_site.tls.directory import TlsFileError, trust_authorities
-
-        environ = environment_with_flags(os.environ, flags)
-        try:
-            environ = member_environment(environ)
-            options = load_options(environ)
-        except StorageError as error:
-            sys.exit(f"anvil: {error}")
-        except InvalidOptions as error:
-            sys.stderr.write(f"anvil: {error}\n")
-            sys.exit(USAGE)
-        # Export the flags, so that this process and its children see the same options.
-        os.environ.clear()
-        os.environ.update(environ)
-        try:
-            trust_authorities(options.tls_directory)
-        except TlsFileError as error:
-            sys.exit(f"anvil: TLS_DIRECTORY: {error}")
-        sys.exit(Supervisor(options, accept_loss=flags["accept_data_loss"]).run())

@@ -9,10 +9,11 @@ from argparse import ArgumentParser
 from typing import Any
 
 from anvil_site.configuration.ignored_options import ignored_option_warnings
-from anvil_site.configuration.option_definition import InvalidOptions, Option
-from anvil_site.configuration.option_sources import format_option_value, load_options, option_file_warnings
-from anvil_site.configuration.options import OPTIONS, Options
-from anvil_site.configuration.sign_in_options import sign_in_config
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.configuration.option_sources import load_options, option_file_warnings
+from anvil_site.configuration.options import OPTIONS
+from anvil_site.configuration.sign_in_setup import sign_in_config
+from anvil_site.management.option_rows import option_row
 from control.management.command import AnvilCommand
 
 USAGE = 2
@@ -48,17 +49,3 @@ class Command(AnvilCommand):
                     self.stdout.write(f"{row['option']:<{width}}  {row['value']}")
                 if oidc := sign_in_config(options).oidc:
                     self.stdout.write(f"\nRegister this redirect URI at the OpenID provider: {oidc.redirect_uri}")
-
-
-def option_row(option: Option, options: Options) -> dict[str, str]:
-    value = getattr(options, option.name)
-    is_set = value not in (None, ())
-    shown = ("(set)" if option.secret else format_option_value(value)) if is_set else ""
-    return {
-        "option": option.variable,
-        "value": shown,
-        "default": option.default,
-        "aliases": ",".join(option.aliases),
-        "type": option.kind.name,
-        "reason": option.reason,
-    }

@@ -14,14 +14,14 @@ from anvil_site.configuration.minio_variables import EQUIVALENTS, SERVER_MODE_VA
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options
 from anvil_site.configuration.options import Options
-from anvil_site.management.commands import anvil_serve
+from anvil_site.management.serve_command import USAGE, ServeCommand
 from anvil_site.server_registry import register_server
 
 _PUBLISHED: Final = (*EQUIVALENTS.values(), "TLS_REQUIRED", SERVER_MODE_VARIABLE)
 """The variables, apart from paths, that other commands take from a running server."""
 
 
-class Command(anvil_serve.Command):
+class Command(ServeCommand):
     help = (
         "Start a node with the command line and the MINIO_* variables of `minio server`. It also accepts all flags and "
         "variables of `anvil serve`."
@@ -51,7 +51,7 @@ class Command(anvil_serve.Command):
             os.environ.update(environ)
             warnings += _prepare(options)
         except InvalidOptions as error:
-            raise CommandError(str(error), returncode=anvil_serve.USAGE) from error
+            raise CommandError(str(error), returncode=USAGE) from error
         except StorageError as error:
             raise CommandError(str(error)) from error
         for warning in dict.fromkeys(warnings):

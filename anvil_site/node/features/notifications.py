@@ -60,7 +60,7 @@ class MinioSubscriptions(RegionSubscriptions):
 class WebhookLoader:
     """Loads webhooks with their secrets decrypted.
 
-    Implements `dataplane.notifications.open_notification_jobs.Webhooks`.
+    Implements `dataplane.notifications.delivery.WebhookSource`.
     """
 
     async def webhook(self, webhook_id: int) -> WebhookEndpoint | None:

@@ -19,7 +19,7 @@ from django.utils import timezone
 from django.views.generic import View
 
 from control.admin.base import origin_of
-from control.admin.bucket_settings import tab_links
+from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.views import FolderLink
 from control.models import AccessLevel, Bucket, BucketPhase
 from control.services.accounts import bucket_access

@@ -9,7 +9,7 @@ from typing import Any, cast
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
 
-from control.admin.bucket_settings import tab_links
+from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.views import FOLDER, BucketView, may_write
 from control.models import AdminUser, Bucket
 from control.object_access.client import GatewayError

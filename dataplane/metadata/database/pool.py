@@ -42,7 +42,6 @@ from dataplane.telemetry import metrics, tracing
 
 logger = logging.getLogger(__name__)
 
-Connection = AsyncTimeoutConnection
 Result = TypeVar("Result")
 
 PRECHECK_TIMEOUT_SECONDS = 2.0
@@ -71,6 +70,13 @@ _SETTINGS = {
     # An acknowledged commit must be durable, whatever the server's default. Stronger settings are left unchanged.
     "synchronous_commit": "on",
 }
+
+
+class Connection(AsyncTimeoutConnection):
+    """A connection of `MetadataPool`."""
+
+    direct: DirectStatements | None = None
+    """The cursorless statement executor, set only if the connection has a dedicated session."""
 
 
 _FAILURES = (psycopg.Error, PoolTimeout, PoolClosed, TooManyRequests, UnicodeEncodeError)
@@ -119,7 +125,7 @@ class MetadataPool:
             max_idle=MAX_IDLE_SECONDS,
             reconnect_timeout=RECONNECT_SECONDS,
             reconnect_failed=self._wait_policy.on_reconnect_failed,
-            connection_class=AsyncTimeoutConnection,
+            connection_class=Connection,
             kwargs={**_options(dsn), "autocommit": True, "prepare_threshold": None},
             configure=self._configure,
             open=False,

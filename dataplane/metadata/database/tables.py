@@ -37,6 +37,7 @@ from dataplane.metadata.models import (
     VectorItemRow,
     VersionPartRow,
 )
+from dataplane.metadata.models.text_index import IndexEntryRow, IndexRetryRow
 
 # psycopg caches parsed statements up to this length. The default of 4,096 bytes is too short for the most frequent
 # statement, and there is no public setting.
@@ -69,7 +70,9 @@ BLOB = BlobRow._meta.db_table
 BUCKET_STATE = BucketStateRow._meta.db_table
 BUCKET_USAGE = BucketUsageRow._meta.db_table
 INDEX_DOCUMENT = IndexDocumentRow._meta.db_table
+INDEX_ENTRY = IndexEntryRow._meta.db_table
 INDEX_PASSAGE = IndexPassageRow._meta.db_table
+INDEX_RETRY = IndexRetryRow._meta.db_table
 JOURNAL = JournalRow._meta.db_table
 JOURNAL_CURSOR = JournalCursorRow._meta.db_table
 JOURNAL_SEQUENCE = f"{JOURNAL}_id_seq"

@@ -8,16 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import psycopg
 from psycopg.pq import TransactionStatus
 from psycopg_pool import AsyncConnectionPool, ConnectionPool, PoolClosed, PoolTimeout, TooManyRequests
 
 from dataplane.metadata.database.failover_connection import WAKE_SECONDS, AsyncFailoverConnection, FailoverConnection
-
-if TYPE_CHECKING:
-    from dataplane.metadata.database.direct_statements import DirectStatements
 
 RESPONSE_TIMEOUT_SECONDS = 35.0
 """The client-side response timeout. It exceeds the server's statement timeout, so that the latter fires first."""
@@ -102,8 +99,6 @@ class AsyncTimeoutConnection(AsyncFailoverConnection):
 
     owns_session = False
     """Whether the connection has a dedicated server session, without a pooler. `MetadataPool` detects this."""
-    direct: DirectStatements | None = None
-    """The cursorless statement executor, set only if the connection has a dedicated session."""
     generation = 0
     """The number of times that the pool had lost the server when this connection was opened."""
     _extra_seconds = 0.0

@@ -7,21 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import NamedTuple
 
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.arrays import TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection
-from dataplane.metadata.database.tables import OBJECT_VERSION, statement
-from dataplane.metadata.models.text_index import IndexEntryRow
+from dataplane.metadata.database.tables import INDEX_ENTRY, OBJECT_VERSION, statement
 from dataplane.search.model.field_values import field_sort_key
+from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.object_search import SELECTED, read_search_row
-
-if TYPE_CHECKING:
-    from dataplane.search.postgres.index_rows import TextIndex
-
-INDEX_ENTRY: Final = IndexEntryRow._meta.db_table
-
 
 OF_KEYS = statement(
     f"""

@@ -17,7 +17,9 @@ from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
     BUCKET_STATE,
     INDEX_DOCUMENT,
+    INDEX_ENTRY,
     INDEX_PASSAGE,
+    INDEX_RETRY,
     TEXT_INDEX,
     Statement,
     columns,
@@ -27,9 +29,7 @@ from dataplane.metadata.models import TextIndexRow
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.search.model.definition import IndexDefinition, parse_definition
 from dataplane.search.model.languages import NO_LANGUAGE
-from dataplane.search.postgres.entry_rows import INDEX_ENTRY
 from dataplane.search.postgres.format_fence import IS_FENCED
-from dataplane.search.postgres.retry_rows import DELETE_ORPHANED_RETRIES
 
 FORMAT: Final = 2
 """The format of new generations. Format 1 has the first analysis, no stems and no passages."""
@@ -68,6 +68,10 @@ ANY = statement(
 )
 
 UNFINISHED = statement(f"SELECT EXISTS (SELECT FROM {TEXT_INDEX} WHERE building IS DISTINCT FROM active)")
+
+DELETE_ORPHANED_RETRIES = statement(
+    f"DELETE FROM {INDEX_RETRY} r WHERE NOT EXISTS (SELECT FROM {TEXT_INDEX} t WHERE t.id = r.index_id)"
+)
 
 _FIELDS_ONLY: Final = {"fields": "only"}
 """The marker of a fields-only index in the stored definition.

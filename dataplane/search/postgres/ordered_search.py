@@ -8,11 +8,10 @@ from typing import Any, NamedTuple
 
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.replica import DatabaseReader
-from dataplane.metadata.database.tables import OBJECT_VERSION, Statement, statement
+from dataplane.metadata.database.tables import INDEX_ENTRY, OBJECT_VERSION, Statement, statement
 from dataplane.metadata.listings.key_ranges import KeyRanges
 from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
 from dataplane.search.model.filters import SearchFilter
-from dataplane.search.postgres.entry_rows import INDEX_ENTRY
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.object_filters import FilterSql
 from dataplane.search.postgres.object_search import SELECTED, read_search_row

@@ -4,17 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from dataplane.metadata.database.arrays import Int8Array, TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.tables import TEXT_INDEX, statement
-from dataplane.metadata.models.text_index import IndexRetryRow
+from dataplane.metadata.database.tables import INDEX_RETRY, TEXT_INDEX, statement
+from dataplane.search.postgres.index_rows import TextIndex
 
-if TYPE_CHECKING:
-    from dataplane.search.postgres.index_rows import TextIndex
-
-INDEX_RETRY: Final = IndexRetryRow._meta.db_table
 INITIAL_DELAY_SECONDS: Final = 30
 BACKOFF_FACTOR: Final = 4
 MAX_SECONDS: Final = 6 * 3600
@@ -50,10 +46,6 @@ DUE = statement(
 )
 
 ANY_DUE = statement(f"SELECT EXISTS (SELECT FROM {INDEX_RETRY} WHERE due <= clock_timestamp())")
-
-DELETE_ORPHANED_RETRIES = statement(
-    f"DELETE FROM {INDEX_RETRY} r WHERE NOT EXISTS (SELECT FROM {TEXT_INDEX} t WHERE t.id = r.index_id)"
-)
 
 
 async def update_retries(

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.configuration.sign_in_options import sign_in_config
+from anvil_site.configuration.sign_in_setup import sign_in_config
 from control import deployment
 from control.services.accounts import tenants
 from tests.support import console

@@ -13,7 +13,7 @@ from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options
 from anvil_site.configuration.sign_in_kinds import NEEDS_TENANT
-from anvil_site.configuration.sign_in_options import sign_in_config
+from anvil_site.configuration.sign_in_setup import sign_in_config
 from control.models.admin_user import TENANT_ROLES, Role
 from control.sign_in_config import RoleRule
 

@@ -1,0 +1,99 @@
+"""Checks the options for OpenID Connect and LDAP, and converts them to the control plane's configuration."""
+
+from __future__ import annotations
+
+import importlib.util
+from collections.abc import Iterator
+
+from anvil_site.configuration import sign_in_kinds
+from anvil_site.configuration.options import Options
+from control.sign_in_config import LdapConfig, OidcConfig, SignInConfig, issuer_of
+
+
+def sign_in_config(options: Options) -> SignInConfig:
+    return SignInConfig(options.sign_in_roles, _oidc_config(options), _ldap_config(options))
+
+
+def sign_in_problems(options: Options) -> list[str]:
+    """Return an error message for each sign-in option that is missing or conflicts with another."""
+    return [*_oidc_problems(options), *_ldap_problems(options)]
+
+
+def without_unused_minio_variables(sources: list[dict[str, str]]) -> list[dict[str, str]]:
+    """Drop MinIO's provider settings unless a group has a role, so that a file kept from MinIO still starts a node."""
+    names = [f"{name}{suffix}" for name in ("SIGN_IN_ROLES", "LDAP_STS_ROLES") for suffix in ("", "_FILE")]
+    if any(source.get(name, "").strip() for source in sources for name in names):
+        return sources
+    return [{name: text for name, text in each.items() if not name.startswith("MINIO_IDENTITY_")} for each in sources]
+
+
+def _oidc_config(options: Options) -> OidcConfig | None:
+    if options.oidc_issuer is None:
+        return None
+    origins = (origin.rstrip("/") for origin in options.admin_trusted_origins if "*" not in origin)
+    return OidcConfig(
+        url=options.oidc_issuer,
+        client_id=options.oidc_client_id or "",
+        client_secret=options.oidc_client_secret,
+        scopes=options.oidc_scopes,
+        groups_claim=options.oidc_groups_claim,
+        display_name=options.oidc_display_name or "",
+        console_origin=next(origins, ""),
+        plain_http=issuer_of(options.oidc_issuer) in map(issuer_of, options.oidc_plain_http_issuers),
+    )
+
+
+def _ldap_config(options: Options) -> LdapConfig | None:
+    if not options.ldap_urls:
+        return None
+    return LdapConfig(
+        urls=options.ldap_urls,
+        tls_required=options.ldap_tls_required,
+        timeout_seconds=options.ldap_timeout_seconds,
+        bind_dn=options.ldap_bind_dn or "",
+        bind_password=options.ldap_bind_password or "",
+        user_bases=sign_in_kinds.split_bases(options.ldap_user_base),
+        user_filter=options.ldap_user_filter,
+        group_bases=sign_in_kinds.split_bases(options.ldap_group_base),
+        group_filter=options.ldap_group_filter,
+        sts_roles=options.ldap_sts_roles,
+    )
+
+
+def _oidc_problems(options: Options) -> Iterator[str]:
+    config = _oidc_config(options)
+    if config is None:
+        if options.oidc_client_id:
+            yield "OIDC_ISSUER is missing: OIDC_CLIENT_ID is set"
+        return
+    if not config.client_id:
+        yield "OIDC_CLIENT_ID is missing: OIDC_ISSUER is set"
+    if not options.sign_in_roles:
+        yield "SIGN_IN_ROLES is missing: OIDC_ISSUER is set; give groups a role, as in ops=SuperAdmin,staff=Member:acme"
+    if not config.console_origin.startswith(("http://", "https://")):
+        yield (
+            "ADMIN_TRUSTED_ORIGINS needs the console's address, such as https://console.example.com: OIDC_ISSUER is "
+            "set, and the provider redirects to that address"
+        )
+    if config.url.startswith("http://") and not config.plain_http:
+        yield f"OIDC_ISSUER: {config.url!r} is not HTTPS; to allow it, set OIDC_PLAIN_HTTP_ISSUERS={config.issuer}"
+
+
+def _ldap_problems(options: Options) -> Iterator[str]:
+    config = _ldap_config(options)
+    if config is None:
+        if options.ldap_user_base or options.ldap_sts_roles:
+            yield "LDAP_URL is missing: LDAP_USER_BASE or LDAP_STS_ROLES is set"
+        return
+    for variable, bases in (("LDAP_USER_BASE", config.user_bases), ("LDAP_GROUP_BASE", config.group_bases)):
+        if not bases:
+            yield f"{variable} is missing: LDAP_URL is set"
+    if bool(config.bind_dn) != bool(config.bind_password):
+        yield "LDAP_BIND_DN and LDAP_BIND_PASSWORD belong together; set both, or neither for anonymous searches"
+    if not options.sign_in_roles and not config.sts_roles:
+        yield "SIGN_IN_ROLES or LDAP_STS_ROLES is missing: LDAP_URL is set, and no group has a role"
+    if importlib.util.find_spec("ldap") is None:
+        yield (
+            "LDAP_URL is set, but python-ldap is not installed; install the system packages libldap-dev and "
+            "libsasl2-dev, then run: pip install 'anvil-store[ldap]'"
+        )
