@@ -144,6 +144,14 @@ $(OTHER_STORES_STAMP):
 		echo "micromamba is not installed: tests skip MinIO, SeaweedFS, Garage and Vault unless they are on PATH." >&2; \
 	fi
 
+# A distribution's PostgreSQL, for the test that moves a node's data between builds.
+.cache/postgresql:
+	@if command -v micromamba >/dev/null; then \
+		micromamba create --quiet --yes --prefix $(CURDIR)/$@ --override-channels --channel conda-forge postgresql=18 pgvector; \
+	else \
+		echo "micromamba is not installed: tests skip other builds of PostgreSQL unless DISTRIBUTION_POSTGRES names one." >&2; \
+	fi
+
 .PHONY: other-stores
 other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vault from conda-forge for the tests (needs micromamba)
 
@@ -154,7 +162,7 @@ IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
 # tests/support/tiers.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 # `make test` leaves tests/tidy to `make check`.
 QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
-SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) system-packages
+SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) .cache/postgresql system-packages
 SLOW_PATHS_IN_ARGS := $(filter-out $(addsuffix %,$(QUICK_TIERS)),$(filter tests tests/%,$(ARGS:./%=%)))
 
 .PHONY: test
@@ -310,9 +318,6 @@ upgrade: $(DEV_STAMP) ## Fill a node of each released version, upgrade it, compa
 .PHONY: rolling-upgrade
 rolling-upgrade: $(DEV_STAMP) system-packages ## Upgrade three nodes of a released version under load, one after the other
 	@UPGRADE_FROM=$(FROM) $(BIN)/pytest -q -s tests/upgrade/proof_of_rolling_upgrade.py $(ARGS)
-
-.cache/postgresql:
-	micromamba create --quiet --yes --prefix $(CURDIR)/$@ --override-channels --channel conda-forge postgresql=18 pgvector
 
 .PHONY: postgres-builds
 postgres-builds: $(DEV_STAMP) .cache/postgresql ## Move a node's data between the wheel's PostgreSQL and conda-forge's (needs micromamba)
