@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from tests.integration.node.conftest import Node
@@ -51,6 +52,8 @@ def _restore_beside_the_original(world: World, place: str, saved: dict[tuple[str
         wait_until(lambda: app.raw("HEAD", "/objects").status == 200, "the node knows the restored buckets")
         assert _etags(app.s3()) == saved
         copy.command("verify", "--read")
-        assert "not known to be from here" in copy.command("backup_create", place, "--keep", "1", check=False).stderr
+        has_owner = Path(place, "owner.json").exists()  # The second release recorded no owner.
+        reason = "belongs to the deployment" if has_owner else "not known to be from here"
+        assert reason in copy.command("backup_create", place, "--keep", "1", check=False).stderr
     finally:
         copy.kill()

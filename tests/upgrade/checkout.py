@@ -39,6 +39,12 @@ def from_version() -> str:
     return os.environ.get("UPGRADE_FROM") or releases()[-1]
 
 
+def only_for_release(commit: str) -> pytest.MarkDecorator:
+    """Mark tests that always use one release, so that `make upgrade` does not repeat them for the others."""
+    selected = os.environ.get("UPGRADE_FROM") or commit
+    return pytest.mark.skipif(selected[:7] != commit[:7], reason=f"This test runs only for the release {commit}.")
+
+
 def released_file(version: str, path: str) -> str:
     """Raises NotInHistory."""
     return _git("show", f"{commit_of(version)}:{path}").decode()

@@ -11,11 +11,10 @@ from tests.support.crashes.drive_load import DriveLoad
 from tests.support.crashes.drive_losses import lose
 from tests.support.crashes.drive_node import drive_node
 from tests.support.waiting import PATIENCE_SECONDS
-from tests.upgrade.checkout import software_or_skip
-
-pytestmark = pytest.mark.timeout(1800)
+from tests.upgrade.checkout import only_for_release, software_or_skip
 
 WITHOUT_MIRRORS = "5d7618d7"
+pytestmark = [pytest.mark.timeout(1800), only_for_release(WITHOUT_MIRRORS)]
 
 
 @pytest.mark.long

@@ -13,11 +13,11 @@ from tests.support.crashes.drive_node import DriveNode, drive_node
 from tests.support.node_process import PRESENT, Software
 from tests.support.programs.migrations import rebuild
 from tests.support.programs.personaldb import SCHEMA, Device
-from tests.upgrade.checkout import software_or_skip
-
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+from tests.upgrade.checkout import only_for_release, software_or_skip
 
 WITHOUT_MIGRATIONS = "5d7618d7"
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800), only_for_release(WITHOUT_MIGRATIONS)]
+
 ADD_VIEWS = rebuild("notes", "id INTEGER PRIMARY KEY, title TEXT, body TEXT, views INT NOT NULL", "*, 0")
 Groups = dict[str, tuple[Device, Device]]
 

@@ -19,14 +19,14 @@ def test_a_mirror_of_the_release_replaces_the_lost_database(tmp_path: Path) -> N
     released = release_with_or_skip("EMBEDDED_DATABASE_MIRRORS")
     with drive_node(tmp_path, 6) as node:
         node.start(software=released)
-        mirrors = node.wait_mirrored(2)
+        node.wait_mirrored(2)
         load = DriveLoad(node.app)
         load.write_some()
         node.kill()
         destroy(node.primary)
 
         node.start()
-        assert node.primary in mirrors
+        assert node.logged("The embedded database was rebuilt from a mirror")
         load.check()
         assert node.console_login_works()
 

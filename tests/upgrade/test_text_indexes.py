@@ -15,11 +15,11 @@ from tests.support.node_process import RunningNode, running_node
 from tests.support.s3_node import App
 from tests.support.text_search import keys, make_index, wait_for_index, wait_until_fresh
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import software_or_skip
-
-pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+from tests.upgrade.checkout import only_for_release, software_or_skip
 
 WITHOUT_PASSAGES = "5d7618d7"
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900), only_for_release(WITHOUT_PASSAGES)]
+
 BUCKET = "documents"
 TEXTS = {
     "book.txt": f"A walrus opens. {' '.join(f'w{number}' for number in range(17_000))} The closing remark.",
