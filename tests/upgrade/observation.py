@@ -73,9 +73,10 @@ def _bucket(s3: Any, name: str) -> Any:
 
 
 def listings(world: World) -> Any:
+    """List every bucket except the one to which access logs arrive at any time. `objects` still reads those logs."""
     s3 = world.s3
     found = {}
-    for bucket in _names(s3):
+    for bucket in sorted(set(_names(s3)) - {LOGS}):
         for method in ("list_objects", "list_objects_v2", "list_object_versions", "list_multipart_uploads"):
             found[f"{bucket} {method}"] = _answer(getattr(s3, method), Bucket=bucket)
         found[f"{bucket} by folder"] = _answer(s3.list_objects_v2, Bucket=bucket, Delimiter="/", FetchOwner=True)
@@ -194,7 +195,11 @@ def commands(world: World) -> Any:
             continue
         done = world.node.command(name, "--format", "json", check=False)
         assert done.stdout, f"{name} printed nothing but: {done.stderr}"
-        found[name] = {"exit": done.returncode, "printed": _shape(json.loads(done.stdout))}
+        printed = json.loads(done.stdout)
+        if name == "audit_list":
+            # The keys of these two fields depend on the action, and the upgrade logs the node's new version.
+            printed[0].update({field: {} for field in ("before", "after") if field in printed[0]})
+        found[name] = {"exit": done.returncode, "printed": _shape(printed)}
     return found
 
 
