@@ -18,11 +18,11 @@ from tests.support.crashes.drive_node import DriveNode, drive_node
 from tests.support.metadata import rows
 from tests.support.node_process import ROOT
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import software_or_skip
-
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
+from tests.upgrade.checkout import only_for_release, software_or_skip
 
 WITH_POSTGRESQL_18_4 = "bc251e18"
+pytestmark = [pytest.mark.long, pytest.mark.timeout(1800), only_for_release(WITH_POSTGRESQL_18_4)]
+
 DISTRIBUTION = Path(os.environ.get("DISTRIBUTION_POSTGRES") or ROOT / ".cache" / "postgresql" / "bin")
 INDEX = {"vectorBucketName": "media", "indexName": "points"}
 GRAPHS = "SELECT FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_am a ON a.oid = c.relam"
