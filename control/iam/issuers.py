@@ -26,6 +26,7 @@ import jwt
 
 from dataplane.errors import IssuerUnreachable, Overloaded
 from dataplane.net.outbound import make_connection
+from dataplane.net.trust_store import client_context
 
 Kept = TypeVar("Kept")
 IssuerCacheKey = tuple[str, frozenset[str]]
@@ -179,12 +180,12 @@ def _abort_connection(connection: HTTPConnection) -> None:
 
 
 def _connect(url: SplitResult, thumbprints: Collection[str]) -> HTTPConnection:
-    connection = make_connection(url, ssl.create_default_context(), TIMEOUT_SECONDS)
+    connection = make_connection(url, client_context(), TIMEOUT_SECONDS)
     try:
         connection.connect()
     except ssl.SSLCertVerificationError:
         # No trusted CA signed the certificate, so it must match one of the provider's thumbprints.
-        unchecked = ssl.create_default_context()
+        unchecked = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         unchecked.check_hostname, unchecked.verify_mode = False, ssl.CERT_NONE
         connection = make_connection(url, unchecked, TIMEOUT_SECONDS)
         connection.connect()

@@ -5,10 +5,8 @@ from __future__ import annotations
 import io
 import os
 import re
-import ssl
 from collections.abc import Mapping
 from concurrent.futures import Executor
-from functools import cache
 from typing import Final
 from urllib.parse import SplitResult
 
@@ -19,6 +17,7 @@ from yarl import URL
 from dataplane.net.outbound import select_proxy
 from dataplane.net.resolver import SystemResolver
 from dataplane.net.sessions import create_session, read_body
+from dataplane.net.trust_store import client_context
 
 _MAX_HEADER_BYTES: Final = 64 << 10
 _VALID_TARGET: Final = re.compile("[!-~]+")
@@ -39,7 +38,7 @@ async def send_request(
         origin = URL.build(scheme=url.scheme, host=url.hostname or "", port=url.port)
         proxy = select_proxy(url)
         # AI_ADDRCONFIG would hide the IPv6 address of localhost on a machine with only IPv4 interfaces.
-        connector = aiohttp.TCPConnector(resolver=SystemResolver(dns_threads, flags=0), ssl=_tls())
+        connector = aiohttp.TCPConnector(resolver=SystemResolver(dns_threads, flags=0), ssl=client_context())
         async with (
             create_session(connector, max_field_size=_MAX_HEADER_BYTES) as session,
             session.request(
@@ -66,9 +65,3 @@ def _describe(error: BaseException) -> str:
     if isinstance(error, ConnectionError) and error.errno:
         error = OSError(error.errno, os.strerror(error.errno))
     return type(error).__name__ if isinstance(error, (aiohttp.ClientError, HttpProcessingError)) else repr(error)
-
-
-@cache
-def _tls() -> ssl.SSLContext:
-    """Return the shared TLS context. It is cached because loading the system's certificates takes milliseconds."""
-    return ssl.create_default_context()

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 import ssl
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -40,6 +41,12 @@ def add_authorities(certificates: bytes) -> None:
     bundles = {source: _memory_file(_read(Path(source)) + b"\n" + certificates) for source in set(sources.values())}
     os.environ.update({name: bundles[source] for name, source in sources.items()})
     os.environ[_ORIGINALS] = json.dumps(originals)
+
+
+@cache
+def client_context() -> ssl.SSLContext:
+    """Return the context for outgoing connections. It is shared, because loading the authorities takes 0.1 s."""
+    return ssl.create_default_context()
 
 
 def system_bundle() -> str:
