@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 import boto3
 import pytest
@@ -73,25 +76,49 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.long)
 
 
-@pytest.fixture(params=sorted(WIDTHS))
-def browser(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[WebDriver]:
-    chromium, driver = shutil.which("chromium"), shutil.which("chromedriver")
-    if chromium is None or driver is None:
+@pytest.fixture(scope="session")
+def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], WebDriver]]:
+    """Return the browser of a width. Tests share it, because starting one costs several seconds of CPU time."""
+    with ExitStack() as running:
+        yield functools.cache(lambda width: running.enter_context(_start(width, tmp_path_factory.mktemp("profile"))))
+
+
+def _start(width_name: str, profile: Path) -> WebDriver:
+    program, driver = shutil.which("chromium"), shutil.which("chromedriver")
+    if program is None or driver is None:
         pytest.fail("chromium and chromedriver are needed: apt-get install chromium chromium-driver")
-    width, height = WIDTHS[request.param]
+    width, height = WIDTHS[width_name]
     options = webdriver.ChromeOptions()
-    options.binary_location = chromium
+    options.binary_location = program
     options.accept_insecure_certs = True  # HTTPS servers in tests have a temporary authority.
-    for flag in (*QUIET_FLAGS, f"--user-data-dir={tmp_path / 'profile'}", f"--window-size={width},{height}"):
+    for flag in (*QUIET_FLAGS, f"--user-data-dir={profile}", f"--window-size={width},{height}"):
         options.add_argument(flag)
-    # Chromium's own window has a least width; the emulated screen has none.
+    # Chromium's window has a minimum width, but the emulated screen does not.
     options.add_experimental_option(
         "mobileEmulation", {"deviceMetrics": {"width": width, "height": height, "pixelRatio": 1, "mobile": False}}
     )
     started = webdriver.Chrome(options=options, service=Service(driver))
     started.set_page_load_timeout(DEADLINE_SECONDS)
-    yield started
-    started.quit()
+    started.set_script_timeout(DEADLINE_SECONDS)
+    return started
+
+
+@pytest.fixture(params=sorted(WIDTHS))
+def browser(request: pytest.FixtureRequest, chromium: Callable[[str], WebDriver]) -> Iterator[WebDriver]:
+    """A new tab without cookies or stored data."""
+    shared = chromium(request.param)
+    [blank] = shared.window_handles
+    shared.switch_to.new_window("tab")
+    yield shared
+    for tab in set(shared.window_handles) - {blank}:
+        shared.switch_to.window(tab)
+        origin = "://".join(urlsplit(shared.current_url)[:2])
+        shared.get("about:blank")
+        shared.execute_cdp_cmd("Storage.clearDataForOrigin", {"origin": origin, "storageTypes": "local_storage"})
+        shared.close()
+    shared.switch_to.window(blank)
+    shared.execute_cdp_cmd("Network.clearBrowserCookies", {})
+    shared.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "default"})
 
 
 @pytest.fixture
