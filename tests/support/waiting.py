@@ -9,25 +9,32 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 PAUSE_SECONDS = 0.01
+MAX_PAUSE_SECONDS = 0.25
 PATIENCE_SECONDS = 120.0
-"""What must come comes sooner; a busy machine takes its time. A shorter wait would prove nothing more."""
+"""The default deadline, which allows for a busy machine. A shorter one would prove nothing more."""
 
 
 def wait_until(
     condition: Callable[[], Any], what: str, seconds: float = PATIENCE_SECONDS, pause_seconds: float = PAUSE_SECONDS
 ) -> Any:
-    """Asks until the answer is true; returns it."""
-    deadline = time.monotonic() + seconds
+    """Poll until the condition returns a true value, and return that value.
+
+    An expensive condition, such as a query on a new connection, would take a core from the processes that the test is
+    waiting for. The pause therefore grows with its cost, up to a tenth of the time that has already passed.
+    """
+    began = asked = time.monotonic()
     while not (answer := condition()):
-        assert time.monotonic() < deadline, f"not in {seconds:g} s: {what}"
-        time.sleep(pause_seconds)
+        now = time.monotonic()
+        assert now < began + seconds, f"not in {seconds:g} s: {what}"
+        time.sleep(max(pause_seconds, min(9 * (now - asked), (now - began) / 10, MAX_PAUSE_SECONDS)))
+        asked = time.monotonic()
     return answer
 
 
 async def until(
     condition: Callable[[], Any | Awaitable[Any]], what: str = "the condition", seconds: float = PATIENCE_SECONDS
 ) -> Any:
-    """The same on an event loop. `condition` may be a coroutine function."""
+    """Poll on an event loop. `condition` may be a coroutine function."""
     deadline = time.monotonic() + seconds
     while True:
         answer = condition()

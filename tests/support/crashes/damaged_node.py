@@ -37,6 +37,8 @@ INLINE = 64 << 10
 MIB = 1 << 20
 SIZES = (0, 1, 700, INLINE, INLINE + 1, 200_000, MIB - 1, MIB, MIB + 1, 3 * MIB + 12_345)
 PART = 5 * MIB
+READ_PAUSE_SECONDS = 0.05
+"""Without a pause, the background reader takes a core from the repair that the test is waiting for."""
 
 OPTIONS: Mapping[str, str] = {
     # Only what a test asks for is looked at, so that it knows what found the damage.
@@ -121,7 +123,7 @@ class DamagedNode:
 
     @contextmanager
     def read_throughout(self) -> Iterator[None]:
-        """Somebody reads every object over and over inside the block; one wrong byte or error fails it."""
+        """Read every object repeatedly during the block, and fail for any error or wrong byte."""
         stop = threading.Event()
         faults: list[str] = []
         rounds = 0
@@ -130,7 +132,10 @@ class DamagedNode:
             nonlocal rounds
             s3 = self.s3()
             while not stop.is_set() and not faults:
-                faults.extend(fault for name in list(self.expected) if (fault := self.read(name, s3)))
+                for name in list(self.expected):
+                    if fault := self.read(name, s3):
+                        faults.append(fault)
+                    stop.wait(READ_PAUSE_SECONDS)
                 rounds += 1
 
         thread = threading.Thread(target=reader)

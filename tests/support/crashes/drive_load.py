@@ -91,7 +91,7 @@ class DriveLoad:
                 stop.wait(0.1)
             else:
                 self.acknowledged[kind] += 1
-                stop.wait(0.1 if kind == "iam" else 0.0)
+                stop.wait(0.1 if kind in ("iam", "large") else 0.0)
 
     def _change_object(self, kind: str) -> None:
         chance = self._chances[kind]
