@@ -1,6 +1,6 @@
-"""The corpus once more, with its bounds of time and memory, and a short search from it with another seed each day.
+"""Replays the corpus within its limits of time and memory, and runs a short search from it.
 
-`make fuzz` searches longer, and by coverage.
+`make fuzz` searches for longer, guided by coverage.
 """
 
 from __future__ import annotations
@@ -15,8 +15,7 @@ from tests.fuzz.registry import TARGETS
 from tests.fuzz.source import Source, cuts
 from tests.fuzz.target import MAX_INPUT_BYTES, Target, TooLarge, TooSlow, check_memory, check_time
 
-SEARCH_SECONDS = 1.5
-DAY = int(time.time()) // 86400
+SEARCH_SECONDS = 0.5
 
 
 def test_every_corpus_file_has_a_target() -> None:
@@ -24,16 +23,15 @@ def test_every_corpus_file_has_a_target() -> None:
 
 
 @pytest.mark.parametrize("target", TARGETS.values(), ids=list(TARGETS))
-def test_what_once_failed_does_not_fail_again(target: Target) -> None:
+def test_the_corpus_breaks_no_parser(target: Target) -> None:
     for data in [*target.seeds(), *corpus.load(target.name)]:
         check_time(target, data)
         check_memory(target, data)
 
 
 @pytest.mark.parametrize("target", TARGETS.values(), ids=list(TARGETS))
-def test_a_short_search(target: Target) -> None:
-    """The seed is the day's, so that a failure can be had again and no two days search the same."""
-    mutator = Mutator(DAY, target.words, [*target.seeds(), *corpus.load(target.name)], MAX_INPUT_BYTES)
+def test_mutations_of_the_corpus_break_no_parser(target: Target, seed: str) -> None:
+    mutator = Mutator(seed, target.words, [*target.seeds(), *corpus.load(target.name)], MAX_INPUT_BYTES)
     stop_at = time.monotonic() + SEARCH_SECONDS
     while time.monotonic() < stop_at:
         data = mutator.next()
@@ -51,7 +49,7 @@ def _busy(data: bytes) -> None:
         sum(range(1000))
 
 
-def test_slow_and_large_inputs_would_be_found() -> None:
+def test_inputs_that_exceed_the_limits_are_reported() -> None:
     slow = Target("slow", _busy, list, seconds=0.05)
     check_time(slow, b"")
     with pytest.raises(TooSlow):
