@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Callable
+from typing import Any
 
 import pytest
 from aioquic.quic.connection import QuicConnection
@@ -43,8 +44,7 @@ async def open_port(
     return port, address
 
 
-async def test_a_dropped_connection_says_nothing_more(opened: list[QuicEndpoint]) -> None:
-    """Not what was to be sent in the same moment either."""
+async def test_a_dropped_connection_sends_no_queued_datagram(opened: list[QuicEndpoint]) -> None:
     heard: list[bytes] = []
     _, there = await open_port(opened, lambda data, _: heard.append(data))
     here, _ = await open_port(opened, lambda *_: None)
@@ -84,7 +84,7 @@ async def test_keys_are_renewed_again_and_again(opened: list[QuicEndpoint], monk
     assert not link.closed
 
 
-async def test_a_peer_that_is_far_away_is_not_silent(
+async def test_a_peer_with_high_latency_is_not_considered_silent(
     opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     send = QuicEndpoint.send
@@ -112,9 +112,17 @@ async def test_a_packet_that_breaks_quic_ends_its_connection_only(
     other, there = await open_port(opened, lambda data, _: heard.append(data))
     here, _ = await open_port(opened, lambda *_: None)
     link = await here.dial(there)
+    await until(lambda: other.link(here.key.id), "the connection is established")
+    receive = QuicConnection.receive_datagram
+
+    def fail_on_the_server(quic: QuicConnection, *arguments: Any, **keywords: Any) -> None:
+        if not quic.configuration.is_client:
+            raise ZeroDivisionError
+        receive(quic, *arguments, **keywords)
+
     with monkeypatch.context() as broken:
-        broken.setattr(QuicConnection, "receive_datagram", lambda *_, **__: 1 / 0)
+        broken.setattr(QuicConnection, "receive_datagram", fail_on_the_server)
         link.send(b"lost")
-        await until(lambda: other.link(here.key.id) is None, "it is over")
+        await until(lambda: other.link(here.key.id) is None, "the connection is closed")
     (await here.dial(there)).send(b"hello")
     await until(lambda: heard == [b"hello"], "the next one is heard")
