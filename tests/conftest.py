@@ -35,6 +35,11 @@ def _kill_one(pid: int, sign: int) -> None:
 os.kill = _kill_one
 
 
+def pytest_collection_finish() -> None:
+    """Exclude the collected tests and loaded modules from garbage collection. Scanning them takes a second."""
+    gc.freeze()
+
+
 @pytest.fixture(scope="session", autouse=True)
 def fast_password_hashes() -> Iterator[None]:
     """Avoid 0.4 s of PBKDF2 for each console user that a test creates in this process. Nodes keep the real hasher."""

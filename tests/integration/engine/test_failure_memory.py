@@ -37,7 +37,7 @@ async def stored(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterato
 
 async def assert_no_buffers_in_cycles(transfer: Callable[[], Awaitable[None]]) -> None:
     """Run the transfer several times, and check that the garbage collector finds no shard data."""
-    gc.collect()
+    gc.freeze()  # The collector then skips all existing objects, which would take it a second.
     gc.set_debug(gc.DEBUG_SAVEALL)
     try:
         for _ in range(4):
@@ -48,6 +48,7 @@ async def assert_no_buffers_in_cycles(transfer: Callable[[], Awaitable[None]]) -
     finally:
         gc.set_debug(0)
         gc.garbage.clear()
+        gc.unfreeze()
 
 
 @pytest.mark.parametrize("shards", [1, 3])

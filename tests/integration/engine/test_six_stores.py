@@ -89,8 +89,7 @@ async def check(engine: Engine, bucket: BucketRecord, kept: list[Kept]) -> None:
             assert await engine.read_all(version, start, stop) == item.data[start:stop], (item.key, start, stop)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("encrypt", [True, False], ids=["sealed", "plain"])
+@pytest.mark.parametrize("encrypt", [True, pytest.param(False, marks=pytest.mark.long)], ids=["encrypted", "plain"])
 async def test_any_two_stores_may_be_lost(databases: Databases, tmp_path: Path, encrypt: bool) -> None:
     bucket = make_bucket(databases.regional_url)
     metadata = MetadataStore(databases.regional_url)

@@ -20,7 +20,7 @@ import pytest
 from anvil_site import __version__
 from tests.integration.installed.conftest import Installed
 from tests.support.git_repository import git
-from tests.support.node_process import give_database, read_credentials
+from tests.support.node_process import compile_once, give_database, read_credentials
 from tests.support.ports import free_ports
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
@@ -36,7 +36,6 @@ ROW = re.compile(r"/[^/]*[0-9][^/]*/(?=[a-z_-]+/$)")
 @pytest.mark.timeout(1800)
 def test_an_installed_node_serves(sources: Path, tmp_path: Path) -> None:
     installed = Installed(tmp_path / "of-wheel", str(_wheel(sources, tmp_path / "wheels")))
-    assert Installed(tmp_path / "of-git", f"git+file://{sources}").files() == installed.files()
     commit = git(sources, "rev-parse", "HEAD")
     assert installed.run("-m", "anvil_store", "--version") == f"anvil {__version__} (commit {commit})\n"
     for name in OF_OTHERS:
@@ -47,6 +46,12 @@ def test_an_installed_node_serves(sources: Path, tmp_path: Path) -> None:
         console = Console(credentials)
         assert len(console.open_all()) > 40
     assert installed.run("-c", "import control, dataplane, gossip; print(control.OWNER)") == "another\n"
+
+
+@pytest.mark.long
+def test_installing_from_git_gives_the_files_of_the_wheel(sources: Path, tmp_path: Path) -> None:
+    from_wheel = Installed(tmp_path / "of-wheel", str(_wheel(sources, tmp_path / "wheels")))
+    assert Installed(tmp_path / "of-git", f"git+file://{sources}").files() == from_wheel.files()
 
 
 @pytest.mark.long
@@ -86,6 +91,7 @@ def _serving(installed: Installed) -> Iterator[Mapping[str, str]]:
         "ADMIN_LISTEN_ADDR": f"127.0.0.1:{admin}",
         "WORKERS": "1",
     }
+    compile_once(environment)
     with (installed.folder / "log").open("wb") as log:
         node = subprocess.Popen(
             [str(installed.python.with_name("anvil")), "serve"],

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.integration.installed.conftest import Installed
 from tests.support.manual.blocks import code_blocks
-from tests.support.node_process import ROOT, is_alive
+from tests.support.node_process import ROOT, compile_once, is_alive
 
 ISOLATION_TESTS = """
 import json, os, pathlib, sys
@@ -57,6 +57,7 @@ def test_an_outside_project_gets_a_node(sources: Path, tmp_path: Path) -> None:
         "AWS_EC2_METADATA_DISABLED": "true",
         "LOG_LEVEL": "verbose",
     }
+    compile_once(environment)
     command = [str(installed.python), "-m", "pytest", "-q", "-W", "error", "-p", "no:asyncio"]
     result = subprocess.run(command, cwd=project, env=environment, capture_output=True, text=True, check=False)
     assert (result.returncode, "5 passed" in result.stdout) == (0, True), result.stdout + result.stderr

@@ -1,4 +1,4 @@
-"""What a start makes, what a second start finds, what is refused before anything is touched."""
+"""The first and second start of a node, and the starts that are refused before any file is changed."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from anvil_durability.databases.binaries import find_binaries
-from tests.integration.node.conftest import StartNode
+from tests.integration.node.conftest import Node, StartNode
 from tests.support.node_process import is_alive
 from tests.support.waiting import wait_until
 
@@ -24,7 +24,7 @@ def mode_of(path: Path) -> int:
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def test_a_first_start_serves_and_a_second_one_finds_everything(start_node: StartNode) -> None:
+def test_a_first_start_creates_credentials_and_a_restart_keeps_them_and_the_objects(start_node: StartNode) -> None:
     node = start_node(from_nothing=True)
     node.wait_ready()
     given = node.credentials
@@ -57,6 +57,7 @@ def test_a_first_start_serves_and_a_second_one_finds_everything(start_node: Star
     assert "Redundancy" in banner
     assert given["AWS_SECRET_ACCESS_KEY"] not in banner
     assert given["ANVIL_ADMIN_PASSWORD"] not in banner
+    check_first_user_signs_in(node)
     assert node.stop() == 0
     assert not (node.storage / "run" / "node.json").exists()
 
@@ -74,9 +75,7 @@ def test_a_first_start_serves_and_a_second_one_finds_everything(start_node: Star
         assert s3.get_object(Bucket="photos", Key=key)["Body"].read() == body
 
 
-def test_the_console_lets_the_first_user_in(start_node: StartNode) -> None:
-    node = start_node()
-    node.wait_ready()
+def check_first_user_signs_in(node: Node) -> None:
     given = node.credentials
     opener = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
     login_url = given["ANVIL_ADMIN_URL"] + "login/"
@@ -130,16 +129,7 @@ def test_a_port_in_use_is_refused_with_its_option(start_node: StartNode) -> None
     assert "Traceback" not in node.log_text()
 
 
-def test_a_second_node_on_the_same_storage_path_is_refused(start_node: StartNode) -> None:
-    first = start_node()
-    first.wait_ready()
-    second = start_node()
-    assert second.process.wait(240) == 1
-    assert f"Another node (pid {first.process.pid}) runs on the storage path {first.storage}" in second.log_text()
-    assert first.get("/ready")[0] == 200
-
-
-def test_two_nodes_run_side_by_side(start_node: StartNode) -> None:
+def test_two_nodes_run_side_by_side_but_not_on_one_storage_path(start_node: StartNode) -> None:
     nodes = [start_node("a"), start_node("b")]
     for node in nodes:
         node.wait_ready()
@@ -147,6 +137,11 @@ def test_two_nodes_run_side_by_side(start_node: StartNode) -> None:
     names = [[bucket["Name"] for bucket in node.s3().list_buckets()["Buckets"]] for node in nodes]
     assert names == [["only-in-a"], ["only-in-b"]]
     assert nodes[0].description["node_id"] != nodes[1].description["node_id"]
+
+    first, third = nodes[0], start_node("a")
+    assert third.process.wait(240) == 1
+    assert f"Another node (pid {first.process.pid}) runs on the storage path {first.storage}" in third.log_text()
+    assert first.get("/ready")[0] == 200
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root could change what is not its own")
@@ -172,7 +167,7 @@ def test_as_root_nothing_outside_the_storage_path_changes(start_node: StartNode,
 
 
 @pytest.mark.parametrize("victim", ["preloader", "supervisor"])
-def test_a_signal_while_the_code_is_preloaded(start_node: StartNode, victim: str) -> None:
+def test_a_node_handles_a_signal_while_it_preloads_its_code(start_node: StartNode, victim: str) -> None:
     node = start_node(environ={"WORKERS": "1"})
 
     def find_preloader() -> int | None:
