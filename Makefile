@@ -155,9 +155,11 @@ $(OTHER_STORES_STAMP):
 .PHONY: other-stores
 other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vault from conda-forge for the tests (needs micromamba)
 
-# Two at a time: half of the time goes by in waiting for nodes that start, die and heal. A file's tests stay together, and
-# the files in their order: both suites end with short files, so that neither process waits long for the other.
-IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
+# A file's tests stay together, and the files keep their order. Both suites end with short files, so no process idles long.
+BY_FILE := --dist loadfile --no-loadscope-reorder
+IN_PARALLEL := -n 2 $(BY_FILE)
+# Slow tests also wait for nodes to start, fail and heal, so it takes three of them to keep two cores busy.
+SLOW_IN_PARALLEL := -n 3 $(BY_FILE)
 
 # tests/support/tiers.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 # `make test` leaves tests/tidy to `make check`.
@@ -186,7 +188,7 @@ test-slow: $(DEV_STAMP) test-tools ## Run the slow tests and a slice of the long
 ifdef ARGS
 	$(BIN)/pytest -m "slow and not long" $(ARGS)
 else
-	$(BIN)/pytest $(IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
+	$(BIN)/pytest $(SLOW_IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
 endif
 
 .PHONY: test-long
