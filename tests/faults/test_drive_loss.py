@@ -60,14 +60,8 @@ def test_six_stores_lose_the_database_and_a_mirror_twice(tmp_path: Path) -> None
         assert BUCKET in node.command("ls").stdout, "commands find the credentials in the new primary store"
 
 
-@pytest.mark.parametrize(
-    ("stores", "parity", "killed"),
-    [
-        pytest.param(2, 1, False, marks=pytest.mark.long),
-        (3, 1, True),
-        pytest.param(4, 2, False, marks=pytest.mark.long),
-    ],
-)
+@pytest.mark.long
+@pytest.mark.parametrize(("stores", "parity", "killed"), [(2, 1, False), (3, 1, True), (4, 2, False)])
 def test_smaller_profiles_lose_the_database(stores: int, parity: int, killed: bool, tmp_path: Path) -> None:
     with drive_node(tmp_path, stores) as node:
         node.start()

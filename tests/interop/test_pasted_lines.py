@@ -91,6 +91,7 @@ def test_lines_of_the_first_page_take_the_first_key(console: httpx.Client, bucke
     assert bucket in paste(script, tmp_path)
 
 
+@pytest.mark.long
 @pytest.mark.skipif(bool(why_not()), reason=why_not())
 def test_terraform_reads_a_bucket(s3_node: S3Node, of_a_new_key: dict[str, str], bucket: str, tmp_path: Path) -> None:
     read = f'data "aws_s3_bucket" "it" {{\n  bucket = "{bucket}"\n}}\n'

@@ -206,6 +206,7 @@ def test_a_comparison_has_a_line_a_cell_and_the_ratios_of_each_node() -> None:
     assert fields["6 stores, PSS MiB"] == "50.0"
 
 
+@pytest.mark.long
 def test_a_target_that_fails_leaves_the_others_their_turns(program: Path, tmp_path: Path) -> None:
     received: list[bytes] = []
     with canned_server(received) as port:
@@ -227,6 +228,7 @@ def test_every_client_finishes_a_request_however_short_the_round(program: Path, 
     assert outcome.requests == 4
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [100, 100_000])
 def test_no_two_stored_objects_have_the_same_body(program: Path, tmp_path: Path, size: int) -> None:
     received: list[bytes] = []
@@ -237,6 +239,7 @@ def test_no_two_stored_objects_have_the_same_body(program: Path, tmp_path: Path,
     assert len(set(received)) == len(received) == 8
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("total_seconds", "rounds"), [(1e-9, 1), (3600, 3)])
 def test_total_seconds_limits_the_rounds_of_each_size(
     program: Path, tmp_path: Path, total_seconds: float, rounds: int
@@ -330,6 +333,7 @@ def test_the_command_shown_has_no_secret_and_no_path() -> None:
     )
 
 
+@pytest.mark.long
 def test_a_bucket_is_filled_with_every_key_once(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listing, "FILL_AT_ONCE", 7)
     received: list[bytes] = []

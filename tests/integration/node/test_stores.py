@@ -13,7 +13,7 @@ import pytest
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 SIZES = (0, 1, 65536, 65537, (1 << 20) - 1, (1 << 20) + 1, 9 << 20)
 
@@ -35,7 +35,7 @@ def detail_of_storage(node: Node) -> str:
     return str(json.loads(body)["checks"]["storage"]["detail"])
 
 
-def test_two_lost_stores_lose_nothing_and_are_not_made_anew(start_node: StartNode, tmp_path: Path) -> None:
+def test_two_lost_stores_lose_no_object_and_are_not_recreated(start_node: StartNode, tmp_path: Path) -> None:
     paths = [tmp_path / f"d{number}" for number in range(1, 7)]
     environ = {"STORAGE_PATH": ",".join(map(str, paths))}
     node = start_node("d1", environ)

@@ -48,7 +48,7 @@ def totals_of(output: str) -> dict[str, Any]:
     return dict(json.loads(output)["totals"])
 
 
-def test_verify_speaks_by_its_exit_status_and_in_every_format(node: Node) -> None:
+def test_verify_reports_a_missing_shard_by_exit_status_and_in_every_format(node: Node) -> None:
     code, out, err = run(node, "verify", "--read", "--format", "json")
     assert (code, err) == (0, "")
     totals = totals_of(out)
@@ -88,7 +88,7 @@ def test_verify_speaks_by_its_exit_status_and_in_every_format(node: Node) -> Non
         ("repair status --format xml", 2, "--format"),
     ],
 )
-def test_what_cannot_be_done_is_refused(module_node: Node, typed: str, code: int, said: str) -> None:
+def test_invalid_arguments_are_refused(module_node: Node, typed: str, code: int, said: str) -> None:
     done = run(module_node, *typed.split())
     assert done[0] == code, done
     assert said in done[2]
@@ -104,7 +104,7 @@ def module_node(tmp_path_factory: pytest.TempPathFactory) -> Any:
         started.kill()
 
 
-def test_repair_is_asked_for_waited_for_and_shown(node: Node) -> None:
+def test_repair_run_rebuilds_a_shard_and_repair_status_reports_it(node: Node) -> None:
     code, out, _ = run(node, "repair", "run", "--store", "2", "--format", "json")
     assert code == 0
     assert {row["pass"] for row in json.loads(out)} == {"scrub/2", "losses", "orphans/2"}
@@ -129,9 +129,9 @@ def test_repair_is_asked_for_waited_for_and_shown(node: Node) -> None:
     assert "repairs run in the node" in err
 
 
-def test_a_wait_may_be_bounded(node: Node, freeze: Callable[[int], None]) -> None:
-    freeze(wait_until(lambda: node.children().get("anvil-steward"), "the steward is started"))
-    code, _, err = run(node, "repair", "run", "--wait", "--timeout", "2")
+def test_waiting_for_a_repair_times_out(module_node: Node, freeze: Callable[[int], None]) -> None:
+    freeze(wait_until(lambda: module_node.children().get("anvil-steward"), "the steward is started"))
+    code, _, err = run(module_node, "repair", "run", "--wait", "--timeout", "2")
     assert code == 1
     assert "Not done within 2 s: passes under way:" in err
 
